@@ -38,12 +38,12 @@ package struct APIServerConfiguration: Sendable {
     /// The audit settings; nil if there is no audit log.
     package var audit: AuditSettings?
     /// A write that loses a conflict is retried only within this time after it began.
-    package var replansWithin = Duration.seconds(2)
+    package var conflictRetryWindow = Duration.seconds(2)
     /// The time limit for all webhooks of one write, as upstream's for a request.
     package var webhookTimeMax = Duration.seconds(34)
     /// A separate executor for writes of Leases, so that renewals do not queue behind other writes; nil to share
     /// theirs.
-    package var urgent: (any TaskExecutor)?
+    package var leaseExecutor: (any TaskExecutor)?
     /// Reaches kubelets for logs, exec and attach. If nil, those requests get 503.
     package var kubelet: KubeletAccess?
     /// Returns the endpoint of the master with this name, for the logs of its components; nil if there is no such
@@ -67,26 +67,32 @@ package struct APIServerConfiguration: Sendable {
 
 package final class APIServer: HTTPService {
     let configuration: APIServerConfiguration
+    /// Reads and writes API objects in the replicated store.
     package let objects: ResourceStore
     /// All kinds that are served now.
     package let catalogue: LiveCatalogue
     package let policy: Policy
+    /// Fans the changes of the store out to all watches.
     let feed: WatchFeed
     let metrics: ServerMetrics
+    /// Connects to kubelets; nil if the configuration has no `kubelet`.
     let kubelets: KubeletDialer?
     /// Finds servers behind Services for calls of this master.
     package var services: any ServiceResolver { clusterServices }
     let clusterServices: ClusterServices
-    private let lateServices: LateServices
+    private let lateResolver: LateBoundServiceResolver
+    /// The reverse proxy to pods, Services and aggregated API servers.
     let backends: BackendDialer
-    let remote: RemoteAPIs
-    package let shares: Shares
+    /// The aggregated API servers, from their APIServices.
+    let remoteAPIs: RemoteAPIs
+    /// The per-account limits on requests, watches and unread responses.
+    package let accountLimits: AccountLimits
     /// nil if API Priority and Fairness is disabled; only the per-account limits then apply.
-    let flows: FlowControl?
-    let audits: AuditLog?
-    let secretUses = SecretUses()
-    let renewals = RenewalGathering()
-    let slow: SlowRequests
+    let flowControl: FlowControl?
+    let auditLog: AuditLog?
+    let secretUsage = SecretUsageRecorder()
+    let renewalBatcher = LeaseRenewalBatcher()
+    let slowRequests: SlowRequests
     let logger: Logger
     let health: HealthChecks
     let draining = Atomic<Bool>(false)
@@ -98,48 +104,46 @@ package final class APIServer: HTTPService {
     ) {
         self.configuration = configuration
         let catalogue = LiveCatalogue(
-            Catalogue(schema, version: configuration.gitVersion), shelf: SchemaShelf(SchemaExpressions()))
+            Catalogue(schema, version: configuration.gitVersion), schemaCache: SchemaShelf(SchemaExpressions()))
         self.catalogue = catalogue
         self.policy = policy
         self.logger = logger
-        let lateServices = LateServices()
-        self.lateServices = lateServices
+        let lateResolver = LateBoundServiceResolver()
+        self.lateResolver = lateResolver
         let webhooks = WebhookClient(
-            group: group, services: configuration.services ?? lateServices, proxy: configuration.outboundProxy,
+            group: group, services: configuration.services ?? lateResolver, proxy: configuration.outboundProxy,
             logger: logger)
         objects = ResourceStore(
-            store: store, catalogue: catalogue, policy: policy, replansWithin: configuration.replansWithin,
+            store: store, catalogue: catalogue, policy: policy, conflictRetryWindow: configuration.conflictRetryWindow,
             webhookTimeMax: configuration.webhookTimeMax,
             webhooks: WebhookCaller(webhooks, metrics: WebhookMetrics(metrics)), conversions: webhooks,
             journal: PodJournal(tracer: configuration.tracer))
         let feed = WatchFeed(store: store, resources: schema.served, eventLoop: group.next(), logger: logger)
-        catalogue.prepare { feed.serve($0.served) }
+        catalogue.beforeChange { feed.serve($0.served) }
         self.feed = feed
         self.metrics = ServerMetrics(metrics)
         BuildMetrics.register(metrics, labels: ProgramBuild.metricLabels(of: configuration.build))
         kubelets = configuration.kubelet.map { KubeletDialer($0, group: group, logger: logger) }
         clusterServices = ClusterServices(objects: objects, kubelets: configuration.kubelet)
-        lateServices.use(clusterServices)
+        lateResolver.bind(to: clusterServices)
         backends = BackendDialer(group: group, logger: logger)
-        remote = RemoteAPIs(
+        remoteAPIs = RemoteAPIs(
             RemoteCheck(services: clusterServices, http: backends.http), catalogue: catalogue,
-            identity: configuration.frontProxy, own: configuration.kubelet == nil ? [] : [UsageAPI.version],
+            identity: configuration.frontProxy, locallyServed: configuration.kubelet == nil ? [] : [UsageAPI.version],
             metrics: metrics, logger: logger)
-        shares = Shares(
+        accountLimits = AccountLimits(
             reads: configuration.readsInFlightMax, writes: configuration.writesInFlightMax,
             watchers: configuration.watchersMax, answerBytes: configuration.answerBytesMax)
-        flows =
-            configuration.isFair
-            ? FlowControl(
-                seats: configuration.seatsMax ?? configuration.readsInFlightMax + configuration.writesInFlightMax) : nil
-        audits = configuration.audit.map { AuditLog($0, metrics: metrics, group: group, logger: logger) }
-        slow = SlowRequests(logger)
+        let seats = configuration.seatsMax ?? (configuration.readsInFlightMax + configuration.writesInFlightMax)
+        flowControl = configuration.isFair ? FlowControl(seats: seats) : nil
+        auditLog = configuration.audit.map { AuditLog($0, metrics: metrics, group: group, logger: logger) }
+        slowRequests = SlowRequests(logger)
         health = HealthChecks(store: store, plugins: configuration.plugins)
         registerStorageMetrics()
     }
 
     /// Breaks the reference cycle between `objects` and its webhook client, which resolves Services through `objects`.
-    deinit { lateServices.use(nil) }
+    deinit { lateResolver.bind(to: nil) }
 
     /// Begins to follow the store; call once, after the replica has started.
     package func start() {
@@ -147,16 +151,16 @@ package final class APIServer: HTTPService {
         objects.roles.follow(objects.store, on: feed.eventLoop)
         objects.admissions.changes.follow(objects.store, on: feed.eventLoop)
         objects.pods.follow(objects.store, on: feed.eventLoop)
-        flows?.start(objects, on: feed.eventLoop)
-        remote.follow(objects.store, on: feed.eventLoop)
+        flowControl?.start(objects, on: feed.eventLoop)
+        remoteAPIs.follow(objects.store, on: feed.eventLoop)
         feed.start()
     }
 
     /// Returns when the audit log has every event of the requests that have ended.
-    package func finishAudit() async { await audits?.flush() }
+    package func finishAudit() async { await auditLog?.flush() }
 
     /// Sets the client that writes APIService conditions while this master leads; nil when it stops leading.
-    package func lead(_ client: (any ObjectClient)?) { remote.lead(client) }
+    package func lead(_ client: (any ObjectClient)?) { remoteAPIs.lead(client) }
 
     /// Ends the watches of clients, which resume them from their last revision on another connection.
     package func dismissClients() { feed.dismissClients() }
@@ -164,8 +168,8 @@ package final class APIServer: HTTPService {
     /// Starts a graceful shutdown: `/readyz` fails and watches end, but requests in flight are answered.
     package func drain() {
         draining.store(true, ordering: .releasing)
-        flows?.end()
-        remote.end()
+        flowControl?.end()
+        remoteAPIs.end()
         feed.stop()
     }
 
@@ -179,21 +183,22 @@ package final class APIServer: HTTPService {
     /// slow.
     @Sendable package static func answer(to error: HTTPServerError) -> HTTPAnswer {
         let status = Status.failure(Status.reason(of: error.status), error.message, code: error.status).status
-        let retry = error.status == 429 ? [("retry-after", "1")] : []
+        let isTooManyRequests = error.status == 429
+        let retryHeaders = isTooManyRequests ? [("retry-after", "1")] : []
         return HTTPAnswer(
-            status: error.status, headers: [("content-type", "application/json")] + retry,
+            status: error.status, headers: [("content-type", "application/json")] + retryHeaders,
             body: ByteBuffer(bytes: status.serialized()))
     }
 
     func path(of request: HTTPRequest) -> RequestPath? {
         let isWatch = Parameter.bool(request.query("watch"))
-        let name = request.query("fieldSelector").flatMap { Self.nameField($0) }
+        let name = request.query("fieldSelector").flatMap { Self.selectedName($0) }
         return RequestPath.parse(method: request.method, target: request.target, isWatch: isWatch, fieldName: name)
     }
 
     /// The name in a field selector `metadata.name=x`, which authorization treats as the object's name, as Kubernetes
     /// does. Returns nil for a selector that the list itself would reject.
-    private static func nameField(_ selector: String) -> String? {
+    private static func selectedName(_ selector: String) -> String? {
         do {
             let name = try FieldSelector(selector, for: nil).required("metadata.name")
             return name.flatMap { $0.isEmpty || !Names.pathSegment($0).isEmpty ? nil : $0 }
@@ -218,16 +223,16 @@ extension APIServer {
         let flowMetrics = FlowMetrics(metrics.registry)
         metrics.registry.onCollect { [weak self] in
             guard let self else { return }
-            if let flows { flowMetrics.take(flows) }
+            if let flowControl { flowMetrics.update(from: flowControl) }
             let served = catalogue.current.schema.served.filter { $0.verbs.contains("watch") }
-            let counted = Set(served.map(\.resource.stored)).sorted { $0.groupResource < $1.groupResource }
+            let storedResources = Set(served.map(\.resource.stored)).sorted { $0.groupResource < $1.groupResource }
             let view = objects.store.view()
-            for resource in counted {
+            for resource in storedResources {
                 metrics.storageObjects.set(
                     Double(view.count(.prefix(Key(StoreKey.prefix(resource))))), [resource.groupResource])
             }
-            metrics.inFlight.set(Double(shares.reads.total), ["readOnly"])
-            metrics.inFlight.set(Double(shares.writes.total), ["mutating"])
+            metrics.inFlight.set(Double(accountLimits.reads.total), ["readOnly"])
+            metrics.inFlight.set(Double(accountLimits.writes.total), ["mutating"])
         }
     }
 }

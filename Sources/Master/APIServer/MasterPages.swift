@@ -17,7 +17,7 @@ package protocol MasterPages: Sendable {
 /// An authorized GET for a dashboard page, with the API operations that the page may use.
 package struct MasterPageRequest: Sendable {
     package static let root = "/dashboard"
-    private static let kubeletTime = TimeAmount.seconds(3)
+    private static let kubeletTimeout = TimeAmount.seconds(3)
 
     let exchange: Exchange
     let server: APIServer
@@ -35,9 +35,9 @@ package struct MasterPageRequest: Sendable {
     package func require(
         _ resource: GroupVersionResource, namespace: String, name: String
     ) throws(StatusError) {
-        let asked = attributes(resource, namespace, name)
-        let decision = server.policy.access.authorize(asked, reader: objects)
-        if decision.outcome != .allowed { throw Refusals.refused(asked, decision) }
+        let requestAttributes = attributes(resource, namespace, name)
+        let decision = server.policy.access.authorize(requestAttributes, reader: objects)
+        if decision.outcome != .allowed { throw Refusals.refused(requestAttributes, decision) }
     }
 
     private func attributes(_ resource: GroupVersionResource, _ namespace: String, _ name: String) -> RequestAttributes
@@ -58,13 +58,13 @@ package struct MasterPageRequest: Sendable {
             let endpoint = kubelets.endpoint(of: node)
         else { return nil }
         let request = HTTPClientRequest(
-            method: "GET", endpoint: endpoint, target: target, timeout: Self.kubeletTime)
+            method: "GET", endpoint: endpoint, target: target, timeout: Self.kubeletTimeout)
         do {
             let answer = try await kubelets.http.send(request)
             if answer.status == 200 { return Wire.parse(answer.body) }
-            server.logger.debug("a kubelet refuses", metadata: ["node": "\(node.name)", "status": "\(answer.status)"])
+            server.logger.debug("kubelet request refused", metadata: ["node": "\(node.name)", "status": "\(answer.status)"])
         } catch {
-            server.logger.debug("a kubelet does not answer", metadata: ["node": "\(node.name)", "error": "\(error)"])
+            server.logger.debug("kubelet request failed", metadata: ["node": "\(node.name)", "error": "\(error)"])
         }
         return nil
     }
@@ -83,10 +83,10 @@ extension APIServer {
             let parts = path.split(separator: "/").dropFirst().map(String.init)
             let request = MasterPageRequest(
                 exchange: exchange, server: self, path: parts, objects: objects.reader(await latestView()))
-            let found = try await policy.access.consulted(waiting: { () async throws(StatusError) in
+            let page = try await policy.access.consulted(waiting: { () async throws(StatusError) in
                 try await pages.answer(request)
             })
-            guard let answer = found else {
+            guard let answer = page else {
                 return exchange.text(404, "404 page not found\n")
             }
             let type = answer.headers.first { $0.0 == "content-type" }?.1 ?? "text/plain; charset=utf-8"
@@ -101,7 +101,7 @@ extension APIServer {
     private func latestView() async -> KVView {
         do throws(StatusError) {
             if !objects.store.isLeaderless { return try await objects.store.read(.linearizable).view }
-        } catch { logger.debug("the dashboard shows this master's state", metadata: ["error": "\(error)"]) }
+        } catch { logger.debug("dashboard uses local state", metadata: ["error": "\(error)"]) }
         return objects.store.view()
     }
 }

@@ -2,22 +2,23 @@
 import NetHTTP
 
 struct AvailabilityMetrics: Sendable {
-    private let now: MetricFamily
-    private let changes: MetricFamily
+    private let unavailableNow: MetricFamily
+    private let unavailableTotal: MetricFamily
 
     init(_ registry: MetricsRegistry) {
-        now = registry.gauge(
+        unavailableNow = registry.gauge(
             "aggregator_unavailable_apiservice", help: "1: the server of this APIService does not answer.",
             labels: ["name"])
-        changes = registry.counter(
+        unavailableTotal = registry.counter(
             "aggregator_unavailable_apiservice_total", help: "How often a server of an APIService stopped answering.",
             labels: ["name", "reason"])
     }
 
-    func note(_ name: String, _ outcome: RemoteCheck.Outcome) {
-        if !outcome.isAvailable, now.value([name]) == 0 { changes.add(1, [name, outcome.reason]) }
-        now.set(outcome.isAvailable ? 0 : 1, [name])
+    /// Records the result of a check of the APIService `name`. The counter rises only when it becomes unavailable.
+    func record(_ name: String, _ outcome: RemoteCheck.Outcome) {
+        if !outcome.isAvailable, unavailableNow.value([name]) == 0 { unavailableTotal.add(1, [name, outcome.reason]) }
+        unavailableNow.set(outcome.isAvailable ? 0 : 1, [name])
     }
 
-    func forget(_ name: String) { now.remove([name]) }
+    func forget(_ name: String) { unavailableNow.remove([name]) }
 }

@@ -12,25 +12,25 @@ import Objects
 import Synchronization
 
 final class RemoteAPIs: Sendable {
-    /// The pause between two rounds of checks. An available server is checked again after `confirmAfter`, an
-    /// unavailable one after `repeatAfter`.
+    /// The pause between two rounds of checks. An available server is checked again after `availableRecheckInterval`,
+    /// an unavailable one after `unavailableRecheckInterval`.
     static let interval = Duration.seconds(1)
-    static let confirmAfter = Duration.seconds(30)
-    static let repeatAfter = Duration.seconds(2)
+    static let availableRecheckInterval = Duration.seconds(30)
+    static let unavailableRecheckInterval = Duration.seconds(2)
 
     /// The state of one server.
-    private struct Known {
+    private struct Server {
         var api: RemoteAPI
         var version: RemoteVersion
         /// The state of Service and endpoints at the last check.
-        var presence: RemoteCheck.Outcome?
+        var endpointOutcome: RemoteCheck.Outcome?
         var isChecked = false
-        var dueAt: ContinuousClock.Instant
+        var nextCheckAt: ContinuousClock.Instant
     }
     private struct State {
-        var known: [String: Known] = [:]
+        var servers: [String: Server] = [:]
         /// Writes the conditions while this master leads; nil if another master does.
-        var writer: (any ObjectClient)?
+        var conditionWriter: (any ObjectClient)?
         var loop: Task<Void, Never>?
         var isEnded = false
     }
@@ -40,18 +40,19 @@ final class RemoteAPIs: Sendable {
     private let identity: TLSIdentity?
     /// API versions without stored objects, such as `metrics.k8s.io`, that this master serves itself unless an
     /// APIService registers another server for them.
-    private let own: [RemoteVersion]
+    private let locallyServed: [RemoteVersion]
     private let metrics: AvailabilityMetrics
     private let logger: Logger
     private let state = Mutex(State())
-    private let count = Atomic<Int>(0)
+    /// The number of servers, so that requests skip the lock in a cluster without aggregated APIs.
+    private let serverCount = Atomic<Int>(0)
 
     init(
-        _ check: RemoteCheck, catalogue: LiveCatalogue, identity: TLSIdentity?, own: [RemoteVersion],
+        _ check: RemoteCheck, catalogue: LiveCatalogue, identity: TLSIdentity?, locallyServed: [RemoteVersion],
         metrics: MetricsRegistry, logger: Logger
     ) {
         self.metrics = AvailabilityMetrics(metrics)
-        self.own = own
+        self.locallyServed = locallyServed
         self.check = check
         self.catalogue = catalogue
         self.identity = identity
@@ -60,17 +61,17 @@ final class RemoteAPIs: Sendable {
 
     /// The aggregated API to which a path belongs; nil if this server answers.
     func api(for path: String) -> RemoteAPI? {
-        guard count.load(ordering: .relaxed) > 0, path.hasPrefix("/apis/") else { return nil }
-        return state.withLock { $0.known.values.first { $0.api.serves(path) }?.api }
+        guard serverCount.load(ordering: .relaxed) > 0, path.hasPrefix("/apis/") else { return nil }
+        return state.withLock { $0.servers.values.first { $0.api.serves(path) }?.api }
     }
 
     /// Starts to follow the APIServices.
     func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
-        StoreFollower(store, prefix: StoreKey.prefix(.apiServices), on: eventLoop) { [weak self] news in
+        StoreFollower(store, prefix: StoreKey.prefix(.apiServices), on: eventLoop) { [weak self] notification in
             guard let self else { return }
-            switch news {
-            case .began: read(store.view())
-            case .changed: eventLoop.execute { self.read(store.view()) }
+            switch notification {
+            case .began: reload(store.view())
+            case .changed: eventLoop.execute { self.reload(store.view()) }
             case .reached, .lost: break
             }
         }.start()
@@ -87,50 +88,54 @@ final class RemoteAPIs: Sendable {
     /// Makes `client` write the conditions from now on. It is nil when this master does not lead.
     func lead(_ client: (any ObjectClient)?) {
         state.withLock { state in
-            state.writer = client
-            for name in state.known.keys { state.known[name]?.dueAt = .now }
+            state.conditionWriter = client
+            for name in state.servers.keys { state.servers[name]?.nextCheckAt = .now }
         }
     }
 
     /// Marks a server for a new check, because a request did not reach it.
-    func doubt(_ api: RemoteAPI) { state.withLock { $0.known[api.name]?.dueAt = .now } }
+    func scheduleRecheck(_ api: RemoteAPI) { state.withLock { $0.servers[api.name]?.nextCheckAt = .now } }
 
-    private func read(_ view: KVView) {
+    /// Rebuilds the list of servers from the APIServices in `view`, and starts the check loop if it is needed.
+    private func reload(_ view: KVView) {
         let reader = check.services.objects.reader(view)
         let objects = reader.list(.apiServices, namespace: nil)
         let builtIn = catalogue.builtInVersions
         state.withLock { state in
-            var known: [String: Known] = [:]
+            var servers: [String: Server] = [:]
             for object in objects {
-                let former = state.known[object.name]
-                guard let api = RemoteAPI(object, known: former?.api, identity: identity),
+                let previous = state.servers[object.name]
+                guard let api = RemoteAPI(object, previous: previous?.api, identity: identity),
                     !builtIn.contains("\(api.group)/\(api.version)")
                 else { continue }
-                var next =
-                    former
-                    ?? Known(
+                var server =
+                    previous
+                    ?? Server(
                         api: api,
                         version: RemoteVersion(
                             group: api.group, version: api.version, groupPriority: 0, versionPriority: 0, rows: [],
-                            isCurrent: false), dueAt: .now)
-                if next.api.backend != api.backend { next.dueAt = .now }
-                next.api = api
-                next.version.groupPriority = api.groupPriority
-                next.version.versionPriority = api.versionPriority
-                known[object.name] = next
+                            isCurrent: false), nextCheckAt: .now)
+                if server.api.backend != api.backend { server.nextCheckAt = .now }
+                server.api = api
+                server.version.groupPriority = api.groupPriority
+                server.version.versionPriority = api.versionPriority
+                servers[object.name] = server
             }
-            for name in state.known.keys where known[name] == nil { metrics.forget(name) }
-            state.known = known
-            count.store(known.count, ordering: .relaxed)
-            if !known.isEmpty && state.loop == nil && !state.isEnded { state.loop = Task { await self.run() } }
+            for name in state.servers.keys where servers[name] == nil { metrics.forget(name) }
+            state.servers = servers
+            serverCount.store(servers.count, ordering: .relaxed)
+            if !servers.isEmpty && state.loop == nil && !state.isEnded { state.loop = Task { await self.run() } }
         }
         publish()
     }
 
+    /// Passes the current versions to the catalogue, and so to discovery.
     private func publish() {
-        let others = state.withLock { $0.known.values.map(\.version) }
-        let versions =
-            others + own.filter { own in !others.contains { $0.group == own.group && $0.version == own.version } }
+        let aggregated = state.withLock { $0.servers.values.map(\.version) }
+        let notOverridden = locallyServed.filter { local in
+            !aggregated.contains { $0.group == local.group && $0.version == local.version }
+        }
+        let versions = aggregated + notOverridden
         catalogue.replace(remote: versions.sorted { ($0.group, $0.version) < ($1.group, $1.version) })
     }
 
@@ -138,62 +143,64 @@ final class RemoteAPIs: Sendable {
     private func run() async {
         while !Task.isCancelled {
             let isDone = state.withLock { state in
-                if state.known.isEmpty { state.loop = nil }
-                return state.known.isEmpty
+                if state.servers.isEmpty { state.loop = nil }
+                return state.servers.isEmpty
             }
             if isDone { return }
-            await look()
+            await checkDueServers()
             do { try await Task.sleep(for: Self.interval) } catch { return }
         }
     }
 
-    private func look() async {
+    /// Probes each server whose check is due, or whose Service or endpoints have changed.
+    private func checkDueServers() async {
         let view = check.services.objects.store.view()
         let reader = check.services.objects.reader(view)
-        let all = state.withLock { Array($0.known.values) }
+        let all = state.withLock { Array($0.servers.values) }
         await withTaskGroup(of: Void.self) { group in
-            for known in all {
-                let presence = check.presence(known.api, reader)
-                guard known.dueAt <= .now || known.presence != presence else { continue }
-                group.addTask { await self.ask(known.api, known.version, presence, view) }
+            for server in all {
+                let endpointOutcome = check.checkEndpoints(server.api, reader)
+                guard server.nextCheckAt <= .now || server.endpointOutcome != endpointOutcome else { continue }
+                group.addTask { await self.probe(server.api, server.version, endpointOutcome, view) }
             }
         }
     }
 
-    private func ask(
-        _ api: RemoteAPI, _ former: RemoteVersion, _ presence: RemoteCheck.Outcome, _ view: KVView
+    /// Fetches one server's discovery document if it has endpoints, and records the result.
+    private func probe(
+        _ api: RemoteAPI, _ previous: RemoteVersion, _ endpointOutcome: RemoteCheck.Outcome, _ view: KVView
     ) async {
-        var outcome = presence
-        var found: RemoteCheck.Found?
-        if presence.isAvailable {
-            do throws(RemoteCheckError) { found = try await check.ask(api, former, view) } catch {
-                outcome = RemoteCheck.Outcome(isAvailable: false, reason: "FailedDiscoveryCheck", message: error.why)
+        var outcome = endpointOutcome
+        var discovered: RemoteCheck.Discovered?
+        if endpointOutcome.isAvailable {
+            do throws(RemoteCheckError) { discovered = try await check.fetchDiscovery(api, previous, view) } catch {
+                outcome = RemoteCheck.Outcome(isAvailable: false, reason: "FailedDiscoveryCheck", message: error.message)
             }
         }
-        let writer = state.withLock { [outcome] state -> (any ObjectClient)? in
-            guard var known = state.known[api.name] else { return nil }
-            known.presence = presence
-            known.version.isCurrent = found != nil
-            if let found {
-                known.version.rows = found.rows
-                known.version.openAPI = found.openAPI
-                known.version.older = found.older
+        let conditionWriter = state.withLock { [outcome] state -> (any ObjectClient)? in
+            guard var server = state.servers[api.name] else { return nil }
+            server.endpointOutcome = endpointOutcome
+            server.version.isCurrent = discovered != nil
+            if let discovered {
+                server.version.rows = discovered.rows
+                server.version.openAPIv3URL = discovered.openAPIv3URL
+                server.version.openAPIv2 = discovered.openAPIv2
             }
-            known.dueAt = .now + (found == nil ? Self.repeatAfter : Self.confirmAfter)
-            state.known[api.name] = known
-            metrics.note(api.name, outcome)
-            return state.writer
+            server.nextCheckAt = .now + (discovered == nil ? Self.unavailableRecheckInterval : Self.availableRecheckInterval)
+            state.servers[api.name] = server
+            metrics.record(api.name, outcome)
+            return state.conditionWriter
         }
         publish()
-        guard let writer else { return }
-        do throws(StatusError) { try await Self.write(outcome, api.name, writer) } catch {
+        guard let conditionWriter else { return }
+        do throws(StatusError) { try await Self.writeCondition(outcome, api.name, conditionWriter) } catch {
             if error.isNotFound || error.isConflict { return }
-            logger.warning("the condition of APIService \(api.name) is not written: \(error)")
+            logger.warning("failed to update the condition of APIService \(api.name): \(error)")
         }
     }
 
     /// Writes the APIService's condition `Available`, unless it is unchanged.
-    private static func write(
+    private static func writeCondition(
         _ outcome: RemoteCheck.Outcome, _ name: String, _ client: any ObjectClient
     ) async throws(StatusError) {
         var object = try await client.get(.apiServices, namespace: nil, name: name)
@@ -204,16 +211,16 @@ final class RemoteAPIs: Sendable {
         {
             return
         }
-        let since =
+        let transitionTime =
             old?["status"]?.string == status
             ? old?["lastTransitionTime"] : .string(Timestamp.text(Timestamp.nowSeconds()))
         let condition: JSON = [
-            "type": "Available", "status": .string(status), "lastTransitionTime": since ?? .null,
+            "type": "Available", "status": .string(status), "lastTransitionTime": transitionTime ?? .null,
             "reason": .string(outcome.reason), "message": .string(outcome.message)
         ]
         var conditions = object["status", "conditions"]?.elements ?? []
-        if let at = conditions.firstIndex(where: { $0["type"] == "Available" }) {
-            conditions[at] = condition
+        if let index = conditions.firstIndex(where: { $0["type"] == "Available" }) {
+            conditions[index] = condition
         } else {
             conditions.append(condition)
         }

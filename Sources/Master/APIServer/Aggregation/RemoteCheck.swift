@@ -7,81 +7,86 @@ import NetHTTP
 import Objects
 
 /// The reason why a server is not available.
-struct RemoteCheckError: Error { var why: String }
+struct RemoteCheckError: Error { var message: String }
 
 struct RemoteCheck: Sendable {
+    /// The content of an APIService's condition `Available`.
     struct Outcome: Hashable, Sendable {
         var isAvailable: Bool
         var reason: String
         var message: String
     }
-    struct Found: Sendable {
+    /// A server's resources and OpenAPI documents; see the properties of the same names in `RemoteVersion`.
+    struct Discovered: Sendable {
         var rows: [JSON]
-        var openAPI: String?
-        var older: RemoteDocument?
+        var openAPIv3URL: String?
+        var openAPIv2: RemoteDocument?
     }
 
-    static let answerTime = TimeAmount.seconds(5)
-    static let answerBytesMax = 4 << 20
+    static let responseTimeout = TimeAmount.seconds(5)
+    static let responseBytesMax = 4 << 20
 
     let services: ClusterServices
     let http: HTTPClient
 
     /// Whether the Service exists and has a ready endpoint.
-    func presence(_ api: RemoteAPI, _ reader: ViewReader) -> Outcome {
+    func checkEndpoints(_ api: RemoteAPI, _ reader: ViewReader) -> Outcome {
         let (name, namespace) = (api.backend.service, api.backend.namespace)
         func failed(_ reason: String, _ message: String) -> Outcome {
             Outcome(isAvailable: false, reason: reason, message: message)
         }
-        let place = "service/\(name) in \(Go.quote(namespace))"
+        let serviceName = "service/\(name) in \(Go.quote(namespace))"
         guard let service = reader.get(.services, namespace: namespace, name: name) else {
-            return failed("ServiceNotFound", "\(place) is not present")
+            return failed("ServiceNotFound", "\(serviceName) is not present")
         }
         let passed = Outcome(isAvailable: true, reason: "Passed", message: "all checks passed")
-        if service["spec", "type"]?.string ?? "ClusterIP" != "ClusterIP" { return passed }
+        let serviceType = service["spec", "type"]?.string ?? "ClusterIP"
+        if serviceType != "ClusterIP" { return passed }
         let port = service["spec", "ports"]?.elements.first { $0["port"]?.int == Int64(api.backend.port) }
         guard let port else {
-            return failed("ServicePortError", "\(place) is not listening on port \(api.backend.port)")
+            return failed("ServicePortError", "\(serviceName) is not listening on port \(api.backend.port)")
         }
         let slices = ClusterServices.slices(of: name, namespace, reader)
-        if slices.isEmpty { return failed("EndpointsNotFound", "cannot find endpointslices for \(place)") }
-        var chance = SystemRandomNumberGenerator()
+        if slices.isEmpty { return failed("EndpointsNotFound", "cannot find endpointslices for \(serviceName)") }
+        var generator = SystemRandomNumberGenerator()
         let portName = port["name"]?.string ?? ""
-        let found = EndpointChoice.choose(slices, portName: portName, service, using: &chance) { _ in true }
-        return found != nil
+        let endpoint = EndpointChoice.choose(slices, portName: portName, service, using: &generator) { _ in true }
+        return endpoint != nil
             ? passed
             : failed(
-                "MissingEndpoints", "endpointslices for \(place) have no addresses with port name \(Go.quote(portName))"
+                "MissingEndpoints", "endpointslices for \(serviceName) have no addresses with port name \(Go.quote(portName))"
             )
     }
 
-    /// Fetches the resources of an aggregated server's version. `known` is the previous result; an unchanged document
+    /// Fetches the resources of an aggregated server's version. `previous` is the last result; an unchanged document
     /// is not fetched again.
-    func ask(_ api: RemoteAPI, _ known: RemoteVersion, _ view: KVView) async throws(RemoteCheckError) -> Found {
+    func fetchDiscovery(_ api: RemoteAPI, _ previous: RemoteVersion, _ view: KVView) async throws(RemoteCheckError) -> Discovered {
         let list = try await get(api, api.path, view)
         guard let rows = list["resources"]?.array else {
-            throw RemoteCheckError(why: "failing or missing response from \(api.path): no list of resources")
+            throw RemoteCheckError(message: "failing or missing response from \(api.path): no list of resources")
         }
-        let index = await document(api, "/openapi/v3", view)
-        let openAPI = index?["paths", "apis/\(api.group)/\(api.version)"]?["serverRelativeURL"]?.string
-        var older = openAPI == nil || openAPI != known.openAPI ? nil : known.older
-        if older == nil {
-            older = await document(api, "/openapi/v2", view).map { RemoteDocument($0, below: api.path) }
+        let index = await optionalDocument(api, "/openapi/v3", view)
+        let openAPIv3URL = index?["paths", "apis/\(api.group)/\(api.version)"]?["serverRelativeURL"]?.string
+        // The v3 URL contains a hash, so the same URL means that the schemas have not changed.
+        let isUnchanged = openAPIv3URL != nil && openAPIv3URL == previous.openAPIv3URL
+        var openAPIv2 = isUnchanged ? previous.openAPIv2 : nil
+        if openAPIv2 == nil {
+            openAPIv2 = await optionalDocument(api, "/openapi/v2", view).map { RemoteDocument($0, below: api.path) }
         }
-        return Found(rows: rows, openAPI: openAPI, older: older)
+        return Discovered(rows: rows, openAPIv3URL: openAPIv3URL, openAPIv2: openAPIv2)
     }
 
     /// Fetches a JSON document from an aggregated API server; nil if the request fails.
-    private func document(_ api: RemoteAPI, _ path: String, _ view: KVView) async -> JSON? {
+    private func optionalDocument(_ api: RemoteAPI, _ path: String, _ view: KVView) async -> JSON? {
         do throws(RemoteCheckError) { return try await get(api, path, view) } catch { return nil }
     }
 
     private func get(_ api: RemoteAPI, _ path: String, _ view: KVView) async throws(RemoteCheckError) -> JSON {
-        func failed(_ why: String) -> RemoteCheckError {
+        func failed(_ message: String) -> RemoteCheckError {
             RemoteCheckError(
-                why:
+                message:
                     "failing or missing response from https://\(api.backend.service).\(api.backend.namespace).svc"
-                    + ":\(api.backend.port)\(path): \(why)"
+                    + ":\(api.backend.port)\(path): \(message)"
             )
         }
         let endpoint: HTTPEndpoint
@@ -92,14 +97,14 @@ struct RemoteCheck: Sendable {
         let user = UserInfo(name: "system:kube-aggregator", groups: ["system:masters"])
         var request = HTTPClientRequest(
             method: "GET", endpoint: endpoint, target: path,
-            headers: [("accept", "application/json")] + RemoteUser.headers(user), timeout: Self.answerTime)
-        request.responseBytesMax = Self.answerBytesMax
+            headers: [("accept", "application/json")] + RemoteUser.headers(user), timeout: Self.responseTimeout)
+        request.responseBytesMax = Self.responseBytesMax
         do { request.tls = try api.tls.get() } catch { throw failed("\(error)") }
-        let answer: HTTPClientResponse
-        do { answer = try await http.send(request) } catch { throw failed("\(error)") }
-        guard (200..<300).contains(answer.status) else { throw failed("bad status: \(answer.status)") }
-        guard let tree = Wire.parse(answer.body) else { throw failed("the answer is no JSON") }
-        return tree
+        let response: HTTPClientResponse
+        do { response = try await http.send(request) } catch { throw failed("\(error)") }
+        guard (200..<300).contains(response.status) else { throw failed("bad status: \(response.status)") }
+        guard let json = Wire.parse(response.body) else { throw failed("the response is not JSON") }
+        return json
     }
 }
 

@@ -44,11 +44,12 @@ struct NodeUsage: Sendable {
 
     /// The CPU and memory usage in `stats`. Without a current CPU rate, it uses the average since the start.
     private static func usage(_ stats: JSON, _ now: Double) -> JSON {
-        let total = Double(stats["cpu", "usageCoreNanoSeconds"]?.int ?? 0)
+        let cpuNanoseconds = Double(stats["cpu", "usageCoreNanoSeconds"]?.int ?? 0)
         let start = stats["startTime"]?.string.flatMap { Timestamp.parse($0) } ?? now
-        let average = now - start >= 1 ? Int64(min(total / (now - start), 1e15)) : 0
-        let cores = stats["cpu", "usageNanoCores"]?.int ?? average
+        // The cap keeps the conversion to `Int64` from trapping.
+        let averageNanocores = now - start >= 1 ? Int64(min(cpuNanoseconds / (now - start), 1e15)) : 0
+        let nanocores = stats["cpu", "usageNanoCores"]?.int ?? averageNanocores
         let bytes = stats["memory", "workingSetBytes"]?.int ?? 0
-        return ["cpu": .string("\(cores)n"), "memory": .string("\(bytes / 1024)Ki")]
+        return ["cpu": .string("\(nanocores)n"), "memory": .string("\(bytes / 1024)Ki")]
     }
 }

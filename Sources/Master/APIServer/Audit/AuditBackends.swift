@@ -11,7 +11,7 @@ import Synchronization
 /// Counts lost events. It logs only the start and the end of a run of losses.
 final class AuditReporter: Sendable {
     private let errors: MetricFamily
-    private let failing = Mutex<Set<String>>([])
+    private let failingPlugins = Mutex<Set<String>>([])
     private let logger: Logger
 
     init(_ metrics: MetricsRegistry, _ logger: Logger) {
@@ -22,14 +22,15 @@ final class AuditReporter: Sendable {
         self.logger = logger
     }
 
-    func lost(_ count: Int, _ plugin: String, _ why: String) {
+    /// `plugin` is kube-apiserver's name for the backend: `log`, `webhook` or `buffered`.
+    func reportLoss(_ count: Int, _ plugin: String, _ reason: String) {
         errors.add(Double(count), [plugin])
-        guard failing.withLock({ $0.insert(plugin).inserted }) else { return }
-        logger.error("audit events are lost", metadata: ["plugin": "\(plugin)", "error": "\(why)"])
+        guard failingPlugins.withLock({ $0.insert(plugin).inserted }) else { return }
+        logger.error("audit events are lost", metadata: ["plugin": "\(plugin)", "error": "\(reason)"])
     }
 
-    func works(_ plugin: String) {
-        guard failing.withLock({ $0.remove(plugin) != nil }) else { return }
+    func reportSuccess(_ plugin: String) {
+        guard failingPlugins.withLock({ $0.remove(plugin) != nil }) else { return }
         logger.notice("audit events are stored again", metadata: ["plugin": "\(plugin)"])
     }
 }
@@ -47,7 +48,7 @@ final class AuditFileBackend: Sendable {
         self.reporter = reporter
     }
 
-    func sender(_ eventLoop: any EventLoop) -> AuditSender {
+    func makeSender(_ eventLoop: any EventLoop) -> AuditSender {
         AuditSender(delivery, deliveriesMax: 1, eventLoop: eventLoop) { [thread] batch, finished in
             thread.async {
                 for entry in batch {
@@ -59,17 +60,18 @@ final class AuditFileBackend: Sendable {
         }
     }
 
+    /// Appends one event to the file, and returns whether it was stored.
     private func write(_ record: AuditRecord) -> Bool {
         guard let text = record.text(bytesMax: delivery.eventBytesMax ?? .max) else {
-            reporter.lost(1, "log", "the event is too long")
+            reporter.reportLoss(1, "log", "the event is too long")
             return false
         }
         do throws(AuditFile.Failure) {
             try file.withLock { (file) throws(AuditFile.Failure) in try file.write(AuditRecord.line(text)) }
-            reporter.works("log")
+            reporter.reportSuccess("log")
             return true
         } catch {
-            reporter.lost(1, "log", "\(error)")
+            reporter.reportLoss(1, "log", "\(error)")
             return false
         }
     }
@@ -77,7 +79,7 @@ final class AuditFileBackend: Sendable {
 
 final class AuditWebhookBackend: Sendable {
     /// How long a stopping master waits for the webhook.
-    private static let farewellTime = TimeAmount.seconds(5)
+    private static let shutdownTimeout = TimeAmount.seconds(5)
 
     private let webhook: AuditWebhook
     private let delivery: AuditDelivery
@@ -89,9 +91,9 @@ final class AuditWebhookBackend: Sendable {
         self.reporter = reporter
     }
 
-    func sender(_ eventLoop: any EventLoop) -> AuditSender {
+    func makeSender(_ eventLoop: any EventLoop) -> AuditSender {
         AuditSender(
-            delivery, deliveriesMax: AuditWebhook.requestsMax, farewellTime: Self.farewellTime, eventLoop: eventLoop
+            delivery, deliveriesMax: AuditWebhook.requestsMax, shutdownTimeout: Self.shutdownTimeout, eventLoop: eventLoop
         ) { batch, finished in
             Task {
                 let isStored = await self.send(batch)
@@ -101,16 +103,17 @@ final class AuditWebhookBackend: Sendable {
         }
     }
 
+    /// Posts a batch, and returns whether all its events were stored.
     private func send(_ batch: [AuditEntry]) async -> Bool {
         let records = batch.compactMap(\.record)
         let texts = records.compactMap { $0.text(bytesMax: delivery.eventBytesMax ?? .max) }
-        if texts.count < records.count { reporter.lost(records.count - texts.count, "webhook", "an event is too long") }
+        if texts.count < records.count { reporter.reportLoss(records.count - texts.count, "webhook", "an event is too long") }
         if texts.isEmpty { return records.isEmpty }
         if let problem = await webhook.post(texts) {
-            reporter.lost(texts.count, "webhook", problem)
+            reporter.reportLoss(texts.count, "webhook", problem)
             return false
         }
-        reporter.works("webhook")
+        reporter.reportSuccess("webhook")
         return texts.count == records.count
     }
 }

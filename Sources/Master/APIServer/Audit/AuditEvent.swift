@@ -14,13 +14,15 @@ struct AuditBody: Sendable {
     let contentType: String?
     let schema: SchemaTable
 
+    /// The decoded body; nil if it cannot be decoded.
     var tree: JSON? {
         // Maps patch types to their encoding: `*-patch+json` is JSON, and an apply patch is YAML.
         let type = contentType.flatMap { MediaType($0)?.type } ?? "application/json"
         let isPatch = type.hasSuffix("-patch+json")
-        let plain = isPatch ? "application/json" : type == "application/apply-patch+yaml" ? "application/yaml" : type
+        let isApply = type == "application/apply-patch+yaml"
+        let encoding = isPatch ? "application/json" : (isApply ? "application/yaml" : type)
         do throws(StatusError) {
-            return try BodyDecoder(schema: schema).parse(bytes, contentType: plain, wanted: "").tree
+            return try BodyDecoder(schema: schema).parse(bytes, contentType: encoding, wanted: "").tree
         } catch {
             return nil
         }
@@ -36,10 +38,10 @@ struct AuditEvent: Sendable {
     /// The request's attributes, with the authenticated user (before impersonation).
     var attributes: RequestAttributes
     /// Whether the request was authenticated.
-    var isKnown: Bool
+    var isAuthenticated: Bool
     var impersonated: UserInfo?
-    var sources: [String]
-    var agent: String
+    var sourceIPs: [String]
+    var userAgent: String
     /// The HTTP status code; 0 until the request is answered.
     var code = 0
     /// The Status object of the response, or the part of it that explains the code.
@@ -50,37 +52,37 @@ struct AuditEvent: Sendable {
     var stageAt: Double
     var annotations: [String: String] = [:]
 
-    /// The approximate size in memory.
+    /// The approximate size in memory: the URI and the bodies, plus 1 KiB for all other fields.
     var bytes: Int {
         1024 + uri.utf8.count + (request?.bytes.readableBytes ?? 0) + (response?.bytes.readableBytes ?? 0)
     }
 
     /// The event as an item of an EventList, where items do not repeat their kind.
     var text: [UInt8] {
-        var tree: JSON = [
+        var json: JSON = [
             "level": .string(level.name), "auditID": .string(auditID), "stage": .string(stage.rawValue),
-            "requestURI": .string(uri), "verb": .string(attributes.verb), "user": isKnown ? attributes.user.tree : [:]
+            "requestURI": .string(uri), "verb": .string(attributes.verb), "user": isAuthenticated ? attributes.user.tree : [:]
         ]
-        if let impersonated { tree["impersonatedUser"] = impersonated.tree }
-        if !sources.isEmpty { tree["sourceIPs"] = .array(sources.map { .string($0) }) }
-        if !agent.isEmpty { tree["userAgent"] = .string(agent) }
-        let sent = attributes.isResourceRequest ? request?.tree : nil
-        if attributes.isResourceRequest { tree["objectRef"] = reference(sent) }
-        if code != 0 { tree["responseStatus"] = responseStatus }
-        if level >= .request, let sent { tree["requestObject"] = .some(shown(sent)) }
-        if level == .requestResponse, attributes.isResourceRequest, let answer = response?.tree {
-            tree["responseObject"] = .some(shown(answer))
+        if let impersonated { json["impersonatedUser"] = impersonated.tree }
+        if !sourceIPs.isEmpty { json["sourceIPs"] = .array(sourceIPs.map { .string($0) }) }
+        if !userAgent.isEmpty { json["userAgent"] = .string(userAgent) }
+        let requestObject = attributes.isResourceRequest ? request?.tree : nil
+        if attributes.isResourceRequest { json["objectRef"] = objectReference(requestObject) }
+        if code != 0 { json["responseStatus"] = responseStatus }
+        if level >= .request, let requestObject { json["requestObject"] = .some(omittingManagedFields(requestObject)) }
+        if level == .requestResponse, attributes.isResourceRequest, let responseObject = response?.tree {
+            json["responseObject"] = .some(omittingManagedFields(responseObject))
         }
-        tree["requestReceivedTimestamp"] = .string(Timestamp.microText(receivedAt))
-        tree["stageTimestamp"] = .string(Timestamp.microText(stageAt))
+        json["requestReceivedTimestamp"] = .string(Timestamp.microText(receivedAt))
+        json["stageTimestamp"] = .string(Timestamp.microText(stageAt))
         if !annotations.isEmpty {
-            tree["annotations"] = .object(
+            json["annotations"] = .object(
                 JSONObject(
                     uniqueMembers: annotations.sorted { $0.key < $1.key }.map {
                         .init(key: $0.key, value: .string($0.value))
                     }))
         }
-        return tree.serialized()
+        return json.serialized()
     }
 
     /// The event without its bodies, for backends that limit the size of events.
@@ -92,20 +94,20 @@ struct AuditEvent: Sendable {
     }
 
     private var responseStatus: JSON {
-        var answer: JSON = ["metadata": [:]]
+        var result: JSON = ["metadata": [:]]
         for member in ["status", "message", "reason", "details"] {
-            if let value = status?[member], !value.isNull { answer[member] = value }
+            if let value = status?[member], !value.isNull { result[member] = value }
         }
-        answer["code"] = .int(Int64(code))
-        return answer
+        result["code"] = .int(Int64(code))
+        return result
     }
 
     /// Builds the event's `objectRef`. Fields that the path does not contain come from the body of a create or update.
-    private func reference(_ body: JSON?) -> JSON {
-        let isObject = ["create", "update"].contains(attributes.verb)
-        let metadata = isObject ? body?["metadata"] : nil
+    private func objectReference(_ body: JSON?) -> JSON {
+        let bodyIsObject = ["create", "update"].contains(attributes.verb)
+        let metadata = bodyIsObject ? body?["metadata"] : nil
         func text(_ member: String) -> String { metadata?[member]?.string ?? "" }
-        let members = [
+        let members: [(key: String, value: String)] = [
             ("resource", attributes.resource),
             ("namespace", attributes.namespace.isEmpty ? text("namespace") : attributes.namespace),
             ("name", attributes.name.isEmpty ? text("name") : attributes.name), ("uid", text("uid")),
@@ -114,12 +116,13 @@ struct AuditEvent: Sendable {
         ]
         return .object(
             JSONObject(
-                uniqueMembers: members.filter { !$0.1.isEmpty }.map { .init(key: $0.0, value: .string($0.1)) }))
+                uniqueMembers: members.filter { !$0.value.isEmpty }.map { .init(key: $0.key, value: .string($0.value)) }))
     }
 
-    private func shown(_ tree: JSON) -> JSON {
-        guard omitsManagedFields, case .object = tree else { return tree }
-        var object = tree
+    /// Removes `managedFields` from an object, a list or a Table, if the policy asks for that.
+    private func omittingManagedFields(_ json: JSON) -> JSON {
+        guard omitsManagedFields, case .object = json else { return json }
+        var object = json
         func strip(_ object: inout JSON) {
             if object["metadata", "managedFields"] != nil { object["metadata", "managedFields"] = nil }
         }
@@ -148,12 +151,12 @@ struct AuditEvent: Sendable {
 
 /// An event on its way to all backends. Its text is made once, by the first backend that needs it.
 final class AuditRecord: Sendable {
-    private static let lineStart = Array(#"{"kind":"Event","apiVersion":"audit.k8s.io/v1","#.utf8)
+    private static let linePrefix = Array(#"{"kind":"Event","apiVersion":"audit.k8s.io/v1","#.utf8)
 
     /// The approximate size in memory.
     let bytes: Int
     private let event: AuditEvent
-    private let made = Mutex<[UInt8]?>(nil)
+    private let cachedText = Mutex<[UInt8]?>(nil)
 
     init(_ event: AuditEvent) {
         self.event = event
@@ -161,10 +164,10 @@ final class AuditRecord: Sendable {
     }
 
     var text: [UInt8] {
-        made.withLock { made in
-            if let made { return made }
+        cachedText.withLock { cachedText in
+            if let cachedText { return cachedText }
             let text = event.text
-            made = text
+            cachedText = text
             return text
         }
     }
@@ -172,14 +175,15 @@ final class AuditRecord: Sendable {
     /// The serialized event, without its bodies if it is longer than `bytesMax`; nil if it is still too long.
     func text(bytesMax: Int) -> [UInt8]? {
         if text.count <= bytesMax { return text }
-        let short = event.truncated.text
-        return short.count <= bytesMax ? short : nil
+        let truncatedText = event.truncated.text
+        return truncatedText.count <= bytesMax ? truncatedText : nil
     }
 
     /// Turns an event's text into a line of the log file, by adding `kind`, `apiVersion` and a newline.
     static func line(_ text: [UInt8]) -> [UInt8] {
-        var line = lineStart
-        line.reserveCapacity(lineStart.count + text.count)
+        var line = linePrefix
+        line.reserveCapacity(linePrefix.count + text.count)
+        // Drops the opening brace, which the prefix already has.
         line += text.dropFirst()
         line.append(UInt8(ascii: "\n"))
         return line

@@ -15,14 +15,20 @@ package struct AuditFile: Sendable {
         }
     }
 
+    /// The lengths of `2026-01-02T15-04-05.000` and of its date.
+    private static let stampLength = 23
+    private static let dateLength = 10
+
     private let settings: AuditFileSettings
     private let folder: String
-    private let stem: String
-    private let ending: String
-    private var file: Int32 = -1
+    /// For `audit.log`, these are `audit-` and `.log`.
+    private let backupPrefix: String
+    private let fileExtension: String
+    /// The file descriptor; -1 while the file is not open.
+    private var descriptor: Int32 = -1
     private var size = 0
     /// Whether the last write left an incomplete line, so that the next write must begin with a newline.
-    private var isTorn = false
+    private var hasPartialLine = false
     private let now: @Sendable () -> Double
 
     package init(_ settings: AuditFileSettings, now: @escaping @Sendable () -> Double = { Timestamp.nowSeconds() }) {
@@ -32,36 +38,36 @@ package struct AuditFile: Sendable {
         folder = slash.map { $0 == settings.path.startIndex ? "/" : String(settings.path[..<$0]) } ?? "."
         let name = slash.map { settings.path[settings.path.index(after: $0)...] } ?? settings.path[...]
         let dot = name.lastIndex(of: ".") ?? name.endIndex
-        stem = String(name[..<dot]) + "-"
-        ending = String(name[dot...])
+        backupPrefix = String(name[..<dot]) + "-"
+        fileExtension = String(name[dot...])
     }
 
-    private var isOutput: Bool { settings.path == "-" }
+    private var isStandardOutput: Bool { settings.path == "-" }
     private var bytesMax: Int { max(1, settings.megabytesMax) << 20 }
 
     package mutating func write(_ line: [UInt8]) throws(Failure) {
-        if file < 0 { try open() }
-        if !isOutput && size > 0 && size + line.count > bytesMax { try rotate() }
-        var rest = (isTorn ? [UInt8(ascii: "\n")] + line : line)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
+        if descriptor < 0 { try open() }
+        if !isStandardOutput && size > 0 && size + line.count > bytesMax { try rotate() }
+        var unwritten = (hasPartialLine ? [UInt8(ascii: "\n")] + line : line)[...]
+        while !unwritten.isEmpty {
+            let count = unwritten.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             if count < 0 && errno == EINTR { continue }
             guard count > 0 else { throw Failure("writing \(settings.path)") }
-            isTorn = count < rest.count
-            rest = rest.dropFirst(count)
+            hasPartialLine = count < unwritten.count
+            unwritten = unwritten.dropFirst(count)
             size += count
         }
     }
 
     private mutating func open() throws(Failure) {
-        if isOutput {
-            file = STDOUT_FILENO
+        if isStandardOutput {
+            descriptor = STDOUT_FILENO
             return
         }
         makeFolder()
         let opened = Glibc.open(settings.path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard opened >= 0 else { throw Failure("opening \(settings.path)") }
-        file = opened
+        descriptor = opened
         size = max(0, Int(lseek(opened, 0, SEEK_END)))
     }
 
@@ -75,42 +81,44 @@ package struct AuditFile: Sendable {
     }
 
     private mutating func rotate() throws(Failure) {
-        close(file)
-        file = -1
+        close(descriptor)
+        descriptor = -1
         let time = Timestamp.microText(now())
+        // Cuts the microseconds to milliseconds, and drops the final `Z`.
         let stamp = String(time.dropLast(4)).map { $0 == ":" ? "-" : String($0) }.joined()
-        guard rename(settings.path, "\(folder)/\(stem)\(stamp)\(ending)") == 0 else {
+        guard rename(settings.path, "\(folder)/\(backupPrefix)\(stamp)\(fileExtension)") == 0 else {
             throw Failure("renaming \(settings.path)")
         }
-        removeOld()
+        removeOldBackups()
         try open()
     }
 
     /// The time in the name of a rotated file.
-    private func time(_ name: String) -> Double? {
-        guard name.hasPrefix(stem), name.hasSuffix(ending), name.utf8.count == stem.utf8.count + ending.utf8.count + 23
+    private func rotationTime(_ name: String) -> Double? {
+        guard name.hasPrefix(backupPrefix), name.hasSuffix(fileExtension), name.utf8.count == backupPrefix.utf8.count + fileExtension.utf8.count + Self.stampLength
         else { return nil }
-        let text = Array(name.dropFirst(stem.count).prefix(23))
-        let clock = text.enumerated().map { place, character in
-            place > 10 && character == "-" ? ":" : String(character)
+        let text = Array(name.dropFirst(backupPrefix.count).prefix(Self.stampLength))
+        let rfc3339 = text.enumerated().map { index, character in
+            index > Self.dateLength && character == "-" ? ":" : String(character)
         }
-        return Timestamp.parse(clock.joined() + "Z")
+        return Timestamp.parse(rfc3339.joined() + "Z")
     }
 
-    private func removeOld() {
+    private func removeOldBackups() {
         guard let handle = opendir(folder) else { return }
         defer { closedir(handle) }
-        var found: [(name: String, time: Double)] = []
+        var backups: [(name: String, time: Double)] = []
         while let entry = readdir(handle) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
                 $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            if let time = time(name) { found.append((name, time)) }
+            if let time = rotationTime(name) { backups.append((name, time)) }
         }
-        let oldest = settings.ageDaysMax > 0 ? now() - Double(settings.ageDaysMax) * 86_400 : -.infinity
-        for (place, old) in found.sorted(by: { $0.time > $1.time }).enumerated()
-        where old.time < oldest || (settings.backupsMax > 0 && place >= settings.backupsMax) {
-            unlink("\(folder)/\(old.name)")
+        let secondsPerDay = 86_400.0
+        let cutoff = settings.ageDaysMax > 0 ? now() - Double(settings.ageDaysMax) * secondsPerDay : -.infinity
+        for (index, backup) in backups.sorted(by: { $0.time > $1.time }).enumerated()
+        where backup.time < cutoff || (settings.backupsMax > 0 && index >= settings.backupsMax) {
+            unlink("\(folder)/\(backup.name)")
         }
     }
 }

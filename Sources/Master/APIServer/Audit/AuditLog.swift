@@ -23,10 +23,10 @@ final class AuditLog: Sendable {
 
     let policy: AuditPolicy
     private let senders: [AuditSender]
-    private let waiters = FairBudget(limit: waitersMax)
+    private let waitingRequests = FairBudget(limit: waitersMax)
     private let reporter: AuditReporter
-    private let events: MetricFamily
-    private let levels: MetricFamily
+    private let eventCounter: MetricFamily
+    private let levelCounter: MetricFamily
 
     init(_ settings: AuditSettings, metrics: MetricsRegistry, group: any EventLoopGroup, logger: Logger) {
         policy = settings.policy
@@ -35,11 +35,11 @@ final class AuditLog: Sendable {
         let eventLoop = group.next()
         senders =
             [
-                settings.file.map { AuditFileBackend($0, reporter).sender(eventLoop) },
-                settings.webhook.map { AuditWebhookBackend($0, group, reporter).sender(eventLoop) }
+                settings.file.map { AuditFileBackend($0, reporter).makeSender(eventLoop) },
+                settings.webhook.map { AuditWebhookBackend($0, group, reporter).makeSender(eventLoop) }
             ].compactMap(\.self)
-        events = metrics.counter("apiserver_audit_event_total", help: "Audit events.")
-        levels = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
+        eventCounter = metrics.counter("apiserver_audit_event_total", help: "Audit events.")
+        levelCounter = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
     }
 
     /// Opens the audit trail of a request. `done` is called, on any thread, as soon as the request may proceed. It gets
@@ -52,14 +52,14 @@ final class AuditLog: Sendable {
         let caller = subject.caller
         if let caller { attributes.user = caller }
         let decision = policy.decision(for: attributes, isKnown: caller != nil)
-        levels.add(1, [decision.level.name])
+        levelCounter.add(1, [decision.level.name])
         if decision.level == .none { return done(nil, nil) }
         var event = AuditEvent(
             level: decision.level, omitsManagedFields: decision.omitsManagedFields, auditID: auditID,
-            uri: request.target, attributes: attributes, isKnown: caller != nil, sources: Self.sources(request),
-            agent: Self.agent(request), receivedAt: receivedAt, stageAt: receivedAt)
+            uri: request.target, attributes: attributes, isAuthenticated: caller != nil, sourceIPs: Self.sourceIPs(request),
+            userAgent: Self.userAgent(request), receivedAt: receivedAt, stageAt: receivedAt)
         if let caller, caller != subject.attributes.user { event.impersonated = subject.attributes.user }
-        if caller == nil { event.status = ["message": .string(Self.attempts(request))] }
+        if caller == nil { event.status = ["message": .string(Self.authenticationFailureMessage(request))] }
         event.annotations = subject.annotations
         begin(AuditTrail(event, decision, self), by: caller ?? .anonymous, done)
     }
@@ -73,13 +73,13 @@ final class AuditLog: Sendable {
             trail.begin { _ in }
             return done(trail, nil)
         }
-        guard waiters.acquire(1, by: user) else {
-            trail.drop()
-            reporter.lost(1, "buffered", "too many requests wait until their events are stored")
-            return done(nil, Shares.refusal)
+        guard waitingRequests.acquire(1, by: user) else {
+            trail.endWithoutEvent()
+            reporter.reportLoss(1, "buffered", "too many requests wait until their events are stored")
+            return done(nil, AccountLimits.tooManyRequests)
         }
-        trail.begin { [waiters] isStored in
-            waiters.release(1, by: user.name)
+        trail.begin { [waitingRequests] isStored in
+            waitingRequests.release(1, by: user.name)
             done(trail, isStored ? nil : Status.internalError("failed to store audit event"))
         }
     }
@@ -87,33 +87,35 @@ final class AuditLog: Sendable {
     /// Passes an event to all backends. `then` is called once the blocking backends have it, or at once if there are
     /// none. Its argument is false if a strict backend has not stored the event.
     func add(_ event: AuditEvent, then: @escaping @Sendable (Bool) -> Void) {
-        events.add()
+        eventCounter.add()
         let record = AuditRecord(event)
-        gather(then) { sender, done in
-            if !sender.add(record, done) { reporter.lost(1, "buffered", "the buffer is full") }
+        sendToAll(then) { sender, done in
+            if !sender.add(record, done) { reporter.reportLoss(1, "buffered", "the buffer is full") }
         }
     }
 
     /// Calls `then` as soon as the blocking backends have room for another event. Used when the policy omits the
     /// current one.
     func waitForRoom(then: @escaping @Sendable (Bool) -> Void) {
-        gather(then) { sender, done in if let done { sender.waitForRoom(done) } }
+        sendToAll(then) { sender, done in if let done { sender.waitForRoom(done) } }
     }
 
-    private func gather(
-        _ then: @escaping @Sendable (Bool) -> Void, _ ask: (AuditSender, (@Sendable (Bool) -> Void)?) -> Void
+    /// Calls `enqueue` for each sender, with a completion callback if the sender is blocking. Calls `then` when all
+    /// those callbacks have run.
+    private func sendToAll(
+        _ then: @escaping @Sendable (Bool) -> Void, _ enqueue: (AuditSender, (@Sendable (Bool) -> Void)?) -> Void
     ) {
-        let count = senders.count { $0.mode != .batch }
-        let answers = AuditAnswers(count, then)
+        let blockingCount = senders.count { $0.mode != .batch }
+        let results = AuditResultCollector(blockingCount, then)
         for sender in senders {
             if sender.mode == .batch {
-                ask(sender, nil)
+                enqueue(sender, nil)
             } else {
                 let isStrict = sender.mode == .strict
-                ask(sender) { answers.take($0 || !isStrict) }
+                enqueue(sender) { results.add($0 || !isStrict) }
             }
         }
-        if count == 0 { then(true) }
+        if blockingCount == 0 { then(true) }
     }
 
     /// Returns when the backends have all events that were added before. The webhook gets a few seconds for them.
@@ -126,28 +128,28 @@ final class AuditLog: Sendable {
 
 // Facts of a request.
 extension AuditLog {
-    private static let agentMax = 1024
+    private static let userAgentLengthMax = 1024
 
-    private static func agent(_ request: HTTPRequest) -> String {
-        let agent = request.header("user-agent") ?? ""
-        return agent.utf8.count <= agentMax ? agent : String(agent.unicodeScalars.prefix(agentMax)) + "...TRUNCATED"
+    private static func userAgent(_ request: HTTPRequest) -> String {
+        let userAgent = request.header("user-agent") ?? ""
+        return userAgent.utf8.count <= userAgentLengthMax ? userAgent : String(userAgent.unicodeScalars.prefix(userAgentLengthMax)) + "...TRUNCATED"
     }
 
     /// The event's `sourceIPs`: the addresses in `X-Forwarded-For` and `X-Real-IP`, then the address of the connection.
     /// A client can forge all but the last.
-    private static func sources(_ request: HTTPRequest) -> [String] {
-        var found = (request.header("x-forwarded-for") ?? "").split(separator: ",").map { part in
+    private static func sourceIPs(_ request: HTTPRequest) -> [String] {
+        var addresses = (request.header("x-forwarded-for") ?? "").split(separator: ",").map { part in
             String(part.filter { $0 != " " })
         }
-        if let real = request.header("x-real-ip"), !found.contains(real) { found.append(real) }
-        found = found.filter { IPAddress($0) != nil }
+        if let realIP = request.header("x-real-ip"), !addresses.contains(realIP) { addresses.append(realIP) }
+        addresses = addresses.filter { IPAddress($0) != nil }
         let peer = request.remoteHost
-        if !peer.isEmpty && found.last != peer { found.append(peer) }
-        return found
+        if !peer.isEmpty && addresses.last != peer { addresses.append(peer) }
+        return addresses
     }
 
     /// The message for a failed authentication. It lists the methods that the client tried.
-    private static func attempts(_ request: HTTPRequest) -> String {
+    private static func authenticationFailureMessage(_ request: HTTPRequest) -> String {
         var methods: [String] = []
         let scheme = (request.header("authorization") ?? "").prefix { $0 != " " }.lowercased()
         if ["basic", "bearer"].contains(scheme) { methods.append(scheme) }

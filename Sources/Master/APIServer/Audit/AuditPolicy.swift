@@ -27,6 +27,7 @@ package enum AuditStage: String, Sendable, CaseIterable {
 /// The decision on one request.
 package struct AuditDecision: Sendable, Equatable {
     package var level = AuditLevel.none
+    /// The stages for which no event is written.
     package var omitted: Set<AuditStage> = []
     package var omitsManagedFields = false
 }
@@ -50,7 +51,8 @@ package struct AuditPolicy: Sendable {
     }
 
     private let rules: [Rule]
-    private let rest: AuditDecision
+    /// The decision for requests that match no rule.
+    private let defaultDecision: AuditDecision
 
     package init(file: JSON) throws(Problem) {
         guard file.kind == "Policy", file.apiVersion == "audit.k8s.io/v1" else {
@@ -59,70 +61,70 @@ package struct AuditPolicy: Sendable {
         var issues = Issues()
         // Unknown fields are ignored, as in Kubernetes.
         FileShape.auditPolicy.check(file, at: .root, refusesUnknown: false, &issues)
-        let usual = Self.stages(file, at: "", &issues)
-        let omits = file["omitManagedFields"] == true
-        rules = file[list: "rules"].enumerated().map { place, rule in
-            Self.rule(rule, usual, omits, at: FieldPath("rules")[place], &issues)
+        let policyOmittedStages = Self.omittedStages(file, at: "", &issues)
+        let policyOmitsManagedFields = file["omitManagedFields"] == true
+        rules = file[list: "rules"].enumerated().map { index, rule in
+            Self.parseRule(rule, policyOmittedStages, policyOmitsManagedFields, at: FieldPath("rules")[index], &issues)
         }
-        rest = AuditDecision(omitted: usual, omitsManagedFields: omits)
+        defaultDecision = AuditDecision(omitted: policyOmittedStages, omitsManagedFields: policyOmitsManagedFields)
         if let first = issues.list.first {
-            let more = issues.list.count - 1
+            let otherCount = issues.list.count - 1
             throw Problem(
-                description: "\(first.field): \(first.message)" + (more > 0 ? " (and \(more) more faults)" : ""))
+                description: "\(first.field): \(first.message)" + (otherCount > 0 ? " (and \(otherCount) more errors)" : ""))
         }
         if rules.isEmpty { throw Problem(description: "rules: a policy needs at least one") }
     }
 
     /// The decision of the first matching rule. `isKnown` says whether the request was authenticated.
     package func decision(for request: RequestAttributes, isKnown: Bool) -> AuditDecision {
-        rules.first { Self.matches($0, request, isKnown: isKnown) }?.decision ?? rest
+        rules.first { Self.matches($0, request, isAuthenticated: isKnown) }?.decision ?? defaultDecision
     }
 }
 
-// Reading.
+// Parsing.
 extension AuditPolicy {
-    private static func texts(_ tree: JSON, _ member: String) -> [String] { tree[list: member].compactMap(\.string) }
+    private static func strings(_ json: JSON, _ member: String) -> [String] { json[list: member].compactMap(\.string) }
 
-    private static func stages(_ tree: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<AuditStage> {
+    private static func omittedStages(_ json: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<AuditStage> {
         Set(
-            texts(tree, "omitStages").enumerated().compactMap { place, text in
+            strings(json, "omitStages").enumerated().compactMap { index, text in
                 let stage = AuditStage(rawValue: text)
                 if stage == nil {
-                    let known = AuditStage.allCases.map(\.rawValue).joined(separator: ",")
-                    issues.invalid(path["omitStages"][place], .string(text), "allowed stages are \(known)")
+                    let allowed = AuditStage.allCases.map(\.rawValue).joined(separator: ",")
+                    issues.invalid(path["omitStages"][index], .string(text), "allowed stages are \(allowed)")
                 }
                 return stage
             })
     }
 
-    private static func rule(
-        _ rule: JSON, _ usual: Set<AuditStage>, _ omits: Bool, at path: FieldPath, _ issues: inout Issues
+    private static func parseRule(
+        _ rule: JSON, _ policyOmittedStages: Set<AuditStage>, _ policyOmitsManagedFields: Bool, at path: FieldPath, _ issues: inout Issues
     ) -> Rule {
-        func list(_ member: String) -> [String] { texts(rule, member) }
+        func list(_ member: String) -> [String] { strings(rule, member) }
         let level = AuditLevel.names.firstIndex(of: rule[text: "level"]).flatMap(AuditLevel.init(rawValue:))
         if level == nil { issues.needOneOf(rule, "level", AuditLevel.names, at: path) }
         let paths = list("nonResourceURLs")
         let namespaces = list("namespaces")
-        for (place, url) in paths.enumerated() {
-            check(url, at: path["nonResourceURLs"][place], &issues)
+        for (index, url) in paths.enumerated() {
+            validateNonResourceURL(url, at: path["nonResourceURLs"][index], &issues)
         }
-        let resources = rule[list: "resources"].enumerated().map { place, group in
-            resourceGroup(group, at: path["resources"][place], &issues)
+        let resources = rule[list: "resources"].enumerated().map { index, group in
+            parseResourceGroup(group, at: path["resources"][index], &issues)
         }
         if !paths.isEmpty && !(resources.isEmpty && namespaces.isEmpty) {
             issues.invalid(
                 path["nonResourceURLs"], rule["nonResourceURLs"],
                 "rules cannot apply to both regular resources and non-resource URLs")
         }
-        let omitted = usual.union(stages(rule, at: path, &issues))
+        let omitted = policyOmittedStages.union(omittedStages(rule, at: path, &issues))
         return Rule(
             users: list("users"), groups: list("userGroups"), verbs: list("verbs"), namespaces: namespaces,
             paths: paths, resources: resources,
             decision: AuditDecision(
-                level: level ?? .none, omitted: omitted, omitsManagedFields: rule["omitManagedFields"]?.bool ?? omits))
+                level: level ?? .none, omitted: omitted, omitsManagedFields: rule["omitManagedFields"]?.bool ?? policyOmitsManagedFields))
     }
 
-    private static func check(_ url: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateNonResourceURL(_ url: String, at path: FieldPath, _ issues: inout Issues) {
         if url == "*" { return }
         if !url.hasPrefix("/") {
             issues.invalid(path, .string(url), "non-resource URL rules must begin with a '/' character")
@@ -132,14 +134,14 @@ extension AuditPolicy {
         }
     }
 
-    private static func resourceGroup(_ tree: JSON, at path: FieldPath, _ issues: inout Issues) -> ResourceGroup {
-        let group = tree[text: "group"]
+    private static func parseResourceGroup(_ json: JSON, at path: FieldPath, _ issues: inout Issues) -> ResourceGroup {
+        let group = json[text: "group"]
         if !group.isEmpty && group != "*" { issues.invalid(path["group"], .string(group), Names.dnsSubdomain(group)) }
-        let resources = texts(tree, "resources")
-        let names = texts(tree, "resourceNames")
+        let resources = strings(json, "resources")
+        let names = strings(json, "resourceNames")
         if resources.isEmpty && !names.isEmpty {
             issues.invalid(
-                path["resourceNames"], tree["resourceNames"], "using resourceNames requires at least one resource")
+                path["resourceNames"], json["resourceNames"], "using resourceNames requires at least one resource")
         }
         return ResourceGroup(group: group, resources: resources, names: names)
     }
@@ -147,9 +149,9 @@ extension AuditPolicy {
 
 // Matching.
 extension AuditPolicy {
-    private static func matches(_ rule: Rule, _ request: RequestAttributes, isKnown: Bool) -> Bool {
-        if !rule.users.isEmpty && !(isKnown && rule.users.contains(request.user.name)) { return false }
-        if !rule.groups.isEmpty && !(isKnown && request.user.groups.contains(where: rule.groups.contains)) {
+    private static func matches(_ rule: Rule, _ request: RequestAttributes, isAuthenticated: Bool) -> Bool {
+        if !rule.users.isEmpty && !(isAuthenticated && rule.users.contains(request.user.name)) { return false }
+        if !rule.groups.isEmpty && !(isAuthenticated && request.user.groups.contains(where: rule.groups.contains)) {
             return false
         }
         if !rule.verbs.isEmpty && !rule.verbs.contains(request.verb) { return false }

@@ -9,7 +9,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         /// Ask again after this many seconds.
         case wait(seconds: Double)
         /// Nothing is to be done until the queue changes.
-        case rest
+        case idle
     }
 
     /// The size limit of the queue. Beyond it, new events are dropped in the mode `batch`, and new requests wait
@@ -22,13 +22,14 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     private let deliveriesMax: Int
     private var entries = CircularBuffer<(entry: Entry, bytes: Int)>()
     private var bytes = 0
-    private var deliveries = 0
+    private var deliveriesInFlight = 0
     /// When the oldest waiting entry was queued.
-    private var waitsSince = 0.0
+    private var oldestQueuedAt = 0.0
     /// The time of the next scheduled check of the queue.
-    private var askedAt: Double?
+    private var nextCheckAt: Double?
+    /// The token bucket of the rate limit; each batch costs one token.
     private var tokens: Double
-    private var tokensAt = 0.0
+    private var tokensRefilledAt = 0.0
     /// Whether the log is shutting down, so that batches are sent at once, whatever their size.
     private var isEnding = false
 
@@ -39,42 +40,43 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
         tokens = Double(delivery.throttle?.burst ?? 0)
     }
 
-    package var isIdle: Bool { entries.isEmpty && deliveries == 0 }
+    package var isIdle: Bool { entries.isEmpty && deliveriesInFlight == 0 }
     package var isFull: Bool { entries.count >= delivery.bufferEventsMax || bytes >= Self.bytesMax }
 
     /// Queues an event. Returns false if there is no room and the event is lost.
     package mutating func add(_ entry: Entry, bytes size: Int, now: Double) -> Bool {
         if delivery.mode == .batch && isFull { return false }
-        if entries.isEmpty { waitsSince = now }
+        if entries.isEmpty { oldestQueuedAt = now }
         entries.append((entry, size))
         bytes += size
         return true
     }
 
+    /// The next step. After `.deliver`, the caller must call `delivered` when the backend has finished the batch.
     package mutating func next(now: Double) -> Step {
-        guard !entries.isEmpty, deliveries < deliveriesMax else { return .rest }
-        if let until = pause(now) {
-            if let askedAt, askedAt <= until, askedAt > now { return .rest }
-            askedAt = until
+        guard !entries.isEmpty, deliveriesInFlight < deliveriesMax else { return .idle }
+        if let until = earliestSendTime(now) {
+            if let nextCheckAt, nextCheckAt <= until, nextCheckAt > now { return .idle }
+            nextCheckAt = until
             return .wait(seconds: until - now)
         }
-        deliveries += 1
-        waitsSince = now
+        deliveriesInFlight += 1
+        oldestQueuedAt = now
         return .deliver(takeBatch())
     }
 
-    package mutating func delivered() { deliveries -= 1 }
+    package mutating func delivered() { deliveriesInFlight -= 1 }
 
     package mutating func end() { isEnding = true }
 
     /// The time until which the next batch must wait; nil if it may be sent now.
-    private mutating func pause(_ now: Double) -> Double? {
+    private mutating func earliestSendTime(_ now: Double) -> Double? {
         guard delivery.mode == .batch, !isEnding else { return nil }
-        let full = waitsSince + delivery.batchWaitSeconds
-        if entries.count < delivery.batchEventsMax && now < full { return full }
+        let batchDeadline = oldestQueuedAt + delivery.batchWaitSeconds
+        if entries.count < delivery.batchEventsMax && now < batchDeadline { return batchDeadline }
         guard let throttle = delivery.throttle else { return nil }
-        tokens = min(Double(throttle.burst), tokens + (now - tokensAt) * throttle.batchesPerSecond)
-        tokensAt = now
+        tokens = min(Double(throttle.burst), tokens + (now - tokensRefilledAt) * throttle.batchesPerSecond)
+        tokensRefilledAt = now
         // Compares with slightly less than one token, to allow for rounding errors.
         guard tokens >= 0.999 else { return now + (1 - tokens) / throttle.batchesPerSecond }
         tokens -= 1
@@ -82,10 +84,10 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     }
 
     private mutating func takeBatch() -> [Entry] {
-        let most = delivery.mode == .batch ? delivery.batchEventsMax : Self.blockingBatchMax
+        let eventsMax = delivery.mode == .batch ? delivery.batchEventsMax : Self.blockingBatchMax
         var batch: [Entry] = []
         var size = 0
-        while batch.count < most, let first = entries.first {
+        while batch.count < eventsMax, let first = entries.first {
             if !batch.isEmpty && size + first.bytes > delivery.batchBytesMax { break }
             size += first.bytes
             batch.append(entries.removeFirst().entry)

@@ -19,22 +19,22 @@ final class AuditSender: Sendable {
 
     private struct State {
         var queue: AuditQueue<AuditEntry>
-        var whenIdle: [@Sendable () -> Void] = []
+        var idleCallbacks: [@Sendable () -> Void] = []
     }
 
     let mode: AuditDelivery.Mode
     /// How long a stopping master waits for this backend; nil to wait until it is done.
-    private let farewellTime: TimeAmount?
+    private let shutdownTimeout: TimeAmount?
     private let state: Mutex<State>
     private let eventLoop: any EventLoop
     private let backend: Backend
 
     init(
-        _ delivery: AuditDelivery, deliveriesMax: Int, farewellTime: TimeAmount? = nil, eventLoop: any EventLoop,
+        _ delivery: AuditDelivery, deliveriesMax: Int, shutdownTimeout: TimeAmount? = nil, eventLoop: any EventLoop,
         backend: @escaping Backend
     ) {
         mode = delivery.mode
-        self.farewellTime = farewellTime
+        self.shutdownTimeout = shutdownTimeout
         state = Mutex(State(queue: AuditQueue(delivery, deliveriesMax: deliveriesMax)))
         self.eventLoop = eventLoop
         self.backend = backend
@@ -44,79 +44,80 @@ final class AuditSender: Sendable {
 
     /// Queues an event. Returns false if the buffer is full and the event is lost.
     func add(_ record: AuditRecord, _ done: (@Sendable (Bool) -> Void)?) -> Bool {
-        let isKept = state.withLock {
+        let isQueued = state.withLock {
             $0.queue.add(AuditEntry(record: record, done: done), bytes: record.bytes, now: Self.now)
         }
-        if isKept { advance() }
-        return isKept
+        if isQueued { sendDueBatches() }
+        return isQueued
     }
 
     /// Calls `then` as soon as the queue has room.
     func waitForRoom(_ then: @escaping @Sendable (Bool) -> Void) {
-        let waits = state.withLock { state in
+        let mustWait = state.withLock { state in
             state.queue.isFull && state.queue.add(AuditEntry(record: nil, done: then), bytes: 0, now: Self.now)
         }
-        if waits { advance() } else { then(true) }
+        if mustWait { sendDueBatches() } else { then(true) }
     }
 
-    private func advance() {
+    private func sendDueBatches() {
         while true {
             switch state.withLock({ $0.queue.next(now: Self.now) }) {
-            case .rest: return
+            case .idle: return
             case .wait(let seconds):
-                eventLoop.scheduleTask(in: .nanoseconds(Int64(seconds * 1e9) + 1000)) { self.advance() }
+                // One extra microsecond, so that rounding cannot make the timer fire too early.
+                eventLoop.scheduleTask(in: .nanoseconds(Int64(seconds * 1e9) + 1000)) { self.sendDueBatches() }
                 return
-            case .deliver(let batch): backend(batch) { self.finished() }
+            case .deliver(let batch): backend(batch) { self.batchFinished() }
             }
         }
     }
 
-    private func finished() {
-        let waiting = state.withLock { state -> [@Sendable () -> Void] in
+    private func batchFinished() {
+        let callbacks = state.withLock { state -> [@Sendable () -> Void] in
             state.queue.delivered()
             guard state.queue.isIdle else { return [] }
-            defer { state.whenIdle = [] }
-            return state.whenIdle
+            defer { state.idleCallbacks = [] }
+            return state.idleCallbacks
         }
-        for done in waiting { done() }
-        advance()
+        for done in callbacks { done() }
+        sendDueBatches()
     }
 
     /// Calls `then` once the backend has every earlier event, or the time limit has passed. Later batches are sent
     /// without delay.
     func flush(_ then: @escaping @Sendable () -> Void) {
-        let once = AuditAnswers(1) { _ in then() }
+        let completion = AuditResultCollector(1) { _ in then() }
         let isIdle = state.withLock { state -> Bool in
             state.queue.end()
-            if !state.queue.isIdle { state.whenIdle.append { once.take(true) } }
+            if !state.queue.isIdle { state.idleCallbacks.append { completion.add(true) } }
             return state.queue.isIdle
         }
-        if isIdle { return once.take(true) }
-        if let farewellTime { eventLoop.scheduleTask(in: farewellTime) { once.take(false) } }
-        advance()
+        if isIdle { return completion.add(true) }
+        if let shutdownTimeout { eventLoop.scheduleTask(in: shutdownTimeout) { completion.add(false) } }
+        sendDueBatches()
     }
 }
 
 /// Collects `count` results, then calls `then` once with whether all succeeded.
-final class AuditAnswers: Sendable {
+final class AuditResultCollector: Sendable {
     private struct State {
-        var missing: Int
-        var isGood = true
+        var pendingCount: Int
+        var succeeded = true
     }
 
     private let state: Mutex<State>
     private let then: @Sendable (Bool) -> Void
 
     init(_ count: Int, _ then: @escaping @Sendable (Bool) -> Void) {
-        state = Mutex(State(missing: count))
+        state = Mutex(State(pendingCount: count))
         self.then = then
     }
 
-    func take(_ isGood: Bool) {
+    func add(_ succeeded: Bool) {
         let outcome = state.withLock { state -> Bool? in
-            state.missing -= 1
-            state.isGood = state.isGood && isGood
-            return state.missing == 0 ? state.isGood : nil
+            state.pendingCount -= 1
+            state.succeeded = state.succeeded && succeeded
+            return state.pendingCount == 0 ? state.succeeded : nil
         }
         if let outcome { then(outcome) }
     }

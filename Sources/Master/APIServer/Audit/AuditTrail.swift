@@ -16,12 +16,12 @@ struct AuditedRequest {
 final class AuditTrail: Sendable {
     private struct State {
         var event: AuditEvent
-        var hasBegun = false
-        var isOver = false
+        var hasResponseStarted = false
+        var isEnded = false
     }
 
     /// Long-running requests. The start of their response gets an event of its own.
-    private static let streams: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
+    private static let streamSubresources: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
 
     private let decision: AuditDecision
     private let log: AuditLog
@@ -37,13 +37,13 @@ final class AuditTrail: Sendable {
     deinit { end() }
 
     /// Ends the trail without writing any event.
-    func drop() { state.withLock { $0.isOver = true } }
+    func endWithoutEvent() { state.withLock { $0.isEnded = true } }
 
     /// Writes the request's first event, unless authentication failed. `then` is called when the request may continue;
     /// its argument is false if it must not.
     func begin(then: @escaping @Sendable (Bool) -> Void) {
-        let isKnown = state.withLock { $0.event.isKnown }
-        let isOmitted = !isKnown || decision.omitted.contains(.received)
+        let isAuthenticated = state.withLock { $0.event.isAuthenticated }
+        let isOmitted = !isAuthenticated || decision.omitted.contains(.received)
         if isOmitted { log.waitForRoom(then: then) } else { write(.received, then: then) }
     }
 
@@ -55,52 +55,52 @@ final class AuditTrail: Sendable {
     }
 
     /// Records the complete response, and calls `send` as soon as the audit mode allows.
-    func answered(
+    func recordResponse(
         _ request: AuditedRequest, _ code: Int, _ contentType: String, _ body: ByteBuffer,
         send: @escaping @Sendable () -> Void
     ) {
-        let answer = AuditBody(bytes: body, contentType: contentType, schema: request.schema)
+        let responseBody = AuditBody(bytes: body, contentType: contentType, schema: request.schema)
         state.withLock { state in
-            if decision.level == .requestResponse { state.event.response = limited(answer, &state.event) }
+            if decision.level == .requestResponse { state.event.response = limitingSize(responseBody, &state.event) }
         }
-        began(request, code)
+        recordResponseStart(request, code)
         end(then: send)
     }
 
     /// Stores the Status of the response, which is recorded at every audit level.
-    func take(status: JSON) { state.withLock { $0.event.status = status } }
+    func record(status: JSON) { state.withLock { $0.event.status = status } }
 
     /// Records a request that was rejected before it had an exchange. `send` sends the error response.
-    func refused(_ error: StatusError, send: @escaping @Sendable () -> Void) {
-        let isKnown = state.withLock { state in
+    func recordRefusal(_ error: StatusError, send: @escaping @Sendable () -> Void) {
+        let isAuthenticated = state.withLock { state in
             state.event.code = error.code
-            if state.event.isKnown { state.event.status = error.status }
-            return state.event.isKnown
+            if state.event.isAuthenticated { state.event.status = error.status }
+            return state.event.isAuthenticated
         }
-        if isKnown { return end(then: send) }
+        if isAuthenticated { return end(then: send) }
         // A request that failed authentication gets only a `ResponseStarted` event.
-        state.withLock { $0.isOver = true }
+        state.withLock { $0.isEnded = true }
         write(.started) { _ in send() }
     }
 
     /// Records that the response headers are being sent. Watches and streams get a `ResponseStarted` event.
-    func began(_ request: AuditedRequest, _ code: Int) {
-        note(request)
+    func recordResponseStart(_ request: AuditedRequest, _ code: Int) {
+        keepRequestBody(request)
         let isFirst = state.withLock { state -> Bool in
             state.event.code = code
-            defer { state.hasBegun = true }
-            return !state.hasBegun
+            defer { state.hasResponseStarted = true }
+            return !state.hasResponseStarted
         }
         let attributes = request.attributes
-        if isFirst, attributes.verb == "watch" || Self.streams.contains(attributes.subresource) { write(.started) }
+        if isFirst, attributes.verb == "watch" || Self.streamSubresources.contains(attributes.subresource) { write(.started) }
     }
 
     /// Ends the trail: the response is complete, or the client has disconnected. Only the first call has an effect.
     /// `status` is the code that was sent, or nil if there was no response.
     func end(status: Int? = nil, then: @escaping @Sendable () -> Void = {}) {
         let isFirst = state.withLock { state -> Bool in
-            guard !state.isOver else { return false }
-            state.isOver = true
+            guard !state.isEnded else { return false }
+            state.isEnded = true
             if state.event.code == 0, let status { state.event.code = status }
             if state.event.code == 0 {
                 state.event.code = 200
@@ -112,22 +112,23 @@ final class AuditTrail: Sendable {
     }
 
     /// Ends the trail when the response is complete, whichever handler sends it.
-    func follow(_ response: HTTPResponseWriter) {
+    func endOnClose(_ response: HTTPResponseWriter) {
         response.onClose { [weak response] in self.end(status: response?.status) }
     }
 
     /// Keeps the request's body if the audit level includes it. Also keeps it for a create or update, because the
     /// event's `objectRef` is completed from the body.
-    private func note(_ request: AuditedRequest) {
-        let sent = request.request
-        let isNamed = !["create", "update"].contains(request.attributes.verb)
-        if sent.body.readableBytes == 0 || (decision.level < .request && isNamed) { return }
+    private func keepRequestBody(_ request: AuditedRequest) {
+        let httpRequest = request.request
+        let needsBodyForObjectRef = ["create", "update"].contains(request.attributes.verb)
+        if httpRequest.body.readableBytes == 0 || (decision.level < .request && !needsBodyForObjectRef) { return }
         let body = AuditBody(
-            bytes: sent.body, contentType: sent.header("content-type"), schema: request.schema)
-        state.withLock { $0.event.request = limited(body, &$0.event) }
+            bytes: httpRequest.body, contentType: httpRequest.header("content-type"), schema: request.schema)
+        state.withLock { $0.event.request = limitingSize(body, &$0.event) }
     }
 
-    private func limited(_ body: AuditBody, _ event: inout AuditEvent) -> AuditBody? {
+    /// Returns the body, or nil if it is too large; the event is then marked as truncated.
+    private func limitingSize(_ body: AuditBody, _ event: inout AuditEvent) -> AuditBody? {
         if body.bytes.readableBytes <= AuditBody.bytesMax { return body }
         event.annotations["audit.k8s.io/truncated"] = "true"
         return nil

@@ -14,42 +14,42 @@ package final class Catalogue: Sendable {
     /// The API versions that aggregated API servers serve.
     let remote: [RemoteVersion]
     private let version: String
-    private let older: OpenAPIv2Base
+    private let v2Base: OpenAPIv2Base
     private let documents = Mutex(Documents())
 
-    /// `version` is the server version that the documents show. `older` is the previous catalogue's OpenAPI v2 cache,
-    /// which is reused if it fits.
+    /// `version` is the server version that the documents show. `v2Base` is the previous catalogue's OpenAPI v2 cache,
+    /// which is reused if the built-in resources are the same.
     init(
-        _ schema: SchemaTable, version: String, remote: [RemoteVersion] = [], older: OpenAPIv2Base? = nil
+        _ schema: SchemaTable, version: String, remote: [RemoteVersion] = [], v2Base: OpenAPIv2Base? = nil
     ) {
         self.schema = schema
         self.remote = remote
         self.version = version
-        self.older = older.flatMap { $0.fits(schema) ? $0 : nil } ?? OpenAPIv2Base(schema, version: version)
+        self.v2Base = v2Base.flatMap { $0.isValid(for: schema) ? $0 : nil } ?? OpenAPIv2Base(schema, version: version)
     }
 
     var discovery: Discovery {
         documents.withLock { documents in
-            let made = documents.discovery ?? Discovery(schema.served, remote: remote)
-            documents.discovery = made
-            return made
+            let document = documents.discovery ?? Discovery(schema.served, remote: remote)
+            documents.discovery = document
+            return document
         }
     }
 
     var openAPI: OpenAPI {
         documents.withLock { documents in
-            let made =
-                documents.openAPI ?? OpenAPI(schema, version: version, remote: remote, older: older)
-            documents.openAPI = made
-            return made
+            let document =
+                documents.openAPI ?? OpenAPI(schema, version: version, remote: remote, v2Base: v2Base)
+            documents.openAPI = document
+            return document
         }
     }
 
-    func next(_ schema: SchemaTable) -> Catalogue {
-        Catalogue(schema, version: version, remote: remote, older: older)
+    func replacing(_ schema: SchemaTable) -> Catalogue {
+        Catalogue(schema, version: version, remote: remote, v2Base: v2Base)
     }
 
-    func next(remote: [RemoteVersion]) -> Catalogue {
-        Catalogue(schema, version: version, remote: remote, older: older)
+    func replacing(remote: [RemoteVersion]) -> Catalogue {
+        Catalogue(schema, version: version, remote: remote, v2Base: v2Base)
     }
 }

@@ -19,7 +19,7 @@ package struct InProcessClient: ObjectClient {
     package var fence: Term?
     /// The field manager name of the master's controllers.
     static let fieldManager = "kube-controller-manager"
-    private static let partBytesMax = 1 << 20
+    private static let pageBytesMax = 1 << 20
 
     package func fenced(by term: Term?) -> InProcessClient {
         var client = self
@@ -36,22 +36,24 @@ package struct InProcessClient: ObjectClient {
         return resource
     }
 
-    private func call(
-        _ verb: String, _ name: GroupVersionResource, _ namespace: String?, _ object: String,
+    /// Builds the `WriteCall` that an HTTP request with this verb and path would have. `objectName` is empty for a
+    /// collection.
+    private func makeCall(
+        _ verb: String, _ gvr: GroupVersionResource, _ namespace: String?, _ objectName: String,
         _ subresource: String? = nil
     ) throws(StatusError) -> WriteCall {
-        let resource = try resource(name)
+        let resource = try resource(gvr)
         let scope = resource.isNamespaced ? namespace : nil
         if resource.isNamespaced && (scope ?? "").isEmpty {
             throw Status.badRequest("an empty namespace may not be set during \(verb)")
         }
         let attributes = RequestAttributes(
-            user: user, verb: verb, isResourceRequest: true, group: name.group, version: name.version,
-            resource: name.resource,
-            subresource: subresource ?? "", namespace: scope ?? (name == .namespaces ? object : ""), name: object,
-            path: name.path(namespace: scope, name: object.isEmpty ? nil : object, subresource: subresource))
+            user: user, verb: verb, isResourceRequest: true, group: gvr.group, version: gvr.version,
+            resource: gvr.resource,
+            subresource: subresource ?? "", namespace: scope ?? (gvr == .namespaces ? objectName : ""), name: objectName,
+            path: gvr.path(namespace: scope, name: objectName.isEmpty ? nil : objectName, subresource: subresource))
         return WriteCall(
-            attributes: attributes, resource: resource, namespace: scope, name: object, subresource: subresource ?? "",
+            attributes: attributes, resource: resource, namespace: scope, name: objectName, subresource: subresource ?? "",
             fieldManager: Self.fieldManager, fence: fence)
     }
 
@@ -63,14 +65,14 @@ package struct InProcessClient: ObjectClient {
         let schema = try self.resource(resource)
         let key = StoreKey.object(resource, namespace: schema.isNamespaced ? namespace : nil, name: name)
         let read = try await objects.store.read(.linearizable)
-        if let found = read.view.get(key), found.isEncrypted { throw Refusals.unreadable(found, read.view.opener) }
-        guard let found = read.view.get(key),
-            let tree = StoredObject(found.value, revision: found.modRevision)?.tree(
-                objects.storedVersion(of: found, schema, read.view))
+        if let kv = read.view.get(key), kv.isEncrypted { throw Refusals.unreadable(kv, read.view.opener) }
+        guard let kv = read.view.get(key),
+            let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(
+                objects.storedVersion(of: kv, schema, read.view))
         else {
             throw Status.notFound(resource, name)
         }
-        return tree
+        return json
     }
 
     /// Gets an object or its subresource in the requested version, calling the conversion webhook if necessary. The
@@ -79,13 +81,13 @@ package struct InProcessClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
     ) async throws(StatusError) -> JSON {
-        let call = try call("get", resource, namespace, name, subresource)
+        let call = try makeCall("get", resource, namespace, name, subresource)
         if let subresource, call.resource.subresource(subresource)?.verbs.contains("get") != true {
             throw Status.unknownResource()
         }
         let view = try await objects.store.read(.linearizable).view
-        try await objects.prepare(call, view)
-        guard let kv = view.get(call.key), let object = try objects.current(kv, call) else {
+        try await objects.convertStoredObject(call, view)
+        guard let kv = view.get(call.key), let object = try objects.storedObject(kv, call) else {
             throw Status.notFound(resource, name)
         }
         return subresource == "scale" ? Scale.of(object, call.resource) : object
@@ -102,12 +104,12 @@ package struct InProcessClient: ObjectClient {
         var scan = ListScan(read.view, schema, schema.isNamespaced ? namespace : nil, query.filter)
         scan.limit = query.effectiveLimit
         // Paginated lists use small pages, because parsed objects take several times the memory of their JSON.
-        if scan.limit > 0 { scan.bytesMax = Self.partBytesMax }
+        if scan.limit > 0 { scan.bytesMax = Self.pageBytesMax }
         scan.after = query.continueToken?.after ?? []
-        let found = try scan.run()
-        let token = found.next.map { ContinueToken(revision: read.view.revision, after: $0).encoded } ?? ""
+        let page = try scan.run()
+        let token = page.next.map { ContinueToken(revision: read.view.revision, after: $0).encoded } ?? ""
         return ObjectList(
-            items: found.objects.map { $0.tree(schema) }, resourceVersion: "\(read.view.revision)",
+            items: page.objects.map { $0.tree(schema) }, resourceVersion: "\(read.view.revision)",
             continueToken: token)
     }
 
@@ -150,15 +152,15 @@ package struct InProcessClient: ObjectClient {
     }
 
     package func requestBookmarks() async throws(StatusError) -> String {
-        let present = try await objects.store.read(.linearizable).view.revision
-        feed.requestBookmarks(at: present)
-        return "\(present)"
+        let currentRevision = try await objects.store.read(.linearizable).view.revision
+        feed.requestBookmarks(at: currentRevision)
+        return "\(currentRevision)"
     }
 
     package func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        var call = try call("create", resource, namespace, name ?? "", subresource)
+        var call = try makeCall("create", resource, namespace, name ?? "", subresource)
         if let subresource {
             call.name = name ?? object.name
             return try await objects.post(call, subresource: subresource, object).object
@@ -175,7 +177,7 @@ package struct InProcessClient: ObjectClient {
     package func update(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        let call = try call("update", resource, namespace, name, subresource)
+        let call = try makeCall("update", resource, namespace, name, subresource)
         let decoder = BodyDecoder(schema: objects.schema)
         let raw = BodyDecoder.Raw(tree: decoder.sortingFreeForm(object, call.resource.kind))
         return try await objects.replace(call, raw, decoder).object
@@ -185,10 +187,10 @@ package struct InProcessClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        let given = try call("patch", resource, namespace, name, subresource)
+        let requestedCall = try makeCall("patch", resource, namespace, name, subresource)
         // Patches in the stored version, which needs no conversion webhook: controllers patch metadata, which is the
         // same in all versions. Only the scale subresource depends on the version.
-        let call = subresource == "scale" ? given : objects.inStoredVersion(given, objects.store.view())
+        let call = subresource == "scale" ? requestedCall : objects.inStoredVersion(requestedCall, objects.store.view())
         return try await objects.patch(call, type, patch, BodyDecoder(schema: objects.schema)).object
     }
 
@@ -197,13 +199,13 @@ package struct InProcessClient: ObjectClient {
     )
         async throws(StatusError)
     {
-        _ = try await objects.delete(try call("delete", resource, namespace, name), Removal(options))
+        _ = try await objects.delete(try makeCall("delete", resource, namespace, name), Removal(options))
     }
 
     package func deleteCollection(
         _ resource: GroupVersionResource, namespace: String?, _ list: ListOptions, _ options: DeleteOptions
     ) async throws(StatusError) {
-        let call = try call("deletecollection", resource, namespace, "")
+        let call = try makeCall("deletecollection", resource, namespace, "")
         let query = try Self.query(call.resource, list, isWatch: false)
         _ = try await objects.deleteCollection(call, query, Removal(options))
     }

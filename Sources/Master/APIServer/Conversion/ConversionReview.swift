@@ -14,11 +14,11 @@ struct ConversionReview {
     private let originals: [JSON]
     private static let group = "apiextensions.k8s.io"
 
-    /// All `originals` have the same version. `known`: the review versions that the webhook supports, in its order of
-    /// preference.
-    init(_ originals: [JSON], to target: GroupVersionKind, uid: String, known: [String]) throws(StatusError) {
-        guard let version = known.first(where: { $0 == "v1" || $0 == "v1beta1" }) else {
-            throw Self.refusal("no supported conversion review versions")
+    /// All `originals` have the same version. `supportedVersions`: the review versions that the webhook supports, in
+    /// its order of preference.
+    init(_ originals: [JSON], to target: GroupVersionKind, uid: String, supportedVersions: [String]) throws(StatusError) {
+        guard let version = supportedVersions.first(where: { $0 == "v1" || $0 == "v1beta1" }) else {
+            throw Self.conversionError("no supported conversion review versions")
         }
         self.target = target
         self.uid = uid
@@ -28,12 +28,12 @@ struct ConversionReview {
     }
 
     /// Builds a conversion error. As in Kubernetes, the Status has an empty `reason`.
-    static func refusal(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
+    static func conversionError(_ message: String) -> StatusError { Status.failure("", message, code: 500) }
 
     /// An error that begins `conversion webhook for G/V, Kind=K`.
-    func failure(_ what: String) -> StatusError {
+    func failure(_ detail: String) -> StatusError {
         let first = originals.first ?? [:]
-        return Self.refusal("conversion webhook for \(first.apiVersion), Kind=\(first.kind) \(what)")
+        return Self.conversionError("conversion webhook for \(first.apiVersion), Kind=\(first.kind) \(detail)")
     }
 
     var body: JSON {
@@ -46,16 +46,16 @@ struct ConversionReview {
     }
 
     /// Reads the converted objects from the webhook's answer, in the order of the originals.
-    func objects(in answer: JSON) throws(StatusError) -> [JSON] {
-        if version == "v1" && (answer.apiVersion != "\(Self.group)/v1" || answer.kind != "ConversionReview") {
+    func objects(in review: JSON) throws(StatusError) -> [JSON] {
+        if version == "v1" && (review.apiVersion != "\(Self.group)/v1" || review.kind != "ConversionReview") {
             throw failure(
                 "failed: expected webhook response of \(Self.group)/v1, Kind=ConversionReview, "
-                    + "got \(answer.apiVersion), Kind=\(answer.kind)")
+                    + "got \(review.apiVersion), Kind=\(review.kind)")
         }
-        guard let response = answer["response"], !response.isNull else { throw failure("failed: no response provided") }
-        let found = response["uid"]?.string ?? ""
-        if version == "v1" && found != uid {
-            throw failure("failed: expected response.uid=\(Go.quote(uid)), got \(Go.quote(found))")
+        guard let response = review["response"], !response.isNull else { throw failure("failed: no response provided") }
+        let responseUID = response["uid"]?.string ?? ""
+        if version == "v1" && responseUID != uid {
+            throw failure("failed: expected response.uid=\(Go.quote(uid)), got \(Go.quote(responseUID))")
         }
         let status = response["result", "status"]?.string ?? ""
         if status != "Success" {
@@ -69,27 +69,27 @@ struct ConversionReview {
         }
         var objects: [JSON] = []
         objects.reserveCapacity(converted.count)
-        for (index, object) in converted.enumerated() { objects.append(try checked(object, at: index)) }
+        for (index, object) in converted.enumerated() { objects.append(try validated(object, at: index)) }
         return objects
     }
 
-    private func checked(_ object: JSON, at index: Int) throws(StatusError) -> JSON {
+    private func validated(_ object: JSON, at index: Int) throws(StatusError) -> JSON {
         let original = originals[index]
-        let place = isList ? "converted object at index \(index)" : "object"
+        let subject = isList ? "converted object at index \(index)" : "object"
         if object.apiVersion != target.apiVersion {
-            let first = isList ? place : "object at index 0"
+            let versionSubject = isList ? subject : "object at index 0"
             throw failure(
-                "returned invalid \(first): invalid groupVersion (expected \(target.apiVersion), "
+                "returned invalid \(versionSubject): invalid groupVersion (expected \(target.apiVersion), "
                     + "received \(object.apiVersion))")
         }
-        let pairs = [
+        let identityFields = [
             ("kind", original.kind, object.kind), ("name", original.name, object.name),
             ("namespace", original.namespace, object.namespace), ("UID", original.uid, object.uid)
         ]
-        for (what, old, new) in pairs where old != new {
-            throw failure("returned invalid \(place): must have the same \(what): \(old) != \(new)")
+        for (field, old, new) in identityFields where old != new {
+            throw failure("returned invalid \(subject): must have the same \(field): \(old) != \(new)")
         }
-        do throws(MetadataProblem) { return try Self.restored(object, original) } catch {
+        do throws(MetadataProblem) { return try Self.restoringMetadata(object, original) } catch {
             throw failure("returned invalid metadata\(isList ? " in object at index \(index)" : ""): \(error.text)")
         }
     }
@@ -97,16 +97,16 @@ struct ConversionReview {
     private struct MetadataProblem: Error { var text: String }
 
     /// The object with the metadata of its original, except for labels and annotations.
-    private static func restored(_ object: JSON, _ original: JSON) throws(MetadataProblem) -> JSON {
-        guard let given = object["metadata"] else {
+    private static func restoringMetadata(_ object: JSON, _ original: JSON) throws(MetadataProblem) -> JSON {
+        guard let convertedMetadata = object["metadata"] else {
             throw MetadataProblem(text: "missing metadata in converted object")
         }
-        guard case .object = given else {
-            throw MetadataProblem(text: "invalid metadata of type \(Go.jsonType(given)) in converted object")
+        guard case .object = convertedMetadata else {
+            throw MetadataProblem(text: "invalid metadata of type \(Go.jsonType(convertedMetadata)) in converted object")
         }
         var metadata = original["metadata"] ?? [:]
         for name in ["labels", "annotations"] {
-            guard let value = given[name], !value.isNull else {
+            guard let value = convertedMetadata[name], !value.isNull else {
                 metadata[name] = nil
                 continue
             }
@@ -119,7 +119,7 @@ struct ConversionReview {
                 throw MetadataProblem(
                     text: "metadata.\(name)[\(member.key)] must be a string, but is \(type) in converted object")
             }
-            if value != metadata[name] { try check(value, name) }
+            if value != metadata[name] { try validateLabelsOrAnnotations(value, name) }
             metadata[name] = value
         }
         var result = object
@@ -127,7 +127,7 @@ struct ConversionReview {
         return result
     }
 
-    private static func check(_ value: JSON, _ name: String) throws(MetadataProblem) {
+    private static func validateLabelsOrAnnotations(_ value: JSON, _ name: String) throws(MetadataProblem) {
         var issues = Issues()
         if name == "labels" {
             Metadata.labels(value, at: "metadata.labels", &issues)
@@ -135,7 +135,7 @@ struct ConversionReview {
             Metadata.annotations(value, at: "metadata.annotation", &issues)
         }
         guard !issues.list.isEmpty else { return }
-        let texts = issues.list.map { "\($0.field): \($0.message)" }
-        throw MetadataProblem(text: texts.count == 1 ? texts[0] : "[\(texts.joined(separator: ", "))]")
+        let messages = issues.list.map { "\($0.field): \($0.message)" }
+        throw MetadataProblem(text: messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]")
     }
 }

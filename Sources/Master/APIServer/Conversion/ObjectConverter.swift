@@ -23,28 +23,29 @@ final class ObjectConverter: Sendable {
     static let answerBytesMax = 64 << 20
     static let timeout: TimeAmount = .seconds(30)
 
-    private typealias Name = ConvertedObjects.Name
-    private typealias Outcome = Result<[Form: StoredObject], StatusError>
+    private typealias CacheKey = ConversionCache.CacheKey
+    private typealias Outcome = Result<[ConversionKey: StoredObject], StatusError>
 
     /// An object at one revision in one version. A watch event contains two revisions of an object.
-    private struct Form: Hashable {
-        var name: Name
+    private struct ConversionKey: Hashable {
+        var cacheKey: CacheKey
         var revision: Revision
 
         init(_ item: StoredItem, _ version: String) {
-            name = Name(key: item.key, version: version)
+            cacheKey = CacheKey(key: item.key, version: version)
             revision = item.stored.revision
         }
     }
 
     /// A conversion that is in progress.
-    private struct Running {
+    private struct InFlight {
+        /// Identifies the state of the CRD under which the conversion was started.
         var edition: String
-        var work: Task<Outcome, Never>
+        var task: Task<Outcome, Never>
     }
     private struct State {
-        var known = ConvertedObjects()
-        var running: [Form: Running] = [:]
+        var cache = ConversionCache()
+        var inFlight: [ConversionKey: InFlight] = [:]
     }
 
     private let state = Mutex(State())
@@ -61,10 +62,10 @@ final class ObjectConverter: Sendable {
 
     /// Returns the object in the version of `resource` if no conversion is needed or the result is cached; otherwise
     /// nil.
-    func known(_ item: StoredItem, as resource: ResourceSchema) -> StoredObject? {
+    func cached(_ item: StoredItem, as resource: ResourceSchema) -> StoredObject? {
         guard Self.isNeeded(item.stored, resource), let traits = resource.custom?.traits else { return item.stored }
         return state.withLock {
-            $0.known.find(Name(key: item.key, version: traits.version), item.stored.revision, edition: traits.edition)
+            $0.cache.find(CacheKey(key: item.key, version: traits.version), item.stored.revision, edition: traits.edition)
         }
     }
 
@@ -74,30 +75,30 @@ final class ObjectConverter: Sendable {
         _ items: [StoredItem], to resource: ResourceSchema, _ schema: SchemaTable, _ view: KVView
     ) async throws(StatusError) -> [StoredObject] {
         guard let traits = resource.custom?.traits, traits.webhook != nil else { return items.map(\.stored) }
-        var found: [Form: StoredObject] = [:]
-        var others: [Task<Outcome, Never>] = []
-        var mine: Task<Outcome, Never>?
+        var convertedByKey: [ConversionKey: StoredObject] = [:]
+        var sharedTasks: [Task<Outcome, Never>] = []
+        var ownTask: Task<Outcome, Never>?
         state.withLock { state in
             var missing: [StoredItem] = []
             for item in items where Self.isNeeded(item.stored, resource) {
-                let form = Form(item, traits.version)
-                if let known = state.known.find(form.name, form.revision, edition: traits.edition) {
-                    found[form] = known
-                } else if let running = state.running[form], running.edition == traits.edition {
-                    if !others.contains(running.work) { others.append(running.work) }
+                let conversionKey = ConversionKey(item, traits.version)
+                if let cached = state.cache.find(conversionKey.cacheKey, conversionKey.revision, edition: traits.edition) {
+                    convertedByKey[conversionKey] = cached
+                } else if let inFlight = state.inFlight[conversionKey], inFlight.edition == traits.edition {
+                    if !sharedTasks.contains(inFlight.task) { sharedTasks.append(inFlight.task) }
                 } else {
                     missing.append(item)
                 }
             }
             if missing.isEmpty { return }
-            let work = start(missing, resource, schema, view)
+            let task = startConversion(missing, resource, schema, view)
             for item in missing {
-                state.running[Form(item, traits.version)] = Running(edition: traits.edition, work: work)
+                state.inFlight[ConversionKey(item, traits.version)] = InFlight(edition: traits.edition, task: task)
             }
-            mine = work
+            ownTask = task
         }
-        for work in others + [mine].compactMap({ $0 }) {
-            found.merge(try await work.value.get()) { _, new in new }
+        for task in sharedTasks + [ownTask].compactMap({ $0 }) {
+            convertedByKey.merge(try await task.value.get()) { _, new in new }
         }
         var result: [StoredObject] = []
         result.reserveCapacity(items.count)
@@ -106,7 +107,7 @@ final class ObjectConverter: Sendable {
                 result.append(item.stored)
                 continue
             }
-            guard let converted = found[Form(item, traits.version)] else {
+            guard let converted = convertedByKey[ConversionKey(item, traits.version)] else {
                 throw Status.internalError("the conversion of an object is missing")
             }
             result.append(converted)
@@ -114,81 +115,82 @@ final class ObjectConverter: Sendable {
         return result
     }
 
-    private func start(
+    private func startConversion(
         _ items: [StoredItem], _ resource: ResourceSchema, _ schema: SchemaTable, _ view: KVView
     ) -> Task<Outcome, Never> {
         Task {
-            var made: [Form: StoredObject] = [:]
+            var results: [ConversionKey: StoredObject] = [:]
             var outcome: Outcome = .success([:])
             do throws(StatusError) {
-                for part in Self.parts(items) { made.merge(try await call(part, resource, schema, view)) { $1 } }
-                outcome = .success(made)
+                for batch in Self.batches(items) { results.merge(try await convertBatch(batch, resource, schema, view)) { $1 } }
+                outcome = .success(results)
             } catch {
                 outcome = .failure(error)
             }
-            end(items, resource, made)
+            finishConversion(items, resource, results)
             return outcome
         }
     }
 
-    private func end(_ items: [StoredItem], _ resource: ResourceSchema, _ made: [Form: StoredObject]) {
+    /// Caches the results, and removes the objects from the conversions in flight.
+    private func finishConversion(_ items: [StoredItem], _ resource: ResourceSchema, _ results: [ConversionKey: StoredObject]) {
         guard let traits = resource.custom?.traits else { return }
         state.withLock { state in
             for item in items {
-                let form = Form(item, traits.version)
-                if let object = made[form] { state.known.put(form.name, object, edition: traits.edition) }
-                if state.running[form]?.edition == traits.edition { state.running[form] = nil }
+                let conversionKey = ConversionKey(item, traits.version)
+                if let object = results[conversionKey] { state.cache.put(conversionKey.cacheKey, object, edition: traits.edition) }
+                if state.inFlight[conversionKey]?.edition == traits.edition { state.inFlight[conversionKey] = nil }
             }
         }
     }
 
-    /// Splits the objects into one part per webhook call. A part has one stored version and stays within the call
+    /// Splits the objects into one batch per webhook call. A batch has one stored version and stays within the call
     /// limits.
-    private static func parts(_ items: [StoredItem]) -> [[StoredItem]] {
-        var parts: [[StoredItem]] = []
+    private static func batches(_ items: [StoredItem]) -> [[StoredItem]] {
+        var batches: [[StoredItem]] = []
         for (_, group) in Dictionary(grouping: items, by: \.stored.version).sorted(by: { $0.key < $1.key }) {
-            var part: [StoredItem] = []
+            var batch: [StoredItem] = []
             var bytes = 0
             for item in group {
-                if !part.isEmpty, part.count == callObjectsMax || bytes + item.stored.bytes.count > callBytesMax {
-                    parts.append(part)
-                    part = []
+                if !batch.isEmpty, batch.count == callObjectsMax || bytes + item.stored.bytes.count > callBytesMax {
+                    batches.append(batch)
+                    batch = []
                     bytes = 0
                 }
-                part.append(item)
+                batch.append(item)
                 bytes += item.stored.bytes.count
             }
-            parts.append(part)
+            batches.append(batch)
         }
-        return parts
+        return batches
     }
 }
 
 // Calls to the webhook.
 extension ObjectConverter {
     /// Converts objects that are stored in one version.
-    private func call(
+    private func convertBatch(
         _ items: [StoredItem], _ resource: ResourceSchema, _ schema: SchemaTable, _ view: KVView
-    ) async throws(StatusError) -> [Form: StoredObject] {
+    ) async throws(StatusError) -> [ConversionKey: StoredObject] {
         guard let traits = resource.custom?.traits, let first = items.first else { return [:] }
         let name = GroupVersionResource(resource.group, traits.version(of: first.stored), resource.plural)
         guard let stored = schema.resource(name) else {
-            throw ConversionReview.refusal("request to convert CR from an invalid group/version: \(name.apiVersion)")
+            throw ConversionReview.conversionError("request to convert CR from an invalid group/version: \(name.apiVersion)")
         }
         var originals: [JSON] = []
         for item in items {
-            guard let tree = item.stored.tree(stored) else { throw Status.internalError("a stored object is damaged") }
-            originals.append(tree)
+            guard let json = item.stored.tree(stored) else { throw Status.internalError("a stored object is damaged") }
+            originals.append(json)
         }
         let objects = try await convert(originals, to: resource, view)
-        var made: [Form: StoredObject] = [:]
+        var results: [ConversionKey: StoredObject] = [:]
         for (item, object) in zip(items, objects) {
             let value = StoredObject.encode(object, version: traits.version)
             guard var converted = StoredObject(value, revision: item.stored.revision) else { continue }
             converted.isConverted = true
-            made[Form(item, traits.version)] = converted
+            results[ConversionKey(item, traits.version)] = converted
         }
-        return made
+        return results
     }
 
     /// Lets the webhook convert the objects, which all have one version, to the version of `resource`.
@@ -197,18 +199,18 @@ extension ObjectConverter {
     ) async throws(StatusError) -> [JSON] {
         guard let custom = resource.custom, let webhook = custom.traits.webhook else { return originals }
         let review = try ConversionReview(
-            originals, to: resource.kind, uid: Identity.uid(), known: webhook.reviewVersions)
+            originals, to: resource.kind, uid: Identity.uid(), supportedVersions: webhook.reviewVersions)
         guard let webhooks else { throw review.failure("failed: this server calls no webhooks") }
-        let answer: JSON
+        let response: JSON
         do throws(WebhookFailure) {
-            answer = try await webhooks.post(
+            response = try await webhooks.post(
                 Wire.buffer(review.body), to: try WebhookURL(WebhookPlace(webhook.client)),
                 answerBytesMax: Self.answerBytesMax, timeout: Self.timeout, view)
         } catch {
             throw review.failure("failed: \(error.message)")
         }
         let schema = custom.schema
-        return try review.objects(in: answer).map { object in
+        return try review.objects(in: response).map { object in
             var normalizer = ObjectNormalizer(nil, fillsDefaults: false)
             return normalizer.normalize(object, schema)
         }

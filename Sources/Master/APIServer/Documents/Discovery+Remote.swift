@@ -11,43 +11,45 @@ extension Discovery {
     static func ordered(_ groups: [Group], _ served: [ResourceSchema], _ remote: [RemoteVersion]) -> [Group] {
         if remote.isEmpty { return groups }
         let builtIn = Set(served.filter { $0.custom == nil }.map(\.group))
-        var all = groups
-        for other in remote.sorted(by: {
+        var merged = groups
+        for remoteVersion in remote.sorted(by: {
             ($0.versionPriority, VersionOrder.rank($0.version)) > ($1.versionPriority, VersionOrder.rank($1.version))
         }) {
-            if let at = all.firstIndex(where: { $0.name == other.group }) {
-                if !all[at].versions.contains(other.version) { all[at].versions.append(other.version) }
+            if let index = merged.firstIndex(where: { $0.name == remoteVersion.group }) {
+                if !merged[index].versions.contains(remoteVersion.version) { merged[index].versions.append(remoteVersion.version) }
             } else {
-                all.append(Group(name: other.group, versions: [other.version]))
+                merged.append(Group(name: remoteVersion.group, versions: [remoteVersion.version]))
             }
         }
         func priority(_ group: Group) -> Int64 {
             if builtIn.contains(group.name) { return .max }
-            let given = remote.filter { $0.group == group.name }.map(\.groupPriority).max()
-            return given ?? LocalAPIServices.customPriority.group
+            let highest = remote.filter { $0.group == group.name }.map(\.groupPriority).max()
+            return highest ?? LocalAPIServices.customPriority.group
         }
-        let ranked = all.enumerated().map { (priority($1), $0, $1) }
-        return ranked.sorted { ($0.0, $1.1) > ($1.0, $0.1) }.map(\.2)
+        let ranked = merged.enumerated().map { (priority: priority($0.element), position: $0.offset, group: $0.element) }
+        // Highest priority first; groups of equal priority keep their order.
+        return ranked.sorted { $0.priority != $1.priority ? $0.priority > $1.priority : $0.position < $1.position }
+            .map { $0.group }
     }
 
     /// Converts an aggregated server's resource list to an entry of the aggregated discovery document.
-    static func version(_ remote: RemoteVersion) -> JSON {
+    static func versionEntry(_ remote: RemoteVersion) -> JSON {
         let resources = remote.resources.map { row, subresources -> JSON in
-            var tree = resource(row, remote)
-            tree["resource"] = row["name"]
-            tree["scope"] = row["namespaced"] == true ? "Namespaced" : "Cluster"
-            tree["singularResource"] = row["singularName"] ?? ""
+            var json = kindAndVerbs(row, remote)
+            json["resource"] = row["name"]
+            json["scope"] = row["namespaced"] == true ? "Namespaced" : "Cluster"
+            json["singularResource"] = row["singularName"] ?? ""
             for member in ["shortNames", "categories"] where row[member]?.elements.isEmpty == false {
-                tree[member] = row[member]
+                json[member] = row[member]
             }
-            if subresources.isEmpty { return tree }
-            tree["subresources"] = .array(
+            if subresources.isEmpty { return json }
+            json["subresources"] = .array(
                 subresources.map { row in
-                    var tree = resource(row, remote)
-                    tree["subresource"] = .string(String(RemoteVersion.name(row).drop { $0 != "/" }.dropFirst()))
-                    return tree
+                    var json = kindAndVerbs(row, remote)
+                    json["subresource"] = .string(String(RemoteVersion.name(row).drop { $0 != "/" }.dropFirst()))
+                    return json
                 })
-            return tree
+            return json
         }
         return [
             "version": .string(remote.version), "resources": .array(resources),
@@ -55,7 +57,8 @@ extension Discovery {
         ]
     }
 
-    private static func resource(_ row: JSON, _ remote: RemoteVersion) -> JSON {
+    /// The fields that the entries of a resource and of a subresource have in common.
+    private static func kindAndVerbs(_ row: JSON, _ remote: RemoteVersion) -> JSON {
         let group = row["group"]?.string ?? ""
         let version = row["version"]?.string ?? ""
         let kind: JSON = [

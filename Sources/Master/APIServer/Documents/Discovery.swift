@@ -15,21 +15,22 @@ package struct Discovery: Sendable {
 
     let groups: [Group]
     private let resources: [ResourceSchema]
+    /// The encoded documents of aggregated discovery, by path and version, such as `/apis v2`.
     private let aggregated: [String: ByteBuffer]
     let etag: String
 
     init(_ served: [ResourceSchema], remote: [RemoteVersion] = []) {
         resources = served
         groups = Self.ordered(Self.groups(served), served, remote)
-        let core = groups.filter { $0.name.isEmpty }
-        let named = groups.filter { !$0.name.isEmpty }
-        var made: [String: ByteBuffer] = [:]
+        let coreGroups = groups.filter { $0.name.isEmpty }
+        let namedGroups = groups.filter { !$0.name.isEmpty }
+        var documents: [String: ByteBuffer] = [:]
         for version in ["v2", "v2beta1"] {
-            made["/api \(version)"] = Wire.buffer(Self.document(core, served, [], version))
-            made["/apis \(version)"] = Wire.buffer(Self.document(named, served, remote, version))
+            documents["/api \(version)"] = Wire.buffer(Self.document(coreGroups, served, [], version))
+            documents["/apis \(version)"] = Wire.buffer(Self.document(namedGroups, served, remote, version))
         }
-        aggregated = made
-        etag = "\"\(Fingerprint.text(made.keys.sorted().compactMap { made[$0] }))\""
+        aggregated = documents
+        etag = "\"\(Fingerprint.text(documents.keys.sorted().compactMap { documents[$0] }))\""
     }
 
     private static func groups(_ served: [ResourceSchema]) -> [Group] {
@@ -60,13 +61,13 @@ extension Discovery {
     ) -> JSON {
         let items = groups.map { group -> JSON in
             let versions = group.versions.map { version -> JSON in
-                if let other = remote.first(where: { $0.group == group.name && $0.version == version }) {
-                    return Self.version(other)
+                if let remoteVersion = remote.first(where: { $0.group == group.name && $0.version == version }) {
+                    return Self.versionEntry(remoteVersion)
                 }
-                let found = served.filter { $0.group == group.name && $0.version == version }.sorted {
+                let schemas = served.filter { $0.group == group.name && $0.version == version }.sorted {
                     $0.plural < $1.plural
                 }
-                return ["version": .string(version), "resources": .array(found.map(resource)), "freshness": "Current"]
+                return ["version": .string(version), "resources": .array(schemas.map(resourceEntry)), "freshness": "Current"]
             }
             let metadata: JSON =
                 group.name.isEmpty
@@ -79,21 +80,21 @@ extension Discovery {
         ]
     }
 
-    private static func resource(_ schema: ResourceSchema) -> JSON {
-        var tree: JSON = [
+    private static func resourceEntry(_ schema: ResourceSchema) -> JSON {
+        var json: JSON = [
             "resource": .string(schema.plural), "responseKind": kind(schema.kind),
             "scope": schema.isNamespaced ? "Namespaced" : "Cluster",
             "singularResource": .string(schema.singular), "verbs": strings(schema.verbs)
         ]
-        if !schema.shortNames.isEmpty { tree["shortNames"] = strings(schema.shortNames) }
-        if !schema.categories.isEmpty { tree["categories"] = strings(schema.categories) }
+        if !schema.shortNames.isEmpty { json["shortNames"] = strings(schema.shortNames) }
+        if !schema.categories.isEmpty { json["categories"] = strings(schema.categories) }
         if !schema.subresources.isEmpty {
-            tree["subresources"] = .array(
-                schema.subresources.map { sub in
-                    ["subresource": .string(sub.name), "responseKind": kind(sub.kind), "verbs": strings(sub.verbs)]
+            json["subresources"] = .array(
+                schema.subresources.map { subresource in
+                    ["subresource": .string(subresource.name), "responseKind": kind(subresource.kind), "verbs": strings(subresource.verbs)]
                 })
         }
-        return tree
+        return json
     }
 
     private static func kind(_ kind: GroupVersionKind) -> JSON {
@@ -108,19 +109,19 @@ extension Discovery {
     func groupList() -> JSON {
         [
             "kind": "APIGroupList", "apiVersion": "v1",
-            "groups": .array(groups.filter { !$0.name.isEmpty }.map(Self.tree))
+            "groups": .array(groups.filter { !$0.name.isEmpty }.map(Self.groupEntry))
         ]
     }
 
     func group(_ name: String) -> JSON? {
         guard let group = groups.first(where: { $0.name == name }), !name.isEmpty else { return nil }
-        var tree = Self.tree(group)
-        tree["kind"] = "APIGroup"
-        tree["apiVersion"] = "v1"
-        return tree
+        var json = Self.groupEntry(group)
+        json["kind"] = "APIGroup"
+        json["apiVersion"] = "v1"
+        return json
     }
 
-    private static func tree(_ group: Group) -> JSON {
+    private static func groupEntry(_ group: Group) -> JSON {
         let versions = group.versions.map { version -> JSON in
             ["groupVersion": .string("\(group.name)/\(version)"), "version": .string(version)]
         }
@@ -129,30 +130,30 @@ extension Discovery {
 
     /// The APIResourceList of a group version; nil if the group has no such version.
     func resourceList(_ group: String, _ version: String) -> JSON? {
-        let found = resources(group, version)
-        if found.isEmpty { return nil }
-        var rows: [JSON] = []
-        for schema in found {
-            rows.append(Self.row(schema))
-            for sub in schema.subresources { rows.append(Self.row(schema, sub)) }
+        let schemas = resources(group, version)
+        if schemas.isEmpty { return nil }
+        var entries: [JSON] = []
+        for schema in schemas {
+            entries.append(Self.legacyEntry(schema))
+            for subresource in schema.subresources { entries.append(Self.legacyEntry(schema, subresource)) }
         }
-        var tree: JSON = ["kind": "APIResourceList"]
-        if !group.isEmpty { tree["apiVersion"] = "v1" }
-        tree["groupVersion"] = .string(group.isEmpty ? version : "\(group)/\(version)")
-        tree["resources"] = .array(rows)
-        return tree
+        var json: JSON = ["kind": "APIResourceList"]
+        if !group.isEmpty { json["apiVersion"] = "v1" }
+        json["groupVersion"] = .string(group.isEmpty ? version : "\(group)/\(version)")
+        json["resources"] = .array(entries)
+        return json
     }
 
-    private static func row(_ schema: ResourceSchema) -> JSON {
-        var tree: JSON = [
+    private static func legacyEntry(_ schema: ResourceSchema) -> JSON {
+        var json: JSON = [
             "name": .string(schema.plural), "singularName": .string(schema.singular),
             "namespaced": .bool(schema.isNamespaced),
             "kind": .string(schema.kind.kind), "verbs": strings(schema.verbs)
         ]
-        if !schema.shortNames.isEmpty { tree["shortNames"] = strings(schema.shortNames) }
-        if !schema.categories.isEmpty { tree["categories"] = strings(schema.categories) }
-        if schema.verbs.contains("watch") { tree["storageVersionHash"] = .string(storageVersionHash(schema)) }
-        return tree
+        if !schema.shortNames.isEmpty { json["shortNames"] = strings(schema.shortNames) }
+        if !schema.categories.isEmpty { json["categories"] = strings(schema.categories) }
+        if schema.verbs.contains("watch") { json["storageVersionHash"] = .string(storageVersionHash(schema)) }
+        return json
     }
 
     /// Computes `storageVersionHash`, which changes when the version in which objects are stored changes.
@@ -162,18 +163,18 @@ extension Discovery {
         return Base64.encode(Array(SHA256.hash(data: Array(text.utf8)).prefix(8)))
     }
 
-    private static func row(_ schema: ResourceSchema, _ sub: SubresourceSchema) -> JSON {
-        var tree: JSON = [
-            "name": .string("\(schema.plural)/\(sub.name)"), "singularName": "",
+    private static func legacyEntry(_ schema: ResourceSchema, _ subresource: SubresourceSchema) -> JSON {
+        var json: JSON = [
+            "name": .string("\(schema.plural)/\(subresource.name)"), "singularName": "",
             "namespaced": .bool(schema.isNamespaced)
         ]
-        if sub.kind.group != schema.group || sub.kind.version != schema.version {
-            if !sub.kind.group.isEmpty { tree["group"] = .string(sub.kind.group) }
-            tree["version"] = .string(sub.kind.version)
+        if subresource.kind.group != schema.group || subresource.kind.version != schema.version {
+            if !subresource.kind.group.isEmpty { json["group"] = .string(subresource.kind.group) }
+            json["version"] = .string(subresource.kind.version)
         }
-        tree["kind"] = .string(sub.kind.kind)
-        tree["verbs"] = strings(sub.verbs)
-        return tree
+        json["kind"] = .string(subresource.kind.kind)
+        json["verbs"] = strings(subresource.verbs)
+        return json
     }
 
     /// The paths of `/`.
@@ -193,14 +194,15 @@ extension Discovery {
 /// A hash of bytes, for ETags and `?hash=`.
 enum Fingerprint {
     static func text(_ buffers: [ByteBuffer]) -> String {
-        var a: UInt64 = 0xcbf2_9ce4_8422_2325
-        var b: UInt64 = 0x8422_2325_cbf2_9ce4
+        // Two independent 64-bit hashes: FNV-1a, and one that multiplies by the golden ratio. Neither is cryptographic.
+        var fnvHash: UInt64 = 0xcbf2_9ce4_8422_2325
+        var multiplicativeHash: UInt64 = 0x8422_2325_cbf2_9ce4
         for buffer in buffers {
             for byte in buffer.readableBytesView {
-                a = (a ^ UInt64(byte)) &* 0x100_0000_01b3
-                b = (b &+ UInt64(byte)) &* 0x9e37_79b9_7f4a_7c15
+                fnvHash = (fnvHash ^ UInt64(byte)) &* 0x100_0000_01b3
+                multiplicativeHash = (multiplicativeHash &+ UInt64(byte)) &* 0x9e37_79b9_7f4a_7c15
             }
         }
-        return (String(a, radix: 16) + String(b, radix: 16)).uppercased()
+        return (String(fnvHash, radix: 16) + String(multiplicativeHash, radix: 16)).uppercased()
     }
 }

@@ -7,7 +7,7 @@ import Objects
 import Synchronization
 
 final class OpenAPI: Sendable {
-    static let documentsKeptMax = 6
+    static let cachedDocumentsMax = 6
 
     /// A document above this size is not cached, but built again for each request.
     static let documentBytesMax = 16 << 20
@@ -15,47 +15,48 @@ final class OpenAPI: Sendable {
     private let schema: SchemaTable
     private let remote: [RemoteVersion]
     private let version: String
-    private let older: OpenAPIv2Base
+    private let v2Base: OpenAPIv2Base
+    /// The body of `/openapi/v3`, which lists the URLs of all documents.
     let index: ByteBuffer
     /// A hash over all documents. It is the ETag of the v2 document.
     let hash: String
-    private let names: [String: Name]
-    private let kept = Mutex<[String: ByteBuffer]>([:])
+    private let documents: [String: DocumentInfo]
+    private let cache = Mutex<[String: ByteBuffer]>([:])
 
-    private struct Name {
+    private struct DocumentInfo {
         var group: String
         var version: String
         var hash: String
     }
 
-    init(_ schema: SchemaTable, version: String, remote: [RemoteVersion] = [], older: OpenAPIv2Base) {
-        self.older = older
+    init(_ schema: SchemaTable, version: String, remote: [RemoteVersion] = [], v2Base: OpenAPIv2Base) {
+        self.v2Base = v2Base
         self.schema = schema
         self.remote = remote
         self.version = version
-        let shapes = Fingerprint.text([ByteBuffer(string: version + schema.definitions.joined())])
-        var names: [String: Name] = [:]
+        let builtInHash = Fingerprint.text([ByteBuffer(string: version + schema.definitions.joined())])
+        var documents: [String: DocumentInfo] = [:]
         for (name, resources) in Dictionary(grouping: schema.served, by: { Self.name($0.group, $0.version) }) {
-            let state =
-                shapes + resources.map { $0.plural + ($0.custom?.traits.edition ?? "") }.sorted().joined(separator: " ")
-            names[name] = Name(
+            let hashInput =
+                builtInHash + resources.map { $0.plural + ($0.custom?.traits.edition ?? "") }.sorted().joined(separator: " ")
+            documents[name] = DocumentInfo(
                 group: resources[0].group, version: resources[0].version,
-                hash: Fingerprint.text([ByteBuffer(string: state)]))
+                hash: Fingerprint.text([ByteBuffer(string: hashInput)]))
         }
-        self.names = names
-        let sorted = names.sorted { $0.key < $1.key }
-        let states = sorted.map { $0.key + $0.value.hash } + remote.compactMap { $0.older?.hash }
-        hash = Fingerprint.text(states.map { ByteBuffer(string: $0) })
-        let paths = sorted.map { name, state in
+        self.documents = documents
+        let sorted = documents.sorted { $0.key < $1.key }
+        let allHashes = sorted.map { $0.key + $0.value.hash } + remote.compactMap { $0.openAPIv2?.hash }
+        hash = Fingerprint.text(allHashes.map { ByteBuffer(string: $0) })
+        let paths = sorted.map { name, info in
             JSONObject.Member(
-                key: name, value: ["serverRelativeURL": .string("/openapi/v3/\(name)?hash=\(state.hash)")])
+                key: name, value: ["serverRelativeURL": .string("/openapi/v3/\(name)?hash=\(info.hash)")])
         }
-        let others = remote.compactMap { other -> JSONObject.Member? in
-            let name = Self.name(other.group, other.version)
-            guard let url = other.openAPI, names[name] == nil else { return nil }
+        let remotePaths = remote.compactMap { remoteVersion -> JSONObject.Member? in
+            let name = Self.name(remoteVersion.group, remoteVersion.version)
+            guard let url = remoteVersion.openAPIv3URL, documents[name] == nil else { return nil }
             return JSONObject.Member(key: name, value: ["serverRelativeURL": .string(url)])
         }
-        index = Wire.buffer(["paths": .object(JSONObject(uniqueMembers: paths + others))])
+        index = Wire.buffer(["paths": .object(JSONObject(uniqueMembers: paths + remotePaths))])
     }
 
     static func name(_ group: String, _ version: String) -> String {
@@ -63,51 +64,51 @@ final class OpenAPI: Sendable {
     }
 
     /// The hash of one v3 document, for its ETag and URL; nil if the name is unknown.
-    func hash(_ name: String) -> String? { names[name]?.hash }
+    func hash(_ name: String) -> String? { documents[name]?.hash }
 
     func url(_ name: String) -> String { "/openapi/v3/\(name)?hash=\(hash(name) ?? "")" }
 
     /// The v3 document with a name such as `apis/apps/v1`; nil if the name is unknown.
     func document(_ name: String) -> ByteBuffer? {
-        guard let found = names[name] else { return nil }
-        return kept(name, make: { Wire.buffer(make(found.group, found.version)) })
+        guard let info = documents[name] else { return nil }
+        return cached(name, make: { Wire.buffer(buildDocument(info.group, info.version)) })
     }
 
     /// The v2 document, as JSON or as the protobuf message that Go clients ask for.
     func v2(protobuf: Bool) -> ByteBuffer {
-        kept(Self.olderName(protobuf)) {
-            let (paths, definitions) = OpenAPIv2.others(schema, remote.compactMap(\.older))
+        cached(Self.v2CacheKey(protobuf)) {
+            let (paths, definitions) = OpenAPIv2.additions(schema, remote.compactMap(\.openAPIv2))
             return ByteBuffer(
                 bytes: protobuf
-                    ? older.protobuf.adding(paths: paths, definitions: definitions)
-                    : older.json.adding(paths: paths, definitions: definitions))
+                    ? v2Base.protobuf.adding(paths: paths, definitions: definitions)
+                    : v2Base.json.adding(paths: paths, definitions: definitions))
         }
     }
 
-    private static func olderName(_ protobuf: Bool) -> String { protobuf ? "v2.pb" : "v2" }
+    private static func v2CacheKey(_ protobuf: Bool) -> String { protobuf ? "v2.pb" : "v2" }
 
     /// The v2 document if it is cached; otherwise nil. Use it on an event loop, where building would take too long.
-    func ready(protobuf: Bool) -> ByteBuffer? { kept.withLock { $0[Self.olderName(protobuf)] } }
+    func cachedV2(protobuf: Bool) -> ByteBuffer? { cache.withLock { $0[Self.v2CacheKey(protobuf)] } }
 
-    private func kept(_ name: String, make: () -> ByteBuffer) -> ByteBuffer {
-        if let found = kept.withLock({ $0[name] }) { return found }
-        let made = make()
-        if made.readableBytes > Self.documentBytesMax { return made }
-        kept.withLock { kept in
-            if kept.count >= Self.documentsKeptMax { kept.removeAll() }
-            kept[name] = made
+    private func cached(_ name: String, make: () -> ByteBuffer) -> ByteBuffer {
+        if let document = cache.withLock({ $0[name] }) { return document }
+        let built = make()
+        if built.readableBytes > Self.documentBytesMax { return built }
+        cache.withLock { cache in
+            if cache.count >= Self.cachedDocumentsMax { cache.removeAll() }
+            cache[name] = built
         }
-        return made
+        return built
     }
 
-    private func make(_ group: String, _ version: String) -> JSON {
+    private func buildDocument(_ group: String, _ version: String) -> JSON {
         let resources = schema.served.filter { $0.group == group && $0.version == version }.sorted {
             $0.plural < $1.plural
         }
         var schemas = OpenAPISchemas(schema)
         for resource in resources { schemas.add(resource) }
         schemas.add(kind: GroupVersionKind("", "v1", "DeleteOptions"))
-        schemas.close()
+        schemas.addReferencedDefinitions()
         var paths: [JSONObject.Member] = []
         for resource in resources { paths += OpenAPIPaths.paths(resource) }
         return [

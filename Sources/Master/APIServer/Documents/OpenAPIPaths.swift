@@ -9,25 +9,25 @@ enum OpenAPIPaths {
         let collection = "/\(base)\(scope)/\(resource.plural)"
         var members = [
             JSONObject.Member(
-                key: collection, value: item(resource.kind, resource, collectionVerbs(resource), isCollection: true))
+                key: collection, value: pathItem(resource.kind, resource, collectionVerbs(resource), isCollection: true))
         ]
         if resource.isNamespaced && resource.verbs.contains("list") {
             members.append(
                 .init(
                     key: "/\(base)/\(resource.plural)",
-                    value: item(resource.kind, resource, [("get", "list")], isCollection: true)))
+                    value: pathItem(resource.kind, resource, [("get", "list")], isCollection: true)))
         }
         if resource.verbs.contains("get") {
             members.append(
                 .init(
                     key: "\(collection)/{name}",
-                    value: item(resource.kind, resource, objectVerbs(resource.verbs), isCollection: false)))
+                    value: pathItem(resource.kind, resource, objectVerbs(resource.verbs), isCollection: false)))
         }
-        for sub in resource.subresources {
+        for subresource in resource.subresources {
             members.append(
                 .init(
-                    key: "\(collection)/{name}/\(sub.name)",
-                    value: item(sub.kind, resource, objectVerbs(sub.verbs), isCollection: false)))
+                    key: "\(collection)/{name}/\(subresource.name)",
+                    value: pathItem(subresource.kind, resource, objectVerbs(subresource.verbs), isCollection: false)))
         }
         return members
     }
@@ -42,70 +42,74 @@ enum OpenAPIPaths {
         }
     }
 
-    private static func item(
+    /// An OpenAPI Path Item: one operation per HTTP method, and the parameters that they share.
+    private static func pathItem(
         _ kind: GroupVersionKind, _ resource: ResourceSchema, _ verbs: [(method: String, action: String)],
         isCollection: Bool
     ) -> JSON {
-        var tree: JSON = [:]
-        for (method, action) in verbs { tree[method] = operation(kind, resource, action) }
+        var json: JSON = [:]
+        for (method, action) in verbs { json[method] = operation(kind, resource, action) }
         var parameters: [JSON] = []
-        if resource.isNamespaced { parameters.append(path("namespace")) }
-        if !isCollection { parameters.append(path("name")) }
-        parameters.append(query("pretty", "string"))
-        tree["parameters"] = .array(parameters)
-        return tree
+        if resource.isNamespaced { parameters.append(pathParameter("namespace")) }
+        if !isCollection { parameters.append(pathParameter("name")) }
+        parameters.append(queryParameter("pretty", "string"))
+        json["parameters"] = .array(parameters)
+        return json
     }
 
     private static func operation(_ kind: GroupVersionKind, _ resource: ResourceSchema, _ action: String) -> JSON {
-        let shown = action == "list" ? resource.definition + "List" : resource.definition
-        let content: JSON = ["application/json": ["schema": OpenAPISchemas.reference(shown)]]
+        let definition = action == "list" ? resource.definition + "List" : resource.definition
+        let content: JSON = ["application/json": ["schema": OpenAPISchemas.reference(definition)]]
         let parameters = parameters(action)
-        var tree: JSON = [
+        var json: JSON = [
             "responses": ["200": ["description": "OK", "content": content]],
-            "x-kubernetes-action": .string(action == "create" ? "post" : action == "update" ? "put" : action),
-            "x-kubernetes-group-version-kind": OpenAPISchemas.tree(kind)
+            "x-kubernetes-action": .string(action == "create" ? "post" : (action == "update" ? "put" : action)),
+            "x-kubernetes-group-version-kind": OpenAPISchemas.groupVersionKind(kind)
         ]
         // Omits an empty list: clients drop it when they re-encode the document, so their copy would differ.
-        if !parameters.isEmpty { tree["parameters"] = .array(parameters) }
+        if !parameters.isEmpty { json["parameters"] = .array(parameters) }
         if action == "create" || action == "update" {
-            tree["requestBody"] = ["content": ["*/*": ["schema": OpenAPISchemas.reference(shown)]]]
+            json["requestBody"] = ["content": ["*/*": ["schema": OpenAPISchemas.reference(definition)]]]
         }
-        return tree
+        return json
     }
 
     private static func parameters(_ action: String) -> [JSON] {
         switch action {
         case "create", "update":
-            return [query("dryRun", "string"), query("fieldManager", "string"), query("fieldValidation", "string")]
+            return [queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"), queryParameter("fieldValidation", "string")]
         case "patch":
             return [
-                query("dryRun", "string"), query("fieldManager", "string"), query("fieldValidation", "string"),
-                query("force", "boolean")
+                queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"), queryParameter("fieldValidation", "string"),
+                queryParameter("force", "boolean")
             ]
         case "delete", "deletecollection":
             return [
-                query("dryRun", "string"), query("gracePeriodSeconds", "integer"), query("propagationPolicy", "string")
+                queryParameter("dryRun", "string"), queryParameter("gracePeriodSeconds", "integer"), queryParameter("propagationPolicy", "string")
             ]
         case "list":
             return [
                 "allowWatchBookmarks", "continue", "fieldSelector", "labelSelector", "limit", "resourceVersion",
                 "timeoutSeconds", "watch"
             ]
-            .map {
-                query(
-                    $0,
-                    $0 == "limit" || $0 == "timeoutSeconds"
-                        ? "integer" : $0 == "watch" || $0 == "allowWatchBookmarks" ? "boolean" : "string")
-            }
+            .map { queryParameter($0, listParameterType($0)) }
         default: return []
         }
     }
 
-    private static func query(_ name: String, _ type: String) -> JSON {
+    private static func listParameterType(_ name: String) -> String {
+        switch name {
+        case "limit", "timeoutSeconds": "integer"
+        case "watch", "allowWatchBookmarks": "boolean"
+        default: "string"
+        }
+    }
+
+    private static func queryParameter(_ name: String, _ type: String) -> JSON {
         ["name": .string(name), "in": "query", "schema": ["type": .string(type), "uniqueItems": true]]
     }
 
-    private static func path(_ name: String) -> JSON {
+    private static func pathParameter(_ name: String) -> JSON {
         ["name": .string(name), "in": "path", "required": true, "schema": ["type": "string", "uniqueItems": true]]
     }
 }

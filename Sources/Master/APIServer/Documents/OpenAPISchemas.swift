@@ -3,16 +3,17 @@ import API
 
 struct OpenAPISchemas {
     private let schema: SchemaTable
-    private var made: [String: JSON] = [:]
+    private var schemas: [String: JSON] = [:]
+    /// Definitions that are referred to, but not converted yet.
     private var pending: [TypeSchema] = []
     private var kinds: [String: [GroupVersionKind]] = [:]
 
-    private let customForm: CustomSchemaForm
+    private let customConverter: CustomSchemaConverter
 
     /// With `isV2`, custom resources are described in the form of OpenAPI v2.
     init(_ schema: SchemaTable, isV2: Bool = false) {
         self.schema = schema
-        customForm = CustomSchemaForm(isV2: isV2)
+        customConverter = CustomSchemaConverter(isV2: isV2)
     }
 
     mutating func add(_ definition: String, kind: GroupVersionKind) {
@@ -31,9 +32,9 @@ struct OpenAPISchemas {
         add(resource.definition, kind: resource.kind)
         if let custom = resource.custom {
             if let type = schema.type(named: ObjectNormalizer.metadataType) { pending.append(type) }
-            made[resource.definition] = customForm.definition(custom, resource)
+            schemas[resource.definition] = customConverter.definition(custom, resource)
         }
-        for sub in resource.subresources { add(kind: sub.kind) }
+        for subresource in resource.subresources { add(kind: subresource.kind) }
         addList(resource)
     }
 
@@ -42,7 +43,7 @@ struct OpenAPISchemas {
         guard resource.verbs.contains("list") else { return }
         if let list = schema.type(named: resource.definition + "List") { pending.append(list) }
         if let meta = schema.type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta") { pending.append(meta) }
-        made[resource.definition + "List"] = [
+        schemas[resource.definition + "List"] = [
             "type": "object", "required": ["items"],
             "properties": [
                 "apiVersion": ["type": "string"], "kind": ["type": "string"],
@@ -52,62 +53,64 @@ struct OpenAPISchemas {
                 ]
             ],
             "x-kubernetes-group-version-kind": [
-                Self.tree(GroupVersionKind(resource.group, resource.version, resource.listKind))
+                Self.groupVersionKind(GroupVersionKind(resource.group, resource.version, resource.listKind))
             ]
         ]
     }
 
     /// Adds all definitions to which the schemas refer.
-    mutating func close() {
+    mutating func addReferencedDefinitions() {
         while let type = pending.popLast() {
-            if made[type.name] != nil { continue }
-            made[type.name] = .null
-            made[type.name] = define(type)
+            if schemas[type.name] != nil { continue }
+            // A placeholder, so that a type that refers to itself is not queued again.
+            schemas[type.name] = .null
+            schemas[type.name] = define(type)
         }
-        for (name, tree) in Self.wellKnown where made[name] == nil { made[name] = tree }
+        for (name, json) in Self.wellKnown where schemas[name] == nil { schemas[name] = json }
     }
 
+    /// The schemas by name. Call `addReferencedDefinitions` first if they must be complete.
     var tree: JSON {
-        .object(JSONObject(uniqueMembers: made.sorted { $0.key < $1.key }.map { .init(key: $0.key, value: $0.value) }))
+        .object(JSONObject(uniqueMembers: schemas.sorted { $0.key < $1.key }.map { .init(key: $0.key, value: $0.value) }))
     }
 
     private mutating func define(_ type: TypeSchema) -> JSON {
         var properties: [JSONObject.Member] = []
         for field in type.fields.sorted(by: { $0.name < $1.name }) {
             var value = property(field)
-            if let text = FieldTexts.text(type, field.name) { value["description"] = .string(text) }
+            if let text = FieldDescriptions.description(type, field.name) { value["description"] = .string(text) }
             properties.append(.init(key: field.name, value: value))
         }
-        var tree: JSON = ["type": "object"]
+        var json: JSON = ["type": "object"]
         let required = type.fields.filter(\.isRequired).map(\.name).sorted()
-        if !required.isEmpty { tree["required"] = .array(required.map { .string($0) }) }
-        if !properties.isEmpty { tree["properties"] = .object(JSONObject(uniqueMembers: properties)) }
-        if let kinds = kinds[type.name] { tree["x-kubernetes-group-version-kind"] = .array(kinds.map(Self.tree)) }
-        return tree
+        if !required.isEmpty { json["required"] = .array(required.map { .string($0) }) }
+        if !properties.isEmpty { json["properties"] = .object(JSONObject(uniqueMembers: properties)) }
+        if let kinds = kinds[type.name] { json["x-kubernetes-group-version-kind"] = .array(kinds.map(Self.groupVersionKind)) }
+        return json
     }
 
     private mutating func property(_ field: FieldSchema) -> JSON {
-        var tree = value(field.type)
-        if let value = field.defaultValue { tree["default"] = value }
-        if !field.enumValues.isEmpty { tree["enum"] = .array(field.enumValues.map { .string($0) }) }
+        var json = typeSchema(field.type)
+        if let value = field.defaultValue { json["default"] = value }
+        if !field.enumValues.isEmpty { json["enum"] = .array(field.enumValues.map { .string($0) }) }
         switch field.listType {
         case nil: break
-        case .atomic: tree["x-kubernetes-list-type"] = "atomic"
-        case .set: tree["x-kubernetes-list-type"] = "set"
+        case .atomic: json["x-kubernetes-list-type"] = "atomic"
+        case .set: json["x-kubernetes-list-type"] = "set"
         case .map(let keys):
-            tree["x-kubernetes-list-type"] = "map"
-            tree["x-kubernetes-list-map-keys"] = .array(keys.map { .string($0) })
+            json["x-kubernetes-list-type"] = "map"
+            json["x-kubernetes-list-map-keys"] = .array(keys.map { .string($0) })
         }
-        if field.isAtomicMap { tree["x-kubernetes-map-type"] = "atomic" }
+        if field.isAtomicMap { json["x-kubernetes-map-type"] = "atomic" }
         let strategies = [field.mergesPatch ? "merge" : nil, field.retainsKeys ? "retainKeys" : nil].compactMap { $0 }
         if !strategies.isEmpty {
-            tree["x-kubernetes-patch-strategy"] = .string(strategies.count == 2 ? "merge,retainKeys" : strategies[0])
+            json["x-kubernetes-patch-strategy"] = .string(strategies.count == 2 ? "merge,retainKeys" : strategies[0])
         }
-        if let key = field.mergeKey { tree["x-kubernetes-patch-merge-key"] = .string(key) }
-        return tree
+        if let key = field.mergeKey { json["x-kubernetes-patch-merge-key"] = .string(key) }
+        return json
     }
 
-    private mutating func value(_ type: FieldType) -> JSON {
+    private mutating func typeSchema(_ type: FieldType) -> JSON {
         switch type {
         case .string: return ["type": "string"]
         case .int32: return ["type": "integer", "format": "int32"]
@@ -115,24 +118,24 @@ struct OpenAPISchemas {
         case .bool: return ["type": "boolean"]
         case .double: return ["type": "number", "format": "double"]
         case .bytes: return ["type": "string", "format": "byte"]
-        case .quantity: return Self.wrapped("io.k8s.apimachinery.pkg.api.resource.Quantity")
-        case .intOrString: return Self.wrapped("io.k8s.apimachinery.pkg.util.intstr.IntOrString")
-        case .time: return Self.wrapped("io.k8s.apimachinery.pkg.apis.meta.v1.Time")
-        case .microTime: return Self.wrapped("io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime")
-        case .raw, .either, .structural, .open: return Self.wrapped("io.k8s.apimachinery.pkg.runtime.RawExtension")
-        case .list(let element): return ["type": "array", "items": value(element)]
-        case .map(let element): return ["type": "object", "additionalProperties": value(element)]
+        case .quantity: return Self.allOfReference("io.k8s.apimachinery.pkg.api.resource.Quantity")
+        case .intOrString: return Self.allOfReference("io.k8s.apimachinery.pkg.util.intstr.IntOrString")
+        case .time: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.Time")
+        case .microTime: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime")
+        case .raw, .either, .structural, .open: return Self.allOfReference("io.k8s.apimachinery.pkg.runtime.RawExtension")
+        case .list(let element): return ["type": "array", "items": typeSchema(element)]
+        case .map(let element): return ["type": "object", "additionalProperties": typeSchema(element)]
         case .reference(let id):
             let target = schema.type(id)
-            if made[target.name] == nil { pending.append(target) }
-            return Self.wrapped(target.name)
+            if schemas[target.name] == nil { pending.append(target) }
+            return Self.allOfReference(target.name)
         }
     }
 
-    private static func wrapped(_ name: String) -> JSON { ["allOf": [reference(name)]] }
+    private static func allOfReference(_ name: String) -> JSON { ["allOf": [reference(name)]] }
     static func reference(_ name: String) -> JSON { ["$ref": .string("#/components/schemas/\(name)")] }
 
-    static func tree(_ kind: GroupVersionKind) -> JSON {
+    static func groupVersionKind(_ kind: GroupVersionKind) -> JSON {
         ["group": .string(kind.group), "kind": .string(kind.kind), "version": .string(kind.version)]
     }
 

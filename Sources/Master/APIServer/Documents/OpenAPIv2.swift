@@ -13,8 +13,8 @@ enum OpenAPIv2 {
             paths += OpenAPIPaths.paths(resource)
         }
         schemas.add(kind: GroupVersionKind("", "v1", "DeleteOptions"))
-        schemas.close()
-        let converted = paths.map { JSONObject.Member(key: $0.key, value: path($0.value)) }
+        schemas.addReferencedDefinitions()
+        let converted = paths.map { JSONObject.Member(key: $0.key, value: convertPathItem($0.value)) }
         return [
             "swagger": "2.0", "info": ["title": "Kubernetes", "version": .string(version)],
             "paths": .object(JSONObject(uniqueMembers: converted)), "definitions": definitions(schemas.tree, [])
@@ -31,24 +31,24 @@ enum OpenAPIv2 {
 
     /// The paths and definitions that custom resources and aggregated API servers add to the document. If a definition
     /// name occurs more than once, this server's definition wins.
-    static func others(
+    static func additions(
         _ schema: SchemaTable, _ remote: [RemoteDocument]
     ) -> (paths: JSONObject, definitions: JSONObject) {
         let custom = custom(schema)
         // The document also has definitions that the table lacks: times, quantities and some lists.
         let unlisted = OpenAPISchemas.wellKnown.map(\.0) + schema.served.map { $0.definition + "List" }
-        var known = Set(schema.definitions + custom.keys + unlisted)
-        let more = remote.flatMap { $0.definitions.filter { known.insert($0.key).inserted } }
+        var seenNames = Set(schema.definitions + custom.keys + unlisted)
+        let remoteDefinitions = remote.flatMap { $0.definitions.filter { seenNames.insert($0.key).inserted } }
         var seenPaths: Set<String> = []
         let paths = remote.flatMap { $0.paths.filter { seenPaths.insert($0.key).inserted } }
-        return (JSONObject(uniqueMembers: paths), JSONObject(uniqueMembers: custom.members + more))
+        return (JSONObject(uniqueMembers: paths), JSONObject(uniqueMembers: custom.members + remoteDefinitions))
     }
 
     /// Converts schemas to v2 definitions. Those named in `custom` already have that form.
     private static func definitions(_ schemas: JSON, _ custom: Set<String>) -> JSON {
         let members = (schemas.object ?? [:]).map { member in
             if custom.contains(member.key) { return member }
-            return JSONObject.Member(key: member.key, value: wellKnown[member.key] ?? schemaTree(member.value))
+            return JSONObject.Member(key: member.key, value: wellKnown[member.key] ?? convertSchema(member.value))
         }
         return .object(JSONObject(uniqueMembers: members))
     }
@@ -59,62 +59,62 @@ enum OpenAPIv2 {
         "io.k8s.apimachinery.pkg.util.intstr.IntOrString": ["type": "string", "format": "int-or-string"]
     ]
 
-    private static func schemaTree(_ tree: JSON) -> JSON {
-        guard case .object(let object) = tree else { return tree }
+    private static func convertSchema(_ json: JSON) -> JSON {
+        guard case .object(let object) = json else { return json }
         var members: [JSONObject.Member] = []
         for member in object {
             switch (member.key, member.value) {
             case ("allOf", .array(let parts)):
                 let inner = parts.first?.object ?? [:]
-                members += inner.map { .init(key: $0.key, value: reference($0.key, $0.value)) }
+                members += inner.map { .init(key: $0.key, value: convertReference($0.key, $0.value)) }
             case ("default", .object): continue
             case ("properties", .object(let properties)):
-                let shown = properties.map { JSONObject.Member(key: $0.key, value: schemaTree($0.value)) }
-                members.append(.init(key: member.key, value: .object(JSONObject(uniqueMembers: shown))))
+                let convertedProperties = properties.map { JSONObject.Member(key: $0.key, value: convertSchema($0.value)) }
+                members.append(.init(key: member.key, value: .object(JSONObject(uniqueMembers: convertedProperties))))
             case ("items", _), ("additionalProperties", _):
-                members.append(.init(key: member.key, value: schemaTree(member.value)))
-            default: members.append(.init(key: member.key, value: reference(member.key, member.value)))
+                members.append(.init(key: member.key, value: convertSchema(member.value)))
+            default: members.append(.init(key: member.key, value: convertReference(member.key, member.value)))
             }
         }
         return .object(JSONObject(uniqueMembers: members))
     }
 
-    private static func reference(_ key: String, _ value: JSON) -> JSON {
+    private static func convertReference(_ key: String, _ value: JSON) -> JSON {
         guard key == "$ref", let text = value.string else { return value }
         return .string("#/definitions/" + (text.split(separator: "/").last ?? ""))
     }
 
-    private static func path(_ item: JSON) -> JSON {
+    private static func convertPathItem(_ item: JSON) -> JSON {
         let members = (item.object ?? [:]).map { member in
-            let value = member.key == "parameters" ? parameters(member.value) : operation(member.value)
+            let value = member.key == "parameters" ? convertParameters(member.value) : convertOperation(member.value)
             return JSONObject.Member(key: member.key, value: value)
         }
         return .object(JSONObject(uniqueMembers: members))
     }
 
-    private static func operation(_ tree: JSON) -> JSON {
-        var made = tree
-        var all = parameters(tree["parameters"] ?? []).elements
-        if let body = tree["requestBody", "content", "*/*"]?["schema"] {
-            all.append(["name": "body", "in": "body", "required": true, "schema": schemaTree(body)])
+    private static func convertOperation(_ json: JSON) -> JSON {
+        var converted = json
+        var parameterList = convertParameters(json["parameters"] ?? []).elements
+        if let body = json["requestBody", "content", "*/*"]?["schema"] {
+            parameterList.append(["name": "body", "in": "body", "required": true, "schema": convertSchema(body)])
         }
-        made["requestBody"] = nil
-        made["parameters"] = .array(all)
-        let shown = tree["responses", "200", "content", "application/json"]?["schema"] ?? [:]
-        made["responses"] = ["200": ["description": "OK", "schema": schemaTree(shown)]]
-        made["consumes"] = ["*/*"]
-        made["produces"] = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"]
-        return made
+        converted["requestBody"] = nil
+        converted["parameters"] = .array(parameterList)
+        let responseSchema = json["responses", "200", "content", "application/json"]?["schema"] ?? [:]
+        converted["responses"] = ["200": ["description": "OK", "schema": convertSchema(responseSchema)]]
+        converted["consumes"] = ["*/*"]
+        converted["produces"] = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"]
+        return converted
     }
 
     /// Converts parameters to v2, where the type is beside the name instead of in a schema.
-    private static func parameters(_ tree: JSON) -> JSON {
+    private static func convertParameters(_ json: JSON) -> JSON {
         .array(
-            tree.elements.map { parameter in
-                var made = parameter
-                made["schema"] = nil
-                for member in parameter["schema"]?.object ?? [:] { made[member.key] = member.value }
-                return made
+            json.elements.map { parameter in
+                var converted = parameter
+                converted["schema"] = nil
+                for member in parameter["schema"]?.object ?? [:] { converted[member.key] = member.value }
+                return converted
             })
     }
 }

@@ -20,12 +20,12 @@ final class OpenAPIv2Base: Sendable {
             definitions = Array((document["definitions"] ?? [:]).serialized().dropLast())
         }
 
-        func adding(paths morePaths: JSONObject, definitions more: JSONObject) -> [UInt8] {
+        func adding(paths morePaths: JSONObject, definitions moreDefinitions: JSONObject) -> [UInt8] {
             var text = head
             text += Array(",\"paths\":".utf8) + paths
             Self.add(morePaths, to: &text)
             text += Array("},\"definitions\":".utf8) + definitions
-            Self.add(more, to: &text)
+            Self.add(moreDefinitions, to: &text)
             text += Array("}}".utf8)
             return text
         }
@@ -38,7 +38,7 @@ final class OpenAPIv2Base: Sendable {
         }
     }
 
-    private struct Made {
+    private struct Cache {
         var json: Text?
         var protobuf: OpenAPIv2Protobuf.Parts?
     }
@@ -46,7 +46,7 @@ final class OpenAPIv2Base: Sendable {
     private let schema: SchemaTable
     private let version: String
     private let resources: [GroupVersionResource]
-    private let made = Mutex(Made())
+    private let cache = Mutex(Cache())
 
     init(_ schema: SchemaTable, version: String) {
         self.schema = schema
@@ -59,19 +59,19 @@ final class OpenAPIv2Base: Sendable {
     }
 
     /// Whether this cache is valid for `schema`, which is the case if that serves the same built-in resources.
-    func fits(_ schema: SchemaTable) -> Bool { Self.builtIn(schema) == resources }
+    func isValid(for schema: SchemaTable) -> Bool { Self.builtIn(schema) == resources }
 
     var json: Text {
-        if let found = made.withLock({ $0.json }) { return found }
+        if let cached = cache.withLock({ $0.json }) { return cached }
         let text = Text(OpenAPIv2.document(schema, version: version))
-        made.withLock { $0.json = text }
+        cache.withLock { $0.json = text }
         return text
     }
 
     var protobuf: OpenAPIv2Protobuf.Parts {
-        if let found = made.withLock({ $0.protobuf }) { return found }
+        if let cached = cache.withLock({ $0.protobuf }) { return cached }
         let parts = OpenAPIv2Protobuf.Parts(OpenAPIv2.document(schema, version: version))
-        made.withLock { $0.protobuf = parts }
+        cache.withLock { $0.protobuf = parts }
         return parts
     }
 }

@@ -24,9 +24,9 @@ struct RemoteAPI: Sendable {
     var isAvailable: Bool
     var tls: Result<ClientTLS, PKIError>
 
-    /// Reads an APIService; nil if this API server serves the version itself. `known` is the previous state: if the
+    /// Reads an APIService; nil if this API server serves the version itself. `previous` is the previous state: if the
     /// backend is unchanged, its TLS settings and thus its connections are kept.
-    init?(_ object: JSON, known: RemoteAPI?, identity: TLSIdentity?) {
+    init?(_ object: JSON, previous: RemoteAPI?, identity: TLSIdentity?) {
         guard let service = object["spec", "service"], service != .null else { return nil }
         name = object.name
         group = object["spec", "group"]?.string ?? ""
@@ -39,9 +39,10 @@ struct RemoteAPI: Sendable {
         groupPriority = object["spec", "groupPriorityMinimum"]?.int ?? 0
         versionPriority = object["spec", "versionPriority"]?.int ?? 0
         isAvailable = Self.condition(object)?["status"] == "True"
-        if let known, known.backend == backend { tls = known.tls } else { tls = Self.tls(backend, identity) }
+        if let previous, previous.backend == backend { tls = previous.tls } else { tls = Self.tls(backend, identity) }
     }
 
+    /// The condition `Available` of an APIService.
     static func condition(_ object: JSON) -> JSON? {
         object["status", "conditions"]?.elements.first { $0["type"] == "Available" }
     }
@@ -71,14 +72,14 @@ struct RemoteVersion: Sendable, Hashable {
     var version: String
     var groupPriority: Int64
     var versionPriority: Int64
-    /// The rows of the server's APIResourceList.
+    /// The entries ("rows") of `resources` in the server's APIResourceList, one per resource or subresource.
     var rows: [JSON]
     /// Whether the server has confirmed the rows recently.
     var isCurrent: Bool
     /// The URL path of this version's OpenAPI v3 document, with a hash; nil if there is none.
-    var openAPI: String?
+    var openAPIv3URL: String?
     /// This version's part of the server's OpenAPI v2 document; nil if there is none.
-    var older: RemoteDocument?
+    var openAPIv2: RemoteDocument?
 
     /// The row of a resource, then those of its subresources.
     var resources: [(row: JSON, subresources: [JSON])] {

@@ -14,52 +14,52 @@ struct RemoteDocument: Sendable, Hashable {
     /// path that uses them.
     init(_ document: JSON, below path: String) {
         let parameters = document["parameters"] ?? [:]
-        let all = (document["paths"]?.object ?? [:]).filter { $0.key == path || $0.key.hasPrefix(path + "/") }
-        let shown = all.map { JSONObject.Member(key: $0.key, value: Self.item($0.value, parameters)) }
-        paths = JSONObject(uniqueMembers: shown)
-        definitions = Self.used(by: .object(paths), of: document["definitions"]?.object ?? [:])
+        let ownPaths = (document["paths"]?.object ?? [:]).filter { $0.key == path || $0.key.hasPrefix(path + "/") }
+        let inlined = ownPaths.map { JSONObject.Member(key: $0.key, value: Self.inliningParameters($0.value, parameters)) }
+        paths = JSONObject(uniqueMembers: inlined)
+        definitions = Self.referencedDefinitions(by: .object(paths), of: document["definitions"]?.object ?? [:])
         hash = Fingerprint.text([Wire.buffer(.object(paths)), Wire.buffer(.object(definitions))])
     }
 
-    private static func item(_ given: JSON, _ parameters: JSON) -> JSON {
-        guard case .object(let object) = given else { return given }
+    private static func inliningParameters(_ value: JSON, _ parameters: JSON) -> JSON {
+        guard case .object(let object) = value else { return value }
         return .object(
             JSONObject(
                 uniqueMembers: object.map { member in
                     switch member.value {
                     case .array(let list) where member.key == "parameters":
-                        return .init(key: member.key, value: .array(list.map { parameter($0, parameters) }))
-                    case .object: return .init(key: member.key, value: item(member.value, parameters))
+                        return .init(key: member.key, value: .array(list.map { resolvedParameter($0, parameters) }))
+                    case .object: return .init(key: member.key, value: inliningParameters(member.value, parameters))
                     default: return member
                     }
                 }))
     }
 
-    private static func parameter(_ given: JSON, _ shared: JSON) -> JSON {
-        let start = "#/parameters/"
-        guard let reference = given["$ref"]?.string, reference.hasPrefix(start) else { return given }
-        return shared[String(reference.dropFirst(start.count))] ?? given
+    private static func resolvedParameter(_ value: JSON, _ shared: JSON) -> JSON {
+        let prefix = "#/parameters/"
+        guard let reference = value["$ref"]?.string, reference.hasPrefix(prefix) else { return value }
+        return shared[String(reference.dropFirst(prefix.count))] ?? value
     }
 
     /// The definitions to which a tree refers, also through other definitions.
-    private static func used(by tree: JSON, of definitions: JSONObject) -> JSONObject {
-        let all = Dictionary(definitions.map { ($0.key, $0.value) }, uniquingKeysWith: { first, _ in first })
-        var found: Set<String> = []
-        var open = [tree]
-        while let next = open.popLast() {
-            for name in references(next) where found.insert(name).inserted { open.append(all[name] ?? .null) }
+    private static func referencedDefinitions(by json: JSON, of definitions: JSONObject) -> JSONObject {
+        let definitionsByName = Dictionary(definitions.map { ($0.key, $0.value) }, uniquingKeysWith: { first, _ in first })
+        var usedNames: Set<String> = []
+        var pending = [json]
+        while let next = pending.popLast() {
+            for name in references(next) where usedNames.insert(name).inserted { pending.append(definitionsByName[name] ?? .null) }
         }
-        return JSONObject(uniqueMembers: definitions.filter { found.contains($0.key) })
+        return JSONObject(uniqueMembers: definitions.filter { usedNames.contains($0.key) })
     }
 
-    private static func references(_ tree: JSON) -> [String] {
-        let start = "#/definitions/"
-        switch tree {
+    private static func references(_ json: JSON) -> [String] {
+        let prefix = "#/definitions/"
+        switch json {
         case .array(let values): return values.flatMap(references)
         case .object(let object):
             return object.flatMap { member -> [String] in
                 guard member.key == "$ref", let text = member.value.string else { return references(member.value) }
-                return text.hasPrefix(start) ? [String(text.dropFirst(start.count))] : []
+                return text.hasPrefix(prefix) ? [String(text.dropFirst(prefix.count))] : []
             }
         default: return []
         }

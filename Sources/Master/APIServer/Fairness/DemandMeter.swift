@@ -4,38 +4,39 @@
 struct DemandMeter: Sendable {
     package private(set) var value = 0
     private var highest = 0
+    /// The value and its square, integrated over the seconds of the current period.
     private var sum = 0.0
-    private var squares = 0.0
-    private var beganAt: Double
+    private var sumOfSquares = 0.0
+    private var periodStart: Double
     private var changedAt: Double
 
     init(now: Double) {
-        beganAt = now
+        periodStart = now
         changedAt = now
     }
 
     mutating func set(_ value: Int, now: Double) {
-        count(now)
+        accumulate(now)
         self.value = value
         highest = max(highest, value)
     }
 
-    private mutating func count(_ now: Double) {
+    private mutating func accumulate(_ now: Double) {
         let elapsed = max(0, now - changedAt)
         changedAt = max(now, changedAt)
         sum += elapsed * Double(value)
-        squares += elapsed * Double(value) * Double(value)
+        sumOfSquares += elapsed * Double(value) * Double(value)
     }
 
     /// Passes the statistics of the current period to `demand`, and begins the next period.
-    mutating func take(into demand: inout SeatDemand, now: Double) {
-        count(now)
-        let seconds = changedAt - beganAt
+    mutating func endPeriod(into demand: inout SeatDemand, now: Double) {
+        accumulate(now)
+        let seconds = changedAt - periodStart
         if seconds > 0 {
             let average = sum / seconds
-            let variance = max(0, squares / seconds - average * average)
+            let variance = max(0, sumOfSquares / seconds - average * average)
             demand.take(highest: highest, average: average, deviation: variance.squareRoot())
         }
-        (highest, sum, squares, beganAt) = (value, 0, 0, changedAt)
+        (highest, sum, sumOfSquares, periodStart) = (value, 0, 0, changedAt)
     }
 }

@@ -30,12 +30,13 @@ final class FlowRoute: Sendable {
     private static let seed = UInt64.random(in: 0 ... .max)
 
     /// A hash of the request's flow.
-    func flow(of request: RequestAttributes) -> UInt64 {
-        // FNV-1a.
+    func flowHash(of request: RequestAttributes) -> UInt64 {
+        // FNV-1a over the schema name, a separator byte and the distinguisher.
+        let fnvPrime: UInt64 = 0x100_0000_01b3
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325 ^ Self.seed
-        for byte in rules.name.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-        hash = (hash ^ 0xff) &* 0x100_0000_01b3
-        for byte in rules.flow(of: request).utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+        for byte in rules.name.utf8 { hash = (hash ^ UInt64(byte)) &* fnvPrime }
+        hash = (hash ^ 0xff) &* fnvPrime
+        for byte in rules.flow(of: request).utf8 { hash = (hash ^ UInt64(byte)) &* fnvPrime }
         return hash
     }
 }
@@ -44,12 +45,12 @@ final class FlowControl: Sendable {
     /// The longest time that a request waits for its seat.
     static let waitMax = TimeAmount.seconds(15)
     private static let lendingPeriod = TimeAmount.seconds(10)
-    private static let rereadAfter = TimeAmount.milliseconds(100)
+    private static let reloadDelay = TimeAmount.milliseconds(100)
 
     let seats: Int
-    private let current = Mutex(FlowPlan(routes: [], levels: []))
+    private let currentPlan = Mutex(FlowPlan(routes: [], levels: []))
     private let lastFairFraction = Mutex(0.0)
-    private let isReadScheduled = Atomic<Bool>(false)
+    private let isReloadScheduled = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
     /// `seats` is the total for all priority levels. The default objects apply until the store is read.
@@ -58,53 +59,53 @@ final class FlowControl: Sendable {
         replace(levels: [], schemas: [])
     }
 
-    var plan: FlowPlan { current.withLock { $0 } }
+    var plan: FlowPlan { currentPlan.withLock { $0 } }
     /// The result of the last seat lending: the fraction of its target that each level got (`seat_fair_frac`).
-    var fraction: Double { lastFairFraction.withLock { $0 } }
+    var fairFraction: Double { lastFairFraction.withLock { $0 } }
 
     /// Rebuilds the plan from these PriorityLevelConfigurations and FlowSchemas.
     func replace(levels: [JSON], schemas: [JSON]) {
-        let isEmpty = levels.isEmpty && schemas.isEmpty
-        let settings = Self.complete(levels, with: FlowDefaults.levelObjects, isEmpty).map { LevelSettings($0) }
+        let isStoreEmpty = levels.isEmpty && schemas.isEmpty
+        let settings = Self.addingDefaults(levels, with: FlowDefaults.levelObjects, isStoreEmpty).map { LevelSettings($0) }
             .sorted { $0.name < $1.name }
         let limits = SeatLimits.of(settings, seats: seats)
         let old = plan
         var levels: [FlowLevel] = []
         for (settings, limits) in zip(settings, limits) {
-            let known = old.levels.first { $0.name == settings.name }
-            let level = known ?? FlowLevel(settings)
-            level.configure(settings, limits, isNew: known == nil)
+            let existing = old.levels.first { $0.name == settings.name }
+            let level = existing ?? FlowLevel(settings)
+            level.configure(settings, limits, isNew: existing == nil)
             levels.append(level)
         }
         let byName = Dictionary(zip(settings.map(\.name), zip(levels, settings)), uniquingKeysWith: { $1 })
         let counts = Dictionary(
             old.routes.map { ("\($0.level.name)/\($0.rules.name)", $0.counts) }, uniquingKeysWith: { $1 })
-        let routes = Self.complete(schemas, with: FlowDefaults.schemaObjects, isEmpty).map { FlowSchemaRules($0) }
+        let routes = Self.addingDefaults(schemas, with: FlowDefaults.schemaObjects, isStoreEmpty).map { FlowSchemaRules($0) }
             .sorted { ($0.precedence, $0.name) < ($1.precedence, $1.name) }
             .compactMap { rules -> FlowRoute? in
                 guard let (level, settings) = byName[rules.level] else { return nil }
                 return FlowRoute(
                     rules, level, settings, counts["\(level.name)/\(rules.name)"] ?? FlowCounts())
             }
-        // A deleted level that still has requests is retired: it serves them, takes no new ones, and `lend` drops it
-        // once it is idle.
+        // A deleted level that still has requests is retired: it serves them, takes no new ones, and
+        // `redistributeSeats` drops it once it is idle.
         let retired = old.levels.filter { byName[$0.name] == nil && !$0.report.isIdle }
         for level in retired { level.retire() }
-        current.withLock { $0 = FlowPlan(routes: routes, levels: levels + retired) }
+        currentPlan.withLock { $0 = FlowPlan(routes: routes, levels: levels + retired) }
     }
 
     /// Adds the mandatory objects `exempt` and `catch-all` if they are missing. If the store has no flow control
-    /// objects at all (`isEmpty`), adds all default objects.
-    private static func complete(_ objects: [JSON], with defaults: [JSON], _ isEmpty: Bool) -> [JSON] {
+    /// objects at all (`isStoreEmpty`), adds all default objects.
+    private static func addingDefaults(_ objects: [JSON], with defaults: [JSON], _ isStoreEmpty: Bool) -> [JSON] {
         let names = Set(objects.map(\.name))
         return objects
-            + defaults.filter { !names.contains($0.name) && (isEmpty || ["exempt", "catch-all"].contains($0.name)) }
+            + defaults.filter { !names.contains($0.name) && (isStoreEmpty || ["exempt", "catch-all"].contains($0.name)) }
     }
 
     /// Adjusts the seats of all levels to their demand.
-    func lend() {
+    func redistributeSeats() {
         let levels = plan.levels
-        let outcome = SeatLending.share(levels.map { $0.lending() })
+        let outcome = SeatLending.share(levels.map { $0.endDemandPeriod() })
         for (level, seats) in zip(levels, outcome.seats) { level.setSeats(seats) }
         lastFairFraction.withLock { $0 = outcome.fraction }
         let hasIdleRetiredLevel = levels.contains { level in
@@ -112,7 +113,7 @@ final class FlowControl: Sendable {
             return report.isRetired && report.isIdle
         }
         guard hasIdleRetiredLevel else { return }
-        current.withLock { plan in
+        currentPlan.withLock { plan in
             plan = FlowPlan(
                 routes: plan.routes,
                 levels: plan.levels.filter { level in
@@ -130,16 +131,16 @@ extension FlowControl {
     /// Follows the objects in the store, and lends seats every 10 s.
     func start(_ objects: ResourceStore, on eventLoop: any EventLoop) {
         follow(objects, on: eventLoop)
-        lendLater(on: eventLoop)
+        scheduleRedistribution(on: eventLoop)
     }
 
     func end() { isEnded.store(true, ordering: .relaxed) }
 
-    private func lendLater(on eventLoop: any EventLoop) {
+    private func scheduleRedistribution(on eventLoop: any EventLoop) {
         eventLoop.scheduleTask(in: Self.lendingPeriod) { [weak self] in
             guard let self, !isEnded.load(ordering: .relaxed) else { return }
-            lend()
-            lendLater(on: eventLoop)
+            redistributeSeats()
+            scheduleRedistribution(on: eventLoop)
         }
     }
 
@@ -147,8 +148,8 @@ extension FlowControl {
         StoreFollower(objects.store, prefix: Self.prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }
             switch notification {
-            case .began: read(objects)
-            case .changed: readSoon(objects, on: eventLoop)
+            case .began: reload(objects)
+            case .changed: scheduleReload(objects, on: eventLoop)
             // After `lost` the follower subscribes again, and its `began` causes a new read.
             case .reached, .lost: break
             }
@@ -156,15 +157,15 @@ extension FlowControl {
     }
 
     /// Schedules a read of the configuration, so that changes that arrive together are read once.
-    private func readSoon(_ objects: ResourceStore, on eventLoop: any EventLoop) {
-        guard !isReadScheduled.exchange(true, ordering: .relaxed) else { return }
-        eventLoop.scheduleTask(in: Self.rereadAfter) { [self] in
-            isReadScheduled.store(false, ordering: .relaxed)
-            read(objects)
+    private func scheduleReload(_ objects: ResourceStore, on eventLoop: any EventLoop) {
+        guard !isReloadScheduled.exchange(true, ordering: .relaxed) else { return }
+        eventLoop.scheduleTask(in: Self.reloadDelay) { [self] in
+            isReloadScheduled.store(false, ordering: .relaxed)
+            reload(objects)
         }
     }
 
-    private func read(_ objects: ResourceStore) {
+    private func reload(_ objects: ResourceStore) {
         let reader = objects.reader()
         replace(
             levels: reader.list(FlowDefaults.levels, namespace: nil),

@@ -22,77 +22,78 @@ final class FlowCounts: Sendable {
         mutating func add(_ value: Double, times: Int = 1) {
             sum += value * Double(times)
             count += UInt64(times)
-            if let place = bounds.firstIndex(where: { value <= $0 }) { buckets[place] += UInt64(times) }
+            if let index = bounds.firstIndex(where: { value <= $0 }) { buckets[index] += UInt64(times) }
         }
     }
 
     struct Values: Sendable {
         var dispatched = 0
         /// The number of requests that took one seat without waiting. To keep them cheap, they are added to the wait
-        /// and seat histograms only in `now`.
-        var plain = 0
+        /// and seat histograms only in `snapshot`.
+        var immediateSingleSeat = 0
         var refused: [SeatQueues.Refusal: Int] = [:]
         var executing = 0
         var executingSeats = 0
         var waiting = 0
         var waitingSeats = 0
-        var waited = Histogram(secondsBuckets)
-        var waitedUntilRejected = Histogram(secondsBuckets)
-        var executed = Histogram(secondsBuckets)
-        var lengths = Histogram(lengthBuckets)
-        var widths = Histogram(seatBuckets)
+        var waitSeconds = Histogram(secondsBuckets)
+        var rejectedWaitSeconds = Histogram(secondsBuckets)
+        var executionSeconds = Histogram(secondsBuckets)
+        var queueLengths = Histogram(lengthBuckets)
+        var seatsPerRequest = Histogram(seatBuckets)
     }
 
     private let values = Mutex(Values())
 
-    var now: Values {
-        var now = values.withLock { $0 }
-        now.widths.add(1, times: now.plain)
-        now.waited.add(0, times: now.plain)
-        return now
+    var snapshot: Values {
+        var snapshot = values.withLock { $0 }
+        snapshot.seatsPerRequest.add(1, times: snapshot.immediateSingleSeat)
+        snapshot.waitSeconds.add(0, times: snapshot.immediateSingleSeat)
+        return snapshot
     }
 
-    func seated(_ width: Int, after seconds: Double) {
+    /// Counts a request that got its seats after waiting `seconds`. Here and below, `width` is its number of seats.
+    func recordDispatch(_ width: Int, after seconds: Double) {
         values.withLock { values in
             values.dispatched += 1
             values.executing += 1
             values.executingSeats += width
             if width == 1 && seconds == 0 {
-                values.plain += 1
+                values.immediateSingleSeat += 1
             } else {
-                values.widths.add(Double(width))
-                values.waited.add(seconds)
+                values.seatsPerRequest.add(Double(width))
+                values.waitSeconds.add(seconds)
             }
         }
     }
 
-    func ended(_ width: Int, after seconds: Double) {
+    func recordCompletion(_ width: Int, after seconds: Double) {
         values.withLock { values in
             values.executing -= 1
             values.executingSeats -= width
-            values.executed.add(seconds)
+            values.executionSeconds.add(seconds)
         }
     }
 
-    func queued(_ width: Int, length: Int) {
+    func recordEnqueue(_ width: Int, length: Int) {
         values.withLock { values in
             values.waiting += 1
             values.waitingSeats += width
-            values.lengths.add(Double(length))
+            values.queueLengths.add(Double(length))
         }
     }
 
-    func unqueued(_ width: Int) {
+    func recordDequeue(_ width: Int) {
         values.withLock { values in
             values.waiting -= 1
             values.waitingSeats -= width
         }
     }
 
-    func refused(_ refusal: SeatQueues.Refusal, after seconds: Double) {
+    func recordRefusal(_ refusal: SeatQueues.Refusal, after seconds: Double) {
         values.withLock { values in
             values.refused[refusal, default: 0] += 1
-            values.waitedUntilRejected.add(seconds)
+            values.rejectedWaitSeconds.add(seconds)
         }
     }
 }

@@ -11,7 +11,7 @@ final class FlowSeat: Sendable {
     private let route: FlowRoute
     private let holding: SeatQueues.Holding
     let startedAt: Double
-    private let isOver = Atomic<Bool>(false)
+    private let isReleased = Atomic<Bool>(false)
 
     init(_ route: FlowRoute, _ holding: SeatQueues.Holding, startedAt: Double) {
         self.route = route
@@ -20,8 +20,8 @@ final class FlowSeat: Sendable {
     }
 
     func end() {
-        guard !isOver.exchange(true, ordering: .relaxed) else { return }
-        route.level.leave(route, holding, startedAt: startedAt)
+        guard !isReleased.exchange(true, ordering: .relaxed) else { return }
+        route.level.release(route, holding, startedAt: startedAt)
     }
 }
 
@@ -37,10 +37,10 @@ final class FlowLevel: Sendable {
         let proceed: @Sendable (FlowSeat?) -> Void
     }
 
-    enum Turn: Sendable {
-        case now(FlowSeat)
+    enum SeatResult: Sendable {
+        case seated(FlowSeat)
         /// The request is queued; its `proceed` callback is called later.
-        case later(SeatQueues.Ticket)
+        case queued(SeatQueues.Ticket)
         case refused(SeatQueues.Refusal)
     }
 
@@ -53,7 +53,7 @@ final class FlowLevel: Sendable {
         var limits = SeatLimits()
         var isRetired = false
 
-        mutating func measure(_ now: Double) { meter.set(queues.seatsInUse + queues.seatsWaiting, now: now) }
+        mutating func recordDemand(_ now: Double) { meter.set(queues.seatsInUse + queues.seatsWaiting, now: now) }
     }
 
     let name: String
@@ -72,23 +72,24 @@ final class FlowLevel: Sendable {
         let now = MonotonicTime.seconds()
         let isSeated = state.withLock { state -> Bool in
             guard state.queues.takeFree(width) else { return false }
-            state.measure(now)
+            state.recordDemand(now)
             return true
         }
         guard isSeated else { return nil }
-        route.counts.seated(width, after: 0)
+        route.counts.recordDispatch(width, after: 0)
         return FlowSeat(route, SeatQueues.Holding(width: width), startedAt: now)
     }
 
-    func take(
+    /// Seats, queues or refuses a request that needs `width` seats. `proceed` is called only for a queued request.
+    func requestSeat(
         _ route: FlowRoute, width: Int, _ attributes: RequestAttributes, on eventLoop: any EventLoop,
         _ proceed: @escaping @Sendable (FlowSeat?) -> Void
-    ) -> Turn {
+    ) -> SeatResult {
         let now = MonotonicTime.seconds()
-        let flow = route.flow(of: attributes)
+        let flow = route.flowHash(of: attributes)
         let arrival = state.withLock { state -> SeatQueues.Arrival in
             let arrival = state.queues.arrive(flow: flow, width: width, now: now)
-            state.measure(now)
+            state.recordDemand(now)
             if case .queued(let ticket, _) = arrival {
                 state.waiters[ticket] = Waiter(
                     route: route, attributes: attributes, width: width, arrivedAt: now, eventLoop: eventLoop,
@@ -98,49 +99,49 @@ final class FlowLevel: Sendable {
         }
         switch arrival {
         case .seated:
-            route.counts.seated(width, after: 0)
-            return .now(FlowSeat(route, SeatQueues.Holding(width: width), startedAt: now))
+            route.counts.recordDispatch(width, after: 0)
+            return .seated(FlowSeat(route, SeatQueues.Holding(width: width), startedAt: now))
         case .queued(let ticket, let length):
-            route.counts.queued(width, length: length)
-            return .later(ticket)
+            route.counts.recordEnqueue(width, length: length)
+            return .queued(ticket)
         case .refused(let refusal):
-            route.counts.refused(refusal, after: 0)
+            route.counts.recordRefusal(refusal, after: 0)
             return .refused(refusal)
         }
     }
 
-    fileprivate func leave(_ route: FlowRoute, _ holding: SeatQueues.Holding, startedAt: Double) {
+    fileprivate func release(_ route: FlowRoute, _ holding: SeatQueues.Holding, startedAt: Double) {
         let now = MonotonicTime.seconds()
-        route.counts.ended(holding.width, after: now - startedAt)
-        start(at: now) { $0.queues.leave(holding, seconds: now - startedAt, now: now) }
+        route.counts.recordCompletion(holding.width, after: now - startedAt)
+        updateAndDispatch(at: now) { $0.queues.leave(holding, seconds: now - startedAt, now: now) }
     }
 
     /// Removes a request whose time is over or whose client is gone. Does nothing if the request has its seat already.
     func abandon(_ ticket: SeatQueues.Ticket, _ refusal: SeatQueues.Refusal) {
         let now = MonotonicTime.seconds()
         var abandoned: Waiter?
-        start(at: now) { state in
+        updateAndDispatch(at: now) { state in
             abandoned = state.waiters.removeValue(forKey: ticket)
             return abandoned == nil ? [] : state.queues.abandon(ticket, now: now)
         }
         guard let waiter = abandoned else { return }
-        waiter.route.counts.unqueued(waiter.width)
-        waiter.route.counts.refused(refusal, after: now - waiter.arrivedAt)
+        waiter.route.counts.recordDequeue(waiter.width)
+        waiter.route.counts.recordRefusal(refusal, after: now - waiter.arrivedAt)
         waiter.eventLoop.execute { waiter.proceed(nil) }
     }
 
     /// Changes the queues and starts the requests that then have seats.
-    private func start(at now: Double, _ change: (inout State) -> [SeatQueues.Start]) {
-        let begun = state.withLock { state -> [(Waiter, SeatQueues.Holding)] in
+    private func updateAndDispatch(at now: Double, _ change: (inout State) -> [SeatQueues.Start]) {
+        let dispatched = state.withLock { state -> [(Waiter, SeatQueues.Holding)] in
             let started = change(&state)
-            state.measure(now)
+            state.recordDemand(now)
             return started.compactMap { start in
                 state.waiters.removeValue(forKey: start.ticket).map { ($0, start.holding) }
             }
         }
-        for (waiter, holding) in begun {
-            waiter.route.counts.unqueued(holding.width)
-            waiter.route.counts.seated(holding.width, after: now - waiter.arrivedAt)
+        for (waiter, holding) in dispatched {
+            waiter.route.counts.recordDequeue(holding.width)
+            waiter.route.counts.recordDispatch(holding.width, after: now - waiter.arrivedAt)
             let seat = FlowSeat(waiter.route, holding, startedAt: now)
             waiter.eventLoop.execute { waiter.proceed(seat) }
         }
@@ -153,7 +154,7 @@ extension FlowLevel {
     /// its lendable seats.
     func configure(_ settings: LevelSettings, _ limits: SeatLimits, isNew: Bool) {
         let now = MonotonicTime.seconds()
-        start(at: now) { state in
+        updateAndDispatch(at: now) { state in
             state.settings = settings
             state.limits = limits
             state.isRetired = false
@@ -171,20 +172,20 @@ extension FlowLevel {
     func retire() { state.withLock { $0.isRetired = true } }
 
     /// Ends a measuring period, and returns the level's demand for seat lending.
-    func lending() -> SeatLending.Level {
+    func endDemandPeriod() -> SeatLending.Level {
         let now = MonotonicTime.seconds()
         return state.withLock { state in
-            state.meter.take(into: &state.demand, now: now)
+            state.meter.endPeriod(into: &state.demand, now: now)
             return SeatLending.Level(limits: state.limits, demand: state.demand, isExempt: state.settings.isExempt)
         }
     }
 
     /// Sets the level's seats after a lending period. A level with a nominal share keeps at least one seat, because its
     /// requests would otherwise wait until the next period.
-    func setSeats(_ lent: Int) {
+    func setSeats(_ allotted: Int) {
         let now = MonotonicTime.seconds()
-        start(at: now) { state in
-            let seats = state.limits.nominal > 0 ? max(1, lent) : lent
+        updateAndDispatch(at: now) { state in
+            let seats = state.limits.nominal > 0 ? max(1, allotted) : allotted
             var shape = state.queues.shape
             guard let old = shape.seats, old != seats else { return [] }
             shape.seats = seats
@@ -192,12 +193,14 @@ extension FlowLevel {
         }
     }
 
-    /// The maximum number of seats for one request, so that a list leaves room for others.
+    /// The maximum number of seats for one request, so that a list leaves room for others: 15% of the nominal seats,
+    /// but no more than those divided by the hand size, and at most 10.
     var widthMax: Int {
         state.withLock { state in
             let nominal = state.limits.nominal
-            let part = Int((Double(nominal) * 0.15).rounded(.up))
-            return max(1, min(part, nominal / max(1, state.settings.hand), 10))
+            let absoluteMax = 10
+            let fractionOfNominal = Int((Double(nominal) * 0.15).rounded(.up))
+            return max(1, min(fractionOfNominal, nominal / max(1, state.settings.hand), absoluteMax))
         }
     }
 }

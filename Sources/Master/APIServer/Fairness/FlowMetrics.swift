@@ -43,46 +43,46 @@ struct FlowMetrics: Sendable {
     private let families: [String: MetricFamily]
 
     init(_ registry: MetricsRegistry) {
-        var made: [String: MetricFamily] = [:]
+        var registered: [String: MetricFamily] = [:]
         for family in Self.families {
             let name = "apiserver_flowcontrol_\(family.name)"
             switch family.kind {
-            case .counter: made[family.name] = registry.counter(name, help: family.help, labels: family.labels)
-            case .gauge: made[family.name] = registry.gauge(name, help: family.help, labels: family.labels)
+            case .counter: registered[family.name] = registry.counter(name, help: family.help, labels: family.labels)
+            case .gauge: registered[family.name] = registry.gauge(name, help: family.help, labels: family.labels)
             case .histogram(let bounds):
-                made[family.name] = registry.histogram(
+                registered[family.name] = registry.histogram(
                     name, help: family.help, labels: family.labels, buckets: bounds)
             }
         }
-        families = made
+        families = registered
     }
 
     /// Sets all series from the current plan. Clears them first, so that deleted levels and schemas disappear.
-    func take(_ flows: FlowControl) {
+    func update(from flowControl: FlowControl) {
         for family in families.values { family.remove() }
-        let plan = flows.plan
-        set("seat_fair_frac", flows.fraction, [])
-        for level in plan.levels { take(level.report) }
-        for route in plan.routes { take(route.counts.now, [route.level.name, route.rules.name]) }
+        let plan = flowControl.plan
+        set("seat_fair_frac", flowControl.fairFraction, [])
+        for level in plan.levels { update(level.report) }
+        for route in plan.routes { update(route.counts.snapshot, [route.level.name, route.rules.name]) }
     }
 
     private func set(_ name: String, _ value: Double, _ labels: [String]) { families[name]?.set(value, labels) }
 
-    private func take(_ level: FlowLevel.Report) {
+    private func update(_ level: FlowLevel.Report) {
         let labels = [level.settings.name]
         let lending = SeatLending.Level(
             limits: level.limits, demand: level.demand, isExempt: level.settings.isExempt)
         for (name, value) in [
             ("nominal_limit_seats", Double(level.limits.nominal)), ("lower_limit_seats", Double(level.limits.lower)),
             ("upper_limit_seats", Double(level.limits.upper)),
-            ("current_limit_seats", Double(level.seats ?? lending.due)),
+            ("current_limit_seats", Double(level.seats ?? lending.entitlement)),
             ("demand_seats_high_watermark", Double(level.demand.highest)),
             ("demand_seats_average", level.demand.average), ("demand_seats_stdev", level.demand.deviation),
             ("demand_seats_smoothed", level.demand.smoothed), ("target_seats", lending.target)
         ] { set(name, value, labels) }
     }
 
-    private func take(_ counts: FlowCounts.Values, _ labels: [String]) {
+    private func update(_ counts: FlowCounts.Values, _ labels: [String]) {
         guard counts.dispatched > 0 || counts.waiting > 0 || !counts.refused.isEmpty else { return }
         for (name, value) in [
             ("dispatched_requests_total", counts.dispatched), ("current_inqueue_requests", counts.waiting),
@@ -92,11 +92,11 @@ struct FlowMetrics: Sendable {
         for (refusal, count) in counts.refused {
             set("rejected_requests_total", Double(count), labels + [refusal.rawValue])
         }
-        set("request_wait_duration_seconds", counts.waited, labels + ["true"])
-        set("request_wait_duration_seconds", counts.waitedUntilRejected, labels + ["false"])
-        set("request_execution_seconds", counts.executed, labels + ["regular"])
-        set("request_queue_length_after_enqueue", counts.lengths, labels)
-        set("work_estimated_seats", counts.widths, labels)
+        set("request_wait_duration_seconds", counts.waitSeconds, labels + ["true"])
+        set("request_wait_duration_seconds", counts.rejectedWaitSeconds, labels + ["false"])
+        set("request_execution_seconds", counts.executionSeconds, labels + ["regular"])
+        set("request_queue_length_after_enqueue", counts.queueLengths, labels)
+        set("work_estimated_seats", counts.seatsPerRequest, labels)
     }
 
     private func set(_ name: String, _ histogram: FlowCounts.Histogram, _ labels: [String]) {

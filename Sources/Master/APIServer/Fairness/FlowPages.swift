@@ -7,8 +7,8 @@ enum FlowPages {
     static let root = "/debug/api_priority_and_fairness/"
 
     /// The text of a debug page of flow control; nil if there is no such page.
-    static func page(_ path: String, _ flows: FlowControl, showsDetails: Bool) -> String? {
-        let plan = flows.plan
+    static func page(_ path: String, _ flowControl: FlowControl, showsDetails: Bool) -> String? {
+        let plan = flowControl.plan
         switch path {
         case root + "dump_priority_levels": return levels(plan)
         case root + "dump_queues": return queues(plan)
@@ -24,7 +24,7 @@ enum FlowPages {
         ]
         let rows = plan.levels.sorted { $0.name < $1.name }.map { level -> [String] in
             let report = level.report
-            let counts = plan.routes.filter { $0.level === level }.map(\.counts.now)
+            let counts = plan.routes.filter { $0.level === level }.map(\.counts.snapshot)
             func sum(_ value: (FlowCounts.Values) -> Int) -> String { "\(counts.reduce(0) { $0 + value($1) })" }
             return [
                 level.name, "\(report.queues.count { !$0.waiting.isEmpty })", "\(report.isIdle)",
@@ -41,11 +41,12 @@ enum FlowPages {
             "PriorityLevelName", "Index", "PendingRequests", "ExecutingRequests", "SeatsInUse", "NextDispatchR",
             "InitialSeatsSum", "MaxSeatsSum", "TotalWorkSum"
         ]
+        // The suffix `ss` is upstream's unit, seat-seconds.
         let rows = plan.levels.flatMap { level in
             level.report.queues.map { queue in
                 [
-                    level.name, "\(queue.place)", "\(queue.waiting.count)", "\(queue.requestsInUse)",
-                    "\(queue.seatsInUse)", "\(queue.next)ss", "\(queue.seatsWaiting)", "\(queue.seatsWaiting)",
+                    level.name, "\(queue.index)", "\(queue.waiting.count)", "\(queue.requestsInUse)",
+                    "\(queue.seatsInUse)", "\(queue.virtualStartOffset)ss", "\(queue.seatsWaiting)", "\(queue.seatsWaiting)",
                     "\(Double(queue.seatsWaiting) * SeatQueues.expectedSeconds)ss"
                 ]
             }
@@ -61,17 +62,17 @@ enum FlowPages {
         if showsDetails {
             columns += ["UserName", "Verb", "APIPath", "Namespace", "Name", "APIVersion", "Resource", "SubResource"]
         }
-        let age = Timestamp.nowSeconds() - MonotonicTime.seconds()
+        let wallClockOffset = Timestamp.nowSeconds() - MonotonicTime.seconds()
         var rows: [[String]] = []
         for level in plan.levels {
             let report = level.report
             for queue in report.queues {
-                for (place, ticket) in queue.waiting.enumerated() {
+                for (position, ticket) in queue.waiting.enumerated() {
                     guard let waiter = report.waiters[ticket] else { continue }
                     var row = [
-                        level.name, waiter.route.rules.name, "\(queue.place)", "\(place)",
+                        level.name, waiter.route.rules.name, "\(queue.index)", "\(position)",
                         waiter.route.rules.flow(of: waiter.attributes),
-                        Timestamp.microText(age + waiter.arrivedAt), "\(waiter.width)", "0", "0s",
+                        Timestamp.microText(wallClockOffset + waiter.arrivedAt), "\(waiter.width)", "0", "0s",
                         "0001-01-01T00:00:00Z"
                     ]
                     if showsDetails { row += details(waiter.attributes) }
@@ -92,9 +93,10 @@ enum FlowPages {
 
     /// Columns of equal width, separated by commas.
     private static func table(_ columns: [String], _ rows: [[String]]) -> String {
-        let lines = [columns] + rows.map { row in row.map(visible) }
+        let lines = [columns] + rows.map { row in row.map(printable) }
+        let minimumWidth = 7
         let widths = columns.indices.map { column in
-            lines.reduce(7) { max($0, $1[column].unicodeScalars.count + 1) } + 1
+            lines.reduce(minimumWidth) { max($0, $1[column].unicodeScalars.count + 1) } + 1
         }
         return lines.map { line in
             line.enumerated().map { column, text in
@@ -106,7 +108,7 @@ enum FlowPages {
     }
 
     /// Replaces control characters, since user names may contain any character.
-    private static func visible(_ text: String) -> String {
+    private static func printable(_ text: String) -> String {
         String(String.UnicodeScalarView(text.unicodeScalars.map { $0.value < 0x20 || $0.value == 0x7f ? " " : $0 }))
     }
 }

@@ -5,18 +5,18 @@ import Objects
 import Synchronization
 
 final class FlowPlan: Sendable {
-    private struct Known {
+    private struct UserRoutes {
         let groups: [String]
         let routes: [FlowRoute]
     }
 
-    private static let knownMax = 4096
+    private static let cachedUsersMax = 4096
 
     /// The routes, sorted by precedence. The last one matches every request.
     let routes: [FlowRoute]
     /// The priority levels, sorted by name, including deleted ones that still finish requests.
     let levels: [FlowLevel]
-    private let known = Mutex<[String: Known]>([:])
+    private let routesByUser = Mutex<[String: UserRoutes]>([:])
 
     init(routes: [FlowRoute], levels: [FlowLevel]) {
         self.routes = routes
@@ -31,16 +31,16 @@ final class FlowPlan: Sendable {
     }
 
     private func routes(for user: UserInfo) -> [FlowRoute] {
-        let found = known.withLock { known -> [FlowRoute]? in
-            guard let one = known[user.name], one.groups == user.groups else { return nil }
-            return one.routes
+        let cached = routesByUser.withLock { routesByUser -> [FlowRoute]? in
+            guard let entry = routesByUser[user.name], entry.groups == user.groups else { return nil }
+            return entry.routes
         }
-        if let found { return found }
-        let made = Known(groups: user.groups, routes: routes.filter { $0.rules.concerns(user) })
-        known.withLock { known in
-            if known.count >= Self.knownMax { known = [:] }
-            known[user.name] = made
+        if let cached { return cached }
+        let matching = UserRoutes(groups: user.groups, routes: routes.filter { $0.rules.mayMatch(user) })
+        routesByUser.withLock { routesByUser in
+            if routesByUser.count >= Self.cachedUsersMax { routesByUser = [:] }
+            routesByUser[user.name] = matching
         }
-        return made.routes
+        return matching.routes
     }
 }

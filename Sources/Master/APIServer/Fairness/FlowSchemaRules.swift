@@ -3,17 +3,17 @@
 import API
 import Objects
 
-/// A list of words; a single `*` stands for all words.
-struct FlowWords: Sendable {
-    private let isEvery: Bool
-    private let words: [String]
+/// The verbs, API groups, resources or namespaces of a rule. A single `*` matches all.
+struct WildcardList: Sendable {
+    private let isWildcard: Bool
+    private let values: [String]
 
     init(_ list: [JSON]) {
-        words = list.compactMap(\.string)
-        isEvery = words == ["*"]
+        values = list.compactMap(\.string)
+        isWildcard = values == ["*"]
     }
 
-    func contains(_ word: String) -> Bool { isEvery || words.contains(word) }
+    func contains(_ value: String) -> Bool { isWildcard || values.contains(value) }
 }
 
 final class FlowSchemaRules: Sendable {
@@ -21,19 +21,19 @@ final class FlowSchemaRules: Sendable {
     enum Distinguisher: Sendable { case none, user, namespace }
 
     private struct Subject: Sendable {
-        enum Kind: Sendable { case everybody, user, group, accounts }
+        enum Kind: Sendable { case anyone, user, group, namespaceServiceAccounts }
         let kind: Kind
-        /// The user or group name. For `.accounts`, the prefix `system:serviceaccount:NAMESPACE:`.
+        /// The user or group name. For `.namespaceServiceAccounts`, the prefix `system:serviceaccount:NAMESPACE:`.
         let text: String
     }
 
     private struct ResourceRule: Sendable {
-        let verbs, groups, resources, namespaces: FlowWords
+        let verbs, groups, resources, namespaces: WildcardList
         let coversCluster: Bool
     }
 
     private struct PathRule: Sendable {
-        let verbs: FlowWords
+        let verbs: WildcardList
         let paths: [String]
     }
 
@@ -42,6 +42,8 @@ final class FlowSchemaRules: Sendable {
         let resources: [ResourceRule]
         let paths: [PathRule]
     }
+
+    private static let defaultPrecedence: Int64 = 1000
 
     let name: String
     let uid: String
@@ -55,7 +57,7 @@ final class FlowSchemaRules: Sendable {
         name = schema.name
         uid = schema.uid
         level = spec["priorityLevelConfiguration", "name"]?.string ?? ""
-        precedence = spec["matchingPrecedence"]?.int ?? 1000
+        precedence = spec["matchingPrecedence"]?.int ?? Self.defaultPrecedence
         switch spec["distinguisherMethod", "type"]?.string {
         case "ByUser": distinguisher = .user
         case "ByNamespace": distinguisher = .namespace
@@ -67,16 +69,16 @@ final class FlowSchemaRules: Sendable {
     private static func rule(_ rule: JSON) -> Rule {
         Rule(
             subjects: rule[list: "subjects"].compactMap(subject),
-            resources: rule[list: "resourceRules"].map { given in
+            resources: rule[list: "resourceRules"].map { entry in
                 ResourceRule(
-                    verbs: FlowWords(given[list: "verbs"]), groups: FlowWords(given[list: "apiGroups"]),
-                    resources: FlowWords(given[list: "resources"]), namespaces: FlowWords(given[list: "namespaces"]),
-                    coversCluster: given["clusterScope"] == true)
+                    verbs: WildcardList(entry[list: "verbs"]), groups: WildcardList(entry[list: "apiGroups"]),
+                    resources: WildcardList(entry[list: "resources"]), namespaces: WildcardList(entry[list: "namespaces"]),
+                    coversCluster: entry["clusterScope"] == true)
             },
-            paths: rule[list: "nonResourceRules"].map { given in
+            paths: rule[list: "nonResourceRules"].map { entry in
                 PathRule(
-                    verbs: FlowWords(given[list: "verbs"]),
-                    paths: given[list: "nonResourceURLs"].compactMap(\.string))
+                    verbs: WildcardList(entry[list: "verbs"]),
+                    paths: entry[list: "nonResourceURLs"].compactMap(\.string))
             })
     }
 
@@ -84,29 +86,29 @@ final class FlowSchemaRules: Sendable {
         switch subject.kind {
         case "User":
             let name = subject["user", "name"]?.string ?? ""
-            return Subject(kind: name == "*" ? .everybody : .user, text: name)
+            return Subject(kind: name == "*" ? .anyone : .user, text: name)
         case "Group":
             let name = subject["group", "name"]?.string ?? ""
-            return Subject(kind: name == "*" ? .everybody : .group, text: name)
+            return Subject(kind: name == "*" ? .anyone : .group, text: name)
         case "ServiceAccount":
             let name = subject["serviceAccount", "name"]?.string ?? ""
-            let start = "system:serviceaccount:\(subject["serviceAccount", "namespace"]?.string ?? ""):"
-            return name == "*" ? Subject(kind: .accounts, text: start) : Subject(kind: .user, text: start + name)
+            let prefix = "system:serviceaccount:\(subject["serviceAccount", "namespace"]?.string ?? ""):"
+            return name == "*" ? Subject(kind: .namespaceServiceAccounts, text: prefix) : Subject(kind: .user, text: prefix + name)
         default: return nil
         }
     }
 
     /// Whether any request of the user can match.
-    func concerns(_ user: UserInfo) -> Bool { rules.contains { Self.matches($0.subjects, user) } }
+    func mayMatch(_ user: UserInfo) -> Bool { rules.contains { Self.matches($0.subjects, user) } }
 
     /// Whether the request matches this FlowSchema. `resource` includes the subresource, as in `pods/status`.
     func matches(_ request: RequestAttributes, _ resource: String) -> Bool {
         for rule in rules where Self.matches(rule.subjects, request.user) {
-            let isTaken =
+            let isMatch =
                 request.isResourceRequest
                 ? rule.resources.contains { Self.matches($0, request, resource) }
                 : rule.paths.contains { Self.matches($0, request) }
-            if isTaken { return true }
+            if isMatch { return true }
         }
         return false
     }
@@ -114,10 +116,10 @@ final class FlowSchemaRules: Sendable {
     private static func matches(_ subjects: [Subject], _ user: UserInfo) -> Bool {
         for subject in subjects {
             switch subject.kind {
-            case .everybody: return true
+            case .anyone: return true
             case .user: if user.name == subject.text { return true }
             case .group: if user.groups.contains(subject.text) { return true }
-            case .accounts: if user.name.hasPrefix(subject.text) { return true }
+            case .namespaceServiceAccounts: if user.name.hasPrefix(subject.text) { return true }
             }
         }
         return false

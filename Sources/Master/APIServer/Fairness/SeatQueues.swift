@@ -6,6 +6,7 @@
 // queueing).
 
 package struct SeatQueues: Sendable {
+    /// The limits of a priority level.
     package struct Shape: Sendable, Equatable {
         /// The number of seats; nil for no limit.
         package var seats: Int?
@@ -26,6 +27,7 @@ package struct SeatQueues: Sendable {
         }
     }
 
+    /// Identifies a waiting request.
     package typealias Ticket = UInt64
 
     package enum Refusal: String, Sendable, CaseIterable {
@@ -44,6 +46,7 @@ package struct SeatQueues: Sendable {
 
     /// The seats of a running request; `queue` is nil if it did not wait.
     package struct Holding: Sendable, Equatable {
+        /// The number of seats that the request occupies (upstream's "width").
         package var width: Int
         package var queue: Int?
 
@@ -59,31 +62,34 @@ package struct SeatQueues: Sendable {
         package var holding: Holding
     }
 
-    private struct Waiting {
+    private struct QueuedRequest {
         let ticket: Ticket
         let width: Int
     }
 
     private struct Queue {
-        var waiting: [Waiting] = []
-        var first = 0
+        static let staleEntriesMax = 64
+
+        var waiting: [QueuedRequest] = []
+        /// The position of the oldest waiting request. Earlier entries have left, and are removed in bulk.
+        var headPosition = 0
         package var seatsInUse = 0
         var requestsInUse = 0
         var seatsWaiting = 0
         /// The virtual time at which the queue's next request starts.
-        var next = 0.0
+        var virtualStart = 0.0
 
-        var length: Int { waiting.count - first }
+        var length: Int { waiting.count - headPosition }
         var isIdle: Bool { length == 0 && seatsInUse == 0 }
         /// The number of seats that the next request takes.
-        var head: Int? { first < waiting.count ? waiting[first].width : nil }
+        var headWidth: Int? { headPosition < waiting.count ? waiting[headPosition].width : nil }
 
-        mutating func removeFirst() -> Waiting {
-            let request = waiting[first]
-            first += 1
-            if first == waiting.count || first > 64 {
-                waiting.removeFirst(first)
-                first = 0
+        mutating func removeFirst() -> QueuedRequest {
+            let request = waiting[headPosition]
+            headPosition += 1
+            if headPosition == waiting.count || headPosition > Self.staleEntriesMax {
+                waiting.removeFirst(headPosition)
+                headPosition = 0
             }
             seatsWaiting -= request.width
             return request
@@ -99,7 +105,7 @@ package struct SeatQueues: Sendable {
     package private(set) var requestsWaiting = 0
     private var queues: [Queue] = []
     /// The indexes of queues with waiting or running requests.
-    private var busy: [Int] = []
+    private var activeQueues: [Int] = []
     private var lastTicket: Ticket = 0
     private var virtualTime = 0.0
     private var changedAt = 0.0
@@ -108,9 +114,9 @@ package struct SeatQueues: Sendable {
 
     /// Applies new limits. Returns the requests that may begin under them.
     package mutating func reshape(_ shape: Shape, now: Double) -> [Start] {
-        advance(now)
+        advanceVirtualTime(now)
         self.shape = shape
-        return startWaiting()
+        return dispatchWaiting()
     }
 
     /// Takes seats for a request if they are free and no request waits.
@@ -124,49 +130,49 @@ package struct SeatQueues: Sendable {
     package mutating func arrive(flow: UInt64, width: Int, now: Double) -> Arrival {
         if takeFree(width) { return .seated }
         guard shape.queues > 0 else { return .refused(.noSeat) }
-        advance(now)
-        let place = choose(flow)
-        guard queues[place].length < shape.lengthMax else { return .refused(.queueFull) }
-        if queues[place].isIdle { busy.append(place) }
-        if queues[place].length == 0 { queues[place].next = max(queues[place].next, virtualTime) }
+        advanceVirtualTime(now)
+        let index = shortestQueue(flow)
+        guard queues[index].length < shape.lengthMax else { return .refused(.queueFull) }
+        if queues[index].isIdle { activeQueues.append(index) }
+        if queues[index].length == 0 { queues[index].virtualStart = max(queues[index].virtualStart, virtualTime) }
         lastTicket += 1
-        queues[place].waiting.append(Waiting(ticket: lastTicket, width: width))
-        queues[place].seatsWaiting += width
+        queues[index].waiting.append(QueuedRequest(ticket: lastTicket, width: width))
+        queues[index].seatsWaiting += width
         seatsWaiting += width
         requestsWaiting += 1
-        return .queued(lastTicket, length: queues[place].length)
+        return .queued(lastTicket, length: queues[index].length)
     }
 
     /// Releases the seats of a request that ran for `seconds`. Returns the waiting requests that may begin now.
     package mutating func leave(_ holding: Holding, seconds: Double, now: Double) -> [Start] {
-        if busy.isEmpty {
+        if activeQueues.isEmpty {
             seatsInUse -= holding.width
             return []
         }
-        advance(now)
+        advanceVirtualTime(now)
         seatsInUse -= holding.width
-        if let place = holding.queue {
-            queues[place].seatsInUse -= holding.width
-            queues[place].requestsInUse -= 1
-            queues[place].next += Double(holding.width) * (seconds - Self.expectedSeconds)
-            settle(place)
+        if let index = holding.queue {
+            queues[index].seatsInUse -= holding.width
+            queues[index].requestsInUse -= 1
+            queues[index].virtualStart += Double(holding.width) * (seconds - Self.expectedSeconds)
+            deactivateIfIdle(index)
         }
-        return startWaiting()
+        return dispatchWaiting()
     }
 
     /// Removes a waiting request. Others may begin then: a request for many seats at the head of its queue may have
     /// blocked them.
     package mutating func abandon(_ ticket: Ticket, now: Double) -> [Start] {
-        advance(now)
-        for place in busy {
-            let queue = queues[place]
-            guard let index = queue.waiting[queue.first...].firstIndex(where: { $0.ticket == ticket }) else { continue }
-            let request = queues[place].waiting.remove(at: index)
-            queues[place].seatsWaiting -= request.width
+        advanceVirtualTime(now)
+        for index in activeQueues {
+            let queue = queues[index]
+            guard let position = queue.waiting[queue.headPosition...].firstIndex(where: { $0.ticket == ticket }) else { continue }
+            let request = queues[index].waiting.remove(at: position)
+            queues[index].seatsWaiting -= request.width
             seatsWaiting -= request.width
             requestsWaiting -= 1
-            settle(place)
-            return startWaiting()
+            deactivateIfIdle(index)
+            return dispatchWaiting()
         }
         return []
     }
@@ -177,46 +183,46 @@ package struct SeatQueues: Sendable {
         return seatsInUse + width <= seats || (seatsInUse == 0 && seats > 0)
     }
 
-    /// Advances the virtual time by the service that each busy queue would have got from an equal split of the seats.
-    private mutating func advance(_ now: Double) {
+    /// Advances the virtual time by the service that each active queue would have got from an equal split of the seats.
+    private mutating func advanceVirtualTime(_ now: Double) {
         let elapsed = now - changedAt
         changedAt = max(now, changedAt)
-        guard elapsed > 0, !busy.isEmpty else { return }
+        guard elapsed > 0, !activeQueues.isEmpty else { return }
         let served = min(seatsInUse + seatsWaiting, shape.seats ?? .max)
-        virtualTime += elapsed * Double(served) / Double(busy.count)
+        virtualTime += elapsed * Double(served) / Double(activeQueues.count)
     }
 
-    private mutating func startWaiting() -> [Start] {
+    private mutating func dispatchWaiting() -> [Start] {
         var started: [Start] = []
-        while requestsWaiting > 0, let place = nextQueue(), let head = queues[place].head, fits(head) {
-            let request = queues[place].removeFirst()
-            queues[place].seatsInUse += request.width
-            queues[place].requestsInUse += 1
-            queues[place].next += Double(request.width) * Self.expectedSeconds
+        while requestsWaiting > 0, let index = nextQueue(), let headWidth = queues[index].headWidth, fits(headWidth) {
+            let request = queues[index].removeFirst()
+            queues[index].seatsInUse += request.width
+            queues[index].requestsInUse += 1
+            queues[index].virtualStart += Double(request.width) * Self.expectedSeconds
             seatsInUse += request.width
             seatsWaiting -= request.width
             requestsWaiting -= 1
-            started.append(Start(ticket: request.ticket, holding: Holding(width: request.width, queue: place)))
+            started.append(Start(ticket: request.ticket, holding: Holding(width: request.width, queue: index)))
         }
         return started
     }
 
     /// The queue whose next request would end first if all queues got the same service.
     private func nextQueue() -> Int? {
-        var best: (end: Double, place: Int)?
-        for place in busy {
-            guard let width = queues[place].head else { continue }
-            let end = queues[place].next + Double(width) * Self.expectedSeconds
-            if let known = best, (known.end, known.place) < (end, place) { continue }
-            best = (end, place)
+        var best: (virtualFinish: Double, index: Int)?
+        for index in activeQueues {
+            guard let width = queues[index].headWidth else { continue }
+            let virtualFinish = queues[index].virtualStart + Double(width) * Self.expectedSeconds
+            if let current = best, (current.virtualFinish, current.index) < (virtualFinish, index) { continue }
+            best = (virtualFinish, index)
         }
-        return best?.place
+        return best?.index
     }
 
-    private mutating func settle(_ place: Int) {
-        guard queues[place].isIdle else { return }
-        busy.removeAll { $0 == place }
-        guard busy.isEmpty else { return }
+    private mutating func deactivateIfIdle(_ index: Int) {
+        guard queues[index].isIdle else { return }
+        activeQueues.removeAll { $0 == index }
+        guard activeQueues.isEmpty else { return }
         queues = []
         virtualTime = 0
     }
@@ -225,60 +231,61 @@ package struct SeatQueues: Sendable {
 // Shuffle sharding.
 extension SeatQueues {
     /// The queue with the least work among those of the flow.
-    private mutating func choose(_ flow: UInt64) -> Int {
+    private mutating func shortestQueue(_ flow: UInt64) -> Int {
         let count = min(shape.queues, Shape.queuesMax)
         if queues.count < count { queues += [Queue](repeating: Queue(), count: count - queues.count) }
-        var best = (work: Int.max, place: 0)
-        for place in Self.hand(flow, of: min(max(1, shape.hand), count), from: count) {
-            let work = queues[place].seatsWaiting + queues[place].seatsInUse
-            if work < best.work { best = (work, place) }
+        var best = (work: Int.max, index: 0)
+        for index in Self.hand(flow, of: min(max(1, shape.hand), count), from: count) {
+            let work = queues[index].seatsWaiting + queues[index].seatsInUse
+            if work < best.work { best = (work, index) }
         }
-        return best.place
+        return best.index
     }
 
     /// Chooses `size` different queues out of `count`, always the same ones for a flow.
     package static func hand(_ flow: UInt64, of size: Int, from count: Int) -> [Int] {
-        var dealt: [Int] = []
-        var rest = flow
-        for turn in 0..<size {
+        var chosen: [Int] = []
+        var generatorState = flow
+        for round in 0..<size {
             // One step of SplitMix64 for each choice.
-            rest &+= 0x9E37_79B9_7F4A_7C15
-            var mixed = rest
+            generatorState &+= 0x9E37_79B9_7F4A_7C15
+            var mixed = generatorState
             mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
             mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
             mixed ^= mixed >> 31
             // Picks an index among the queues not yet chosen, then converts it to a queue number by skipping the chosen
             // queues.
-            var card = Int(mixed % UInt64(count - turn))
-            var place = 0
-            while place < dealt.count, dealt[place] <= card {
-                card += 1
-                place += 1
+            var queueNumber = Int(mixed % UInt64(count - round))
+            var position = 0
+            while position < chosen.count, chosen[position] <= queueNumber {
+                queueNumber += 1
+                position += 1
             }
-            dealt.insert(card, at: place)
+            chosen.insert(queueNumber, at: position)
         }
-        return dealt
+        return chosen
     }
 }
 
 /// One queue, as shown to operators.
 package struct QueueReport: Sendable, Equatable {
-    package var place: Int
+    package var index: Int
     package var waiting: [SeatQueues.Ticket]
     var requestsInUse: Int
     package var seatsInUse: Int
     var seatsWaiting: Int
-    package var next: Double
+    /// The virtual start time of the queue's next request, relative to the level's virtual time.
+    package var virtualStartOffset: Double
 }
 
 extension SeatQueues {
     package var reports: [QueueReport] {
-        busy.sorted().map { place in
-            let queue = queues[place]
+        activeQueues.sorted().map { index in
+            let queue = queues[index]
             return QueueReport(
-                place: place, waiting: queue.waiting[queue.first...].map(\.ticket),
+                index: index, waiting: queue.waiting[queue.headPosition...].map(\.ticket),
                 requestsInUse: queue.requestsInUse, seatsInUse: queue.seatsInUse, seatsWaiting: queue.seatsWaiting,
-                next: queue.next - virtualTime)
+                virtualStartOffset: queue.virtualStart - virtualTime)
         }
     }
 }

@@ -13,7 +13,9 @@ package struct LevelSettings: Sendable, Equatable {
     /// The limit on borrowed seats, in percent of the nominal seats; nil for no limit.
     let borrowingPercent: Int64?
     package let queues: Int
+    /// `handSize`: the number of queues that one flow may use.
     package let hand: Int
+    /// `queueLengthLimit`.
     package let lengthMax: Int
 
     package init(_ level: JSON) {
@@ -21,14 +23,14 @@ package struct LevelSettings: Sendable, Equatable {
         name = level.name
         uid = level.uid
         isExempt = spec[text: "type"] == "Exempt"
-        let part = spec[isExempt ? "exempt" : "limited"] ?? [:]
-        shares = max(0, part["nominalConcurrencyShares"]?.int ?? (isExempt ? 0 : 30))
-        lendablePercent = min(100, max(0, part["lendablePercent"]?.int ?? 0))
-        borrowingPercent = part["borrowingLimitPercent"]?.int.map { max(0, $0) }
-        let response = part["limitResponse"] ?? [:]
+        let settings = spec[isExempt ? "exempt" : "limited"] ?? [:]
+        shares = max(0, settings["nominalConcurrencyShares"]?.int ?? (isExempt ? 0 : 30))
+        lendablePercent = min(100, max(0, settings["lendablePercent"]?.int ?? 0))
+        borrowingPercent = settings["borrowingLimitPercent"]?.int.map { max(0, $0) }
+        let response = settings["limitResponse"] ?? [:]
         let queuing = response[text: "type"] == "Queue" ? response["queuing"] : nil
-        func count(_ member: String, _ usual: Int64) -> Int {
-            queuing == nil ? 0 : Int(max(1, queuing?[member]?.int ?? usual))
+        func count(_ member: String, _ defaultValue: Int64) -> Int {
+            queuing == nil ? 0 : Int(max(1, queuing?[member]?.int ?? defaultValue))
         }
         queues = count("queues", 64)
         hand = count("handSize", 8)
@@ -52,13 +54,13 @@ package struct SeatLimits: Sendable, Equatable {
     package static func of(_ levels: [LevelSettings], seats: Int) -> [SeatLimits] {
         let sum = levels.reduce(0.0) { $0 + Double($1.shares) }
         return levels.map { level in
-            let part = sum > 0 ? Double(seats) * Double(level.shares) / sum : 0
-            let nominal = Int(part.rounded(.up))
-            let lent = Int((Double(nominal) * Double(level.lendablePercent) / 100).rounded())
-            let borrowed = level.borrowingPercent.map { percent in
+            let exactShare = sum > 0 ? Double(seats) * Double(level.shares) / sum : 0
+            let nominal = Int(exactShare.rounded(.up))
+            let lendable = Int((Double(nominal) * Double(level.lendablePercent) / 100).rounded())
+            let borrowable = level.borrowingPercent.map { percent in
                 Int(min(Double(seats), (Double(nominal) * Double(percent) / 100).rounded()))
             }
-            return SeatLimits(nominal: nominal, lower: nominal - lent, upper: nominal + (borrowed ?? seats))
+            return SeatLimits(nominal: nominal, lower: nominal - lendable, upper: nominal + (borrowable ?? seats))
         }
     }
 }
@@ -71,7 +73,7 @@ package struct SeatDemand: Sendable, Equatable {
     /// The smoothed demand. It falls slowly, so that a level with occasional demand keeps some seats.
     var smoothed = 0.0
     /// The smoothing coefficient: the weight of the old value in each period.
-    package static let memory = 0.977
+    package static let smoothingCoefficient = 0.977
 
     package init() {}
 
@@ -79,8 +81,8 @@ package struct SeatDemand: Sendable, Equatable {
         self.highest = highest
         self.average = average
         self.deviation = deviation
-        let wanted = average + deviation
-        smoothed = max(wanted, Self.memory * smoothed + (1 - Self.memory) * wanted)
+        let envelope = average + deviation
+        smoothed = max(envelope, Self.smoothingCoefficient * smoothed + (1 - Self.smoothingCoefficient) * envelope)
     }
 }
 
@@ -98,10 +100,11 @@ package enum SeatLending {
         }
 
         /// The seats that the level is entitled to while it needs them.
-        package var due: Int {
+        package var entitlement: Int {
             isExempt ? max(limits.lower, demand.highest) : max(limits.lower, min(limits.nominal, demand.highest))
         }
-        package var target: Double { max(Double(due), demand.smoothed) }
+        /// The seats that the level would like to have.
+        package var target: Double { max(Double(entitlement), demand.smoothed) }
     }
 
     package struct Outcome: Sendable, Equatable {
@@ -115,25 +118,27 @@ package enum SeatLending {
     package static func share(_ levels: [Level]) -> Outcome {
         let total = levels.reduce(0) { $0 + $1.limits.nominal }
         let limited = levels.filter { !$0.isExempt }
-        let left = total - levels.filter(\.isExempt).reduce(0) { $0 + $1.due }
-        let lowest = limited.reduce(0) { $0 + $1.limits.lower }
-        let due = limited.reduce(0) { $0 + $1.due }
-        if left <= due {
+        let available = total - levels.filter(\.isExempt).reduce(0) { $0 + $1.entitlement }
+        let lowerSum = limited.reduce(0) { $0 + $1.limits.lower }
+        let entitlement = limited.reduce(0) { $0 + $1.entitlement }
+        if available <= entitlement {
             // Exempt requests hold so many seats that no level gets its full entitlement.
-            let part = due > lowest ? max(0, Double(left - lowest) / Double(due - lowest)) : 0
+            let coveredFraction = entitlement > lowerSum ? max(0, Double(available - lowerSum) / Double(entitlement - lowerSum)) : 0
             return Outcome(
                 seats: levels.map { level in
-                    if level.isExempt { return level.due }
-                    return level.limits.lower + Int((Double(level.due - level.limits.lower) * part).rounded())
+                    if level.isExempt { return level.entitlement }
+                    return level.limits.lower + Int((Double(level.entitlement - level.limits.lower) * coveredFraction).rounded())
                 }, fraction: 0)
         }
-        let fraction = fraction(limited, sum: Double(left))
+        let fraction = fraction(limited, sum: Double(available))
         return Outcome(
-            seats: levels.map { $0.isExempt ? $0.due : Int(seats($0, fraction).rounded()) }, fraction: fraction)
+            seats: levels.map { $0.isExempt ? $0.entitlement : Int(seats($0, fraction).rounded()) }, fraction: fraction)
     }
 
+    /// The seats of a level at this fraction of its target. A target counts as at least 0.001, so that idle levels can
+    /// absorb spare seats.
     private static func seats(_ level: Level, _ fraction: Double) -> Double {
-        min(Double(level.limits.upper), max(Double(level.due), fraction * max(0.001, level.target)))
+        min(Double(level.limits.upper), max(Double(level.entitlement), fraction * max(0.001, level.target)))
     }
 
     /// Finds by bisection the fraction at which all levels together have `sum` seats.

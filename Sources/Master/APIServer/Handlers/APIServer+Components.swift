@@ -35,31 +35,32 @@ extension APIServer {
             case .success(let read): view = read.view
             case .failure(let error): problem = error.message
             }
-            let found = ComponentHealth.components.compactMap { component -> FeedObject? in
+            let statuses = ComponentHealth.components.compactMap { component -> FeedObject? in
                 guard exchange.path.name.isEmpty || exchange.path.name == component.name else { return nil }
                 let isHeld = component.lease.map {
                     view.get(StoreKey.object(.leases, namespace: "kube-system", name: $0)) != nil
                 }
-                let tree = ComponentHealth.status(
+                let json = ComponentHealth.status(
                     component.name, lease: component.lease, isHeld: isHeld ?? true, problem: problem)
-                return StoredObject(StoredObject.encode(tree), revision: view.revision).map {
+                return StoredObject(StoredObject.encode(json), revision: view.revision).map {
                     FeedObject(stored: $0, namespace: "", name: component.name)
                 }
             }
-            answer(exchange, resource, found, query, view.revision)
+            sendComponents(exchange, resource, statuses, query, view.revision)
         }
     }
 
-    private func answer(
-        _ exchange: Exchange, _ resource: ResourceSchema, _ found: [FeedObject], _ query: ListQuery,
+    private func sendComponents(
+        _ exchange: Exchange, _ resource: ResourceSchema, _ statuses: [FeedObject], _ query: ListQuery,
         _ revision: Revision
     ) {
         guard !exchange.path.name.isEmpty else {
-            let objects = found.filter { query.filter.matches($0) }
+            let matching = statuses.filter { query.filter.matches($0) }
+            // `storedBytes` only sizes the response buffer, so an estimate is enough.
             return sendList(
-                exchange, resource, ListScan.Result(objects: objects, storedBytes: 1024), revision, warnings: [])
+                exchange, resource, ListScan.Result(objects: matching, storedBytes: 1024), revision, warnings: [])
         }
-        guard let object = found.first else {
+        guard let object = statuses.first else {
             return exchange.fail(Status.notFound(resource.resource, exchange.path.name))
         }
         do {

@@ -6,32 +6,33 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Decides on a request after calling the authorization webhooks that it needs.
-    func consult(
-        _ attributes: RequestAttributes, _ credentials: Credentials, _ host: String, on eventLoop: any EventLoop,
+    /// Decides on a request after calling the authorization webhooks that it needs. A denial is evaluated again after
+    /// this master has caught up with the leader. Each client address may have only its share of such requests.
+    func decideWithWebhooks(
+        _ attributes: RequestAttributes, _ credentials: Credentials, _ clientHost: String, on eventLoop: any EventLoop,
         _ finish: @escaping @Sendable (Verdict) -> Void
     ) {
         let consultation = AccessConsultation()
-        @Sendable func verdict() async throws(StatusError) -> Verdict {
+        @Sendable func evaluate() async throws(StatusError) -> Verdict {
             try await policy.access.consulted(by: consultation) { () throws(StatusError) in
                 Verdict(attributes, credentials, policy.access, objects.reader())
             }
         }
         Task {
-            var found = Verdict(refused: attributes, Shares.refusal)
-            if shares.doubtful.acquire(1, by: host) {
-                defer { shares.doubtful.release(1, by: host) }
+            var decision = Verdict(refused: attributes, AccountLimits.tooManyRequests)
+            if accountLimits.pendingDenials.acquire(1, by: clientHost) {
+                defer { accountLimits.pendingDenials.release(1, by: clientHost) }
                 do throws(StatusError) {
-                    found = try await verdict()
-                    if found.refusal != nil {
+                    decision = try await evaluate()
+                    if decision.refusal != nil {
                         await withCheckedContinuation { done in policy.access.refresh(credentials) { done.resume() } }
                         try await objects.store.barrier()
-                        found = try await verdict()
+                        decision = try await evaluate()
                     }
-                } catch { found.refusal = error }
+                } catch { decision.refusal = error }
             }
-            let last = found
-            eventLoop.execute { finish(last) }
+            let finalDecision = decision
+            eventLoop.execute { finish(finalDecision) }
         }
     }
 }

@@ -6,55 +6,56 @@ import Objects
 import Synchronization
 
 extension APIServer {
-    func dispatch(_ given: Exchange) {
-        if given.path.path.hasPrefix("/apis/"), respondRemote(given) || respondUsage(given) { return }
-        guard given.path.isResource else {
-            return respondNonResource(given, isDraining: draining.load(ordering: .acquiring), health)
+    func dispatch(_ exchange: Exchange) {
+        if exchange.path.path.hasPrefix("/apis/"), respondRemote(exchange) || respondUsage(exchange) { return }
+        guard exchange.path.isResource else {
+            return respondNonResource(exchange, isDraining: draining.load(ordering: .acquiring), health)
         }
-        guard let found = resolve(given) else { return resolveAgain(given) }
-        dispatch(given, found)
+        guard let target = resolve(exchange) else { return resolveAfterCatchUp(exchange) }
+        dispatch(exchange, target)
     }
 
     /// Another master may just have created this CRD. So before it answers "not found", this master catches up with the
     /// leader and resolves the path again.
-    private func resolveAgain(_ given: Exchange) {
-        guard given.path.group.contains(".") else { return refuseUnknown(given) }
-        read(given, .linearizable) { [self] outcome in
-            var exchange = given
+    private func resolveAfterCatchUp(_ original: Exchange) {
+        // A CRD's group always contains a dot.
+        guard original.path.group.contains(".") else { return refuseUnknown(original) }
+        read(original, .linearizable) { [self] outcome in
+            var exchange = original
             exchange.catalogue = catalogue.current
-            exchange.renderer = Renderer(schema: exchange.schema, now: given.renderer.now)
-            guard case .success = outcome, let found = resolve(exchange) else { return refuseUnknown(exchange) }
-            dispatch(exchange, found)
+            exchange.renderer = Renderer(schema: exchange.schema, now: original.renderer.now)
+            guard case .success = outcome, let target = resolve(exchange) else { return refuseUnknown(exchange) }
+            dispatch(exchange, target)
         }
     }
 
     private func dispatch(
-        _ given: Exchange, _ found: (resource: ResourceSchema, subresource: SubresourceSchema?)
+        _ original: Exchange, _ target: (resource: ResourceSchema, subresource: SubresourceSchema?)
     ) {
-        if let proxy = found.subresource, proxy.name == "proxy" { return respondProxy(given, found.resource, proxy) }
-        var exchange = given
-        exchange.warnings = Exchange.deprecations(found.resource)
+        if let proxy = target.subresource, proxy.name == "proxy" { return respondProxy(original, target.resource, proxy) }
+        var exchange = original
+        exchange.warnings = Exchange.deprecationWarnings(target.resource)
         do {
-            let pretty = exchange.representation.isPretty
+            let isPretty = exchange.representation.isPretty
             exchange.representation = try Representation.negotiate(
-                accept: exchange.request.header("accept"), allowsForms: found.resource.verbs.contains("get"))
-            if pretty { exchange.representation.isPretty = true }
+                accept: exchange.request.header("accept"), allowsForms: target.resource.verbs.contains("get"))
+            if isPretty { exchange.representation.isPretty = true }
         } catch {
             return exchange.fail(Refusals.notAcceptable(error, streams: ["list", "watch"].contains(exchange.path.verb)))
         }
-        if let refusal = Refusals.badRows(exchange) { return exchange.fail(refusal) }
-        if found.resource.custom != nil, found.subresource?.name != "scale",
+        if let refusal = Refusals.invalidIncludeObject(exchange) { return exchange.fail(refusal) }
+        if target.resource.custom != nil, target.subresource?.name != "scale",
             exchange.representation.encoding == .protobuf, exchange.representation.form == .object
         {
             return exchange.fail(Refusals.noProtobuf)
         }
-        if found.resource.kind == ComponentHealth.kind { return respondComponents(exchange, found.resource) }
-        switch (found.subresource, exchange.path.verb) {
-        case (nil, "get"): respondGet(exchange, found.resource)
-        case (nil, "list"): respondList(exchange, found.resource)
-        case (nil, "watch"): respondWatch(exchange, found.resource)
-        case (let subresource?, _): respondSubresource(exchange, found.resource, subresource)
-        default: respondWrite(exchange, found.resource)
+        if target.resource.kind == ComponentHealth.kind { return respondComponents(exchange, target.resource) }
+        switch (target.subresource, exchange.path.verb) {
+        case (nil, "get"): respondGet(exchange, target.resource)
+        case (nil, "list"): respondList(exchange, target.resource)
+        case (nil, "watch"): respondWatch(exchange, target.resource)
+        case (let subresource?, _): respondSubresource(exchange, target.resource, subresource)
+        default: respondWrite(exchange, target.resource)
         }
     }
 
@@ -64,18 +65,19 @@ extension APIServer {
         guard let resource = exchange.schema.resource(GroupVersionResource(path.group, path.version, path.resource)),
             resource.isServed
         else { return nil }
-        if resource.isNamespaced
+        // A single namespaced object needs a namespace in its path, and a cluster-scoped resource must not have one.
+        let hasWrongScope =
+            resource.isNamespaced
             ? (path.scope == nil && !path.name.isEmpty && path.verb != "list" && path.verb != "watch")
             : path.isBelowNamespace
-        {
-            return nil
-        }
+        if hasWrongScope { return nil }
         if path.subresource.isEmpty { return (resource, nil) }
         guard let subresource = resource.subresource(path.subresource), path.rest.isEmpty || path.subresource == "proxy"
         else { return nil }
         return (resource, subresource)
     }
 
+    /// Answers 404: with a Status for a built-in group, and in plain text otherwise, as kube-apiserver does.
     private func refuseUnknown(_ exchange: Exchange) {
         let path = exchange.path
         let isKnownGroup =

@@ -22,92 +22,94 @@ struct Admitted: HTTPAdmittedContext {
 extension APIServer {
     /// Whether the body is streamed, as it is for requests that are proxied to another server.
     package func streamsBody(of head: HTTPRequest) -> Bool {
-        if remote.api(for: head.path) != nil { return true }
+        if remoteAPIs.api(for: head.path) != nil { return true }
         // Checks for the byte "x" first. Most paths have none, and this is much cheaper than searching for "/proxy".
         guard head.path.utf8.contains(UInt8(ascii: "x")) else { return false }
         return head.path.contains("/proxy") && path(of: head)?.subresource == "proxy"
     }
 
+    /// The HTTP server calls this with the head of a request that has a body, before it reads the body.
     package func admit(
-        _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void
+        _ head: HTTPRequest, on eventLoop: any EventLoop, _ completion: @escaping @Sendable (HTTPAdmission) -> Void
     ) {
         let auditID = Self.auditID(head)
-        guard let path = path(of: head) else { return decide(.refused(Self.badPath(auditID))) }
-        judge(head, Self.attributes(path, .anonymous, head), auditID, on: eventLoop) { [self] verdict, audit in
+        guard let path = path(of: head) else { return completion(.refused(Self.invalidPathResponse(auditID))) }
+        checkAccess(head, Self.attributes(path, .anonymous, head), auditID, on: eventLoop) { [self] verdict, audit in
             if let refusal = verdict.refusal {
-                var answer = Self.answer(refusal, auditID)
+                var answer = Self.errorResponse(refusal, auditID)
                 answer.headers += flowHeaders(verdict)
-                guard let audit else { return decide(.refused(answer)) }
-                return audit.refused(refusal) { [answer] in decide(.refused(answer)) }
+                guard let audit else { return completion(.refused(answer)) }
+                return audit.recordRefusal(refusal) { [answer] in completion(.refused(answer)) }
             }
             let context = Admitted(path: path, attributes: verdict.attributes, auditID: auditID, audit: audit)
-            decide(.admitted(party: verdict.attributes.user.name, context: context))
+            completion(.admitted(party: verdict.attributes.user.name, context: context))
         }
     }
 
+    /// Handles a complete request. Unless `admit` has done so, it authenticates and authorizes the request first.
     package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        let known = request.context as? Admitted
-        let auditID = known?.auditID ?? Self.auditID(request)
-        guard let path = known?.path ?? path(of: request) else {
-            let answer = Self.badPath(auditID)
+        let admitted = request.context as? Admitted
+        let auditID = admitted?.auditID ?? Self.auditID(request)
+        guard let path = admitted?.path ?? path(of: request) else {
+            let answer = Self.invalidPathResponse(auditID)
             return response.send(status: answer.status, headers: answer.headers, body: answer.body)
         }
         let observer = RequestObserver(
-            metrics, slow, configuration.tracer.map { RequestSpan($0, request) })
+            metrics, slowRequests, configuration.tracer.map { RequestSpan($0, request) })
         let catalogue = catalogue.current
         let renderer = Renderer(schema: catalogue.schema, now: { Timestamp.nowSeconds() })
         var exchange = Exchange(
             request: request, response: response, path: path,
-            attributes: known?.attributes ?? Self.attributes(path, .anonymous, request), auditID: auditID,
-            observer: observer, renderer: renderer, catalogue: catalogue, answers: shares.answers)
-        response.onClose { observer.answeredWithoutHead() }
+            attributes: admitted?.attributes ?? Self.attributes(path, .anonymous, request), auditID: auditID,
+            observer: observer, renderer: renderer, catalogue: catalogue, responseBudget: accountLimits.answers)
+        response.onClose { observer.responseClosed() }
         exchange.representation.isPretty = ["1", "t", "T", "true", "True", "TRUE"].contains(request.query("pretty"))
-        if let known {
-            exchange.audit = known.audit
-            known.audit?.follow(response)
-            return enter(exchange)
+        if let admitted {
+            exchange.audit = admitted.audit
+            admitted.audit?.endOnClose(response)
+            return applyConcurrencyLimits(exchange)
         }
-        judge(request, exchange.attributes, auditID, on: response.eventLoop) { [self, exchange] verdict, audit in
+        checkAccess(request, exchange.attributes, auditID, on: response.eventLoop) { [self, exchange] verdict, audit in
             var exchange = exchange
             exchange.audit = audit
             if let refusal = verdict.refusal {
                 exchange.flowHeaders = flowHeaders(verdict)
                 guard let audit, verdict.caller == nil else {
-                    audit?.follow(response)
+                    audit?.endOnClose(response)
                     return exchange.fail(refusal)
                 }
                 // Invalid credentials get a separate kind of audit event.
                 exchange.audit = nil
-                return audit.refused(refusal) { [exchange] in exchange.fail(refusal) }
+                return audit.recordRefusal(refusal) { [exchange] in exchange.fail(refusal) }
             }
-            audit?.follow(response)
+            audit?.endOnClose(response)
             exchange.attributes = verdict.attributes
-            enter(exchange)
+            applyConcurrencyLimits(exchange)
         }
     }
 
     /// The flow-control headers that an authenticated but rejected request would have got.
     private func flowHeaders(_ verdict: Verdict) -> [(String, String)] {
-        guard let flows, verdict.caller != nil else { return [] }
-        return flows.plan.route(for: verdict.attributes).headers
+        guard let flowControl, verdict.caller != nil else { return [] }
+        return flowControl.plan.route(for: verdict.attributes).headers
     }
 
-    /// The request's audit ID: the one that the client sent, or a new one.
+    /// The request's audit ID: the one that the client sent if it is printable ASCII, or else a new one.
     static func auditID(_ request: HTTPRequest) -> String {
-        guard let given = request.header("audit-id"), !given.isEmpty,
-            given.utf8.allSatisfy({ (0x20..<0x7f).contains($0) })
+        guard let clientID = request.header("audit-id"), !clientID.isEmpty,
+            clientID.utf8.allSatisfy({ (0x20..<0x7f).contains($0) })
         else { return Identity.uid() }
-        return given
+        return clientID
     }
 
-    static func badPath(_ auditID: String) -> HTTPAnswer {
+    static func invalidPathResponse(_ auditID: String) -> HTTPAnswer {
         var answer = answer(to: HTTPServerError(status: 400, message: "invalid request path"))
         answer.headers.append(("audit-id", auditID))
         return answer
     }
 
     /// Builds an error response before an `Exchange` exists.
-    static func answer(_ error: StatusError, _ auditID: String) -> HTTPAnswer {
+    static func errorResponse(_ error: StatusError, _ auditID: String) -> HTTPAnswer {
         var headers = [("content-type", "application/json"), ("audit-id", auditID)]
         headers.append(("cache-control", "no-cache, private"))
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
@@ -124,50 +126,50 @@ extension APIServer {
 /// Authentication and authorization.
 extension APIServer {
     /// Authenticates and authorizes a request, and opens its audit trail. The user in `attributes` is ignored.
-    func judge(
+    func checkAccess(
         _ request: HTTPRequest, _ attributes: RequestAttributes, _ auditID: String, on eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Verdict, AuditTrail?) -> Void
     ) {
         let receivedAt = Timestamp.nowSeconds()
         let credentials = Self.credentials(request, path: attributes.path, now: receivedAt)
-        if let shown = request.clientCertificate { metrics.sawCertificate(until: shown.notAfter, now: receivedAt) }
+        if let peerCertificate = request.clientCertificate { metrics.recordCertificateExpiry(until: peerCertificate.notAfter, now: receivedAt) }
         @Sendable func finish(_ verdict: Verdict) {
-            if let secret = verdict.usedSecret { secretUses.note(secret, client(), logger) }
-            guard let audits else { return done(verdict, nil) }
+            if let secret = verdict.usedSecret { secretUsage.recordUse(secret, client(), logger) }
+            guard let auditLog else { return done(verdict, nil) }
             let subject = AuditSubject(
                 attributes: verdict.attributes, caller: verdict.caller, annotations: verdict.annotations)
-            audits.open(request, subject, auditID: auditID, receivedAt: receivedAt) { trail, refusal in
+            auditLog.open(request, subject, auditID: auditID, receivedAt: receivedAt) { trail, refusal in
                 var verdict = verdict
                 if let refusal { verdict.refusal = refusal }
                 if eventLoop.inEventLoop { return done(verdict, trail) }
                 eventLoop.execute { [verdict] in done(verdict, trail) }
             }
         }
-        decide(attributes, credentials, request, on: eventLoop, finish)
+        decideAccess(attributes, credentials, request, on: eventLoop, finish)
     }
 
     /// Delivers the access decision on the event loop: at once, or after webhooks have responded or the leader has
     /// confirmed a denial.
-    private func decide(
+    private func decideAccess(
         _ attributes: RequestAttributes, _ credentials: Credentials, _ request: HTTPRequest,
         on eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Verdict) -> Void
     ) {
-        let first = Verdict(attributes, credentials, policy.access, objects.reader())
+        let localVerdict = Verdict(attributes, credentials, policy.access, objects.reader())
         let asksWebhooks = policy.access.asksWebhooks
         // Impersonation checks several permissions in turn, so a pending webhook response may change who the user is.
-        if first.refusal == nil, !asksWebhooks || credentials.impersonation.isEmpty { return done(first) }
-        if asksWebhooks { return consult(attributes, credentials, request.remoteHost, on: eventLoop, done) }
+        if localVerdict.refusal == nil, !asksWebhooks || credentials.impersonation.isEmpty { return done(localVerdict) }
+        if asksWebhooks { return decideWithWebhooks(attributes, credentials, request.remoteHost, on: eventLoop, done) }
         policy.access.refresh(credentials) { [self] in
             let host = request.remoteHost
             @Sendable func refuse(_ error: StatusError) {
-                var verdict = first
+                var verdict = localVerdict
                 verdict.refusal = error
                 eventLoop.execute { [verdict] in done(verdict) }
             }
-            guard shares.doubtful.acquire(1, by: host) else { return refuse(Shares.refusal) }
+            guard accountLimits.pendingDenials.acquire(1, by: host) else { return refuse(AccountLimits.tooManyRequests) }
             objects.store.barrier { [self] outcome in
-                shares.doubtful.release(1, by: host)
+                accountLimits.pendingDenials.release(1, by: host)
                 switch outcome {
                 case .success:
                     eventLoop.execute {
@@ -179,19 +181,21 @@ extension APIServer {
         }
     }
 
+    /// Collects the client certificate, the bearer token, and the impersonation and front-proxy headers.
     static func credentials(_ request: HTTPRequest, path: String, now: Double) -> Credentials {
-        let shown = request.clientCertificate
-        let certificate = shown.flatMap { shown in
-            shown.isUser
-                ? Credentials.Certificate(commonName: shown.commonName, organizations: shown.organizations) : nil
+        let peerCertificate = request.clientCertificate
+        let certificate = peerCertificate.flatMap { peerCertificate in
+            peerCertificate.isUser
+                ? Credentials.Certificate(commonName: peerCertificate.commonName, organizations: peerCertificate.organizations) : nil
         }
         var token = WebSocketProtocols(request).token
-        if let header = request.header("authorization"), header.utf8.count > 7,
-            header.prefix(7).lowercased() == "bearer "
+        let scheme = "bearer "
+        if let header = request.header("authorization"), header.utf8.count > scheme.utf8.count,
+            header.prefix(scheme.utf8.count).lowercased() == scheme
         {
-            token = String(header.dropFirst(7).drop { $0 == " " })
+            token = String(header.dropFirst(scheme.utf8.count).drop { $0 == " " })
         }
-        let isBad = shown == nil && token == nil && request.clientCertificateFailure != nil
+        let hasInvalidCertificate = peerCertificate == nil && token == nil && request.clientCertificateFailure != nil
         let impersonation = request.headers.compactMap { header -> (name: String, value: String)? in
             let name = header.name.lowercased()
             return name.hasPrefix("impersonate-") ? (name, header.value) : nil
@@ -199,12 +203,12 @@ extension APIServer {
         // Turns a client certificate that failed verification into an empty token, which every authenticator refuses.
         // Otherwise the request would count as anonymous.
         var credentials = Credentials(
-            certificate: certificate, bearerToken: isBad ? "" : token, impersonation: impersonation, now: now)
+            certificate: certificate, bearerToken: hasInvalidCertificate ? "" : token, impersonation: impersonation, now: now)
         credentials.path = path
-        if let shown, !shown.userIDs.isEmpty { credentials.certificate?.userIDs = shown.userIDs }
-        if let shown, shown.isFrontProxy {
+        if let peerCertificate, !peerCertificate.userIDs.isEmpty { credentials.certificate?.userIDs = peerCertificate.userIDs }
+        if let peerCertificate, peerCertificate.isFrontProxy {
             let headers = request.headers.map { FrontProxy.Header(name: $0.name, value: $0.value) }
-            credentials.proxy = FrontProxy(commonName: shown.commonName, headers: headers)
+            credentials.proxy = FrontProxy(commonName: peerCertificate.commonName, headers: headers)
         }
         return credentials
     }

@@ -7,12 +7,12 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    func respondKubelet(_ exchange: Exchange, _ resource: ResourceSchema, _ wanted: SubresourceSchema) {
-        let subresource = wanted.name
+    func respondKubelet(_ exchange: Exchange, _ resource: ResourceSchema, _ subresourceSchema: SubresourceSchema) {
+        let subresource = subresourceSchema.name
         run(exchange) { [self] () throws(StatusError) in
             if subresource != "log" {
-                try await checkMayCreate(exchange)
-                try await admitConnect(exchange, resource, wanted)
+                try await requireCreatePermission(exchange)
+                try await admitConnect(exchange, resource, subresourceSchema)
             }
             let read = try await objects.store.read(.linearizable)
             let reader = objects.reader(read.view)
@@ -30,7 +30,9 @@ extension APIServer {
         }
     }
 
-    private func target(
+    /// The server for a pod's stream: its kubelet, or a master if the pod only represents one of that master's
+    /// components.
+    private func kubeletTarget(
         _ exchange: Exchange, _ pod: JSON, _ node: JSON?, _ nodeName: String
     ) throws(StatusError) -> (
         KubeletDialer, HTTPEndpoint
@@ -38,22 +40,22 @@ extension APIServer {
         guard let kubelets else { throw Status.serviceUnavailable("this master has no access to kubelets") }
         if ComponentPod.isOfMaster(pod) {
             guard exchange.path.subresource == "log", let master = configuration.master(nodeName) else {
-                throw Status.badRequest("pod \(pod.name) shows a part of the program of \(nodeName): it has only logs")
+                throw Status.badRequest("pod \(pod.name) is a component of master \(nodeName) and supports only logs")
             }
             return (kubelets, master)
         }
         guard let node, let endpoint = kubelets.endpoint(of: node) else {
-            throw KubeletAccess.refusal(of: node)
+            throw KubeletAccess.noEndpointError(for: node)
         }
         return (kubelets, endpoint)
     }
 
     private func respondLog(_ exchange: Exchange, _ pod: JSON, node: JSON?, nodeName: String) async throws(StatusError)
     {
-        try LogOptions.check(exchange)
+        try LogOptions.validate(exchange)
         let container = try PodTarget.container(of: pod, wanted: exchange.query("container"))
         if nodeName.isEmpty { return exchange.empty(204) }
-        let (dialer, endpoint) = try target(exchange, pod, node, nodeName)
+        let (dialer, endpoint) = try kubeletTarget(exchange, pod, node, nodeName)
         let path =
             "/containerLogs/\(percentEncode(pod.namespace))/\(percentEncode(pod.name))/\(percentEncode(container))"
         try await dialer.relay(exchange, endpoint, path + LogOptions.query(exchange))
@@ -62,8 +64,8 @@ extension APIServer {
     private func respondStream(
         _ exchange: Exchange, _ subresource: String, _ pod: JSON, node: JSON?, nodeName: String
     ) async throws(StatusError) {
-        let call = subresource == "portforward" ? "portForward" : subresource
-        var path = "/\(call)/\(percentEncode(pod.namespace))/\(percentEncode(pod.name))"
+        let kubeletAction = subresource == "portforward" ? "portForward" : subresource
+        var path = "/\(kubeletAction)/\(percentEncode(pod.namespace))/\(percentEncode(pod.name))"
         if subresource != "portforward" {
             path += "/\(percentEncode(try PodTarget.container(of: pod, wanted: exchange.query("container"))))"
         }
@@ -71,55 +73,56 @@ extension APIServer {
         guard let upgrade = exchange.request.isUpgrade, ["websocket", "spdy/3.1"].contains(upgrade) else {
             throw Status.badRequest("Upgrade request required")
         }
-        let (dialer, endpoint) = try target(exchange, pod, node, nodeName)
-        let names = [
+        let (dialer, endpoint) = try kubeletTarget(exchange, pod, node, nodeName)
+        let kubeletParameterNames = [
             "stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty", "command": "command",
             "ports": "port"
         ]
         var pairs: [String] = []
         for (name, value) in exchange.request.query {
-            guard let kubeletName = names[name] else { continue }
+            guard let kubeletName = kubeletParameterNames[name] else { continue }
             let isFlag = name != "command" && name != "ports"
             pairs.append("\(kubeletName)=\(percentEncode(isFlag ? (Parameter.bool(value) ? "1" : "0") : value))")
         }
-        let full = pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
-        try await join(exchange, subresource, dialer, endpoint, full)
+        let pathWithQuery = pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
+        try await connectStream(exchange, subresource, dialer, endpoint, pathWithQuery)
     }
 
     /// Connects the client's stream to the kubelet. SPDY and the WebSocket subprotocols that kubelets support pass
     /// through unchanged; the API server translates the others.
-    private func join(
+    private func connectStream(
         _ exchange: Exchange, _ subresource: String, _ dialer: KubeletDialer, _ endpoint: HTTPEndpoint, _ path: String
     ) async throws(StatusError) {
         let protocols = WebSocketProtocols(exchange.request)
         let isForward = subresource == "portforward"
-        let known = isForward ? Self.forwardProtocols : Self.commandProtocols
-        if exchange.request.isUpgrade != "websocket" || protocols.offered.contains(where: known.contains) {
+        let kubeletProtocols = isForward ? Self.portForwardProtocols : Self.commandProtocols
+        if exchange.request.isUpgrade != "websocket" || protocols.offered.contains(where: kubeletProtocols.contains) {
             return try await dialer.splice(exchange, endpoint, path)
         }
-        if isForward, let name = protocols.choose(ChannelBridge.forwards) {
+        if isForward, let name = protocols.choose(ChannelBridge.portForwardProtocols) {
             let ports = try ChannelBridge.ports(exchange.request.queryAll("ports"))
             return try await dialer.translateForward(exchange, endpoint, path, name, ports)
         }
-        if !isForward, let name = protocols.choose(ChannelBridge.commands.keys.sorted()),
-            let known = ChannelBridge.commands[name]
+        if !isForward, let name = protocols.choose(ChannelBridge.kubeletCommandProtocols.keys.sorted()),
+            let kubeletProtocol = ChannelBridge.kubeletCommandProtocols[name]
         {
-            return try await dialer.translateCommand(exchange, endpoint, path, name, to: known)
+            return try await dialer.translateCommand(exchange, endpoint, path, name, to: kubeletProtocol)
         }
         throw Status.badRequest("unable to upgrade: no supported subprotocol among \(protocols.offered)")
     }
 
-    private static let forwardProtocols = ["SPDY/3.1+portforward.k8s.io"]
+    /// The WebSocket subprotocols that kubelets support themselves.
+    private static let portForwardProtocols = ["SPDY/3.1+portforward.k8s.io"]
     private static let commandProtocols = ["v5.channel.k8s.io", "v4.channel.k8s.io", "channel.k8s.io"]
 }
 
 /// The query parameters of a request for logs.
 enum LogOptions {
-    private static let passed = [
+    private static let forwardedParameters = [
         "follow", "previous", "sinceSeconds", "sinceTime", "timestamps", "tailLines", "limitBytes", "stream"
     ]
 
-    static func check(_ exchange: Exchange) throws(StatusError) {
+    static func validate(_ exchange: Exchange) throws(StatusError) {
         let name = exchange.path.name
         func invalid(_ reason: String, _ message: String, _ field: String) -> StatusError {
             Status.invalid(
@@ -132,17 +135,17 @@ enum LogOptions {
         }
         for field in ["tailLines", "sinceSeconds", "limitBytes"] {
             guard let value = try Parameter.integer(exchange.query(field)) else { continue }
-            let least = field == "tailLines" ? 0 : 1
-            if value < least {
+            let minimum = field == "tailLines" ? 0 : 1
+            if value < minimum {
                 throw invalid(
                     "FieldValueInvalid",
-                    "Invalid value: \(value): must be greater than \(least == 0 ? "or equal to 0" : "0")", field)
+                    "Invalid value: \(value): must be greater than \(minimum == 0 ? "or equal to 0" : "0")", field)
             }
         }
     }
 
     static func query(_ exchange: Exchange) -> String {
-        let pairs = exchange.request.query.filter { passed.contains($0.name) }.map {
+        let pairs = exchange.request.query.filter { forwardedParameters.contains($0.name) }.map {
             "\($0.name)=\(percentEncode($0.value))"
         }
         return pairs.isEmpty ? "" : "?" + pairs.joined(separator: "&")

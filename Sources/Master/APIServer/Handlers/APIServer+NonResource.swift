@@ -8,52 +8,52 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    func respondNonResource(_ given: Exchange, isDraining: Bool, _ health: HealthChecks) {
-        let path = given.path.path
+    func respondNonResource(_ exchange: Exchange, isDraining: Bool, _ health: HealthChecks) {
+        let path = exchange.path.path
         let trimmed = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
-        if health.respond(given, isDraining: isDraining) { return }
-        guard ["GET", "HEAD"].contains(given.request.method) else { return given.fail(Status.methodNotAllowed()) }
-        if respondPage(given, trimmed) { return }
+        if health.respond(exchange, isDraining: isDraining) { return }
+        guard ["GET", "HEAD"].contains(exchange.request.method) else { return exchange.fail(Status.methodNotAllowed()) }
+        if respondPage(exchange, trimmed) { return }
         switch trimmed {
-        case "/api", "/apis": return respondDiscovery(given, trimmed)
-        case "/metrics": return respondMetrics(given)
+        case "/api", "/apis": return respondDiscovery(exchange, trimmed)
+        case "/metrics": return respondMetrics(exchange)
         case "/metrics/slis":
-            return given.send(200, MetricsRegistry.contentType, ByteBuffer(string: health.results.registry.render()))
+            return exchange.send(200, MetricsRegistry.contentType, ByteBuffer(string: health.results.registry.render()))
         case "/.well-known/openid-configuration":
-            return given.json(
+            return exchange.json(
                 200, policy.reviews.openIDConfiguration(), more: [("cache-control", "public, max-age=3600")])
         case "/openid/v1/jwks":
             let body = Wire.buffer(policy.reviews.openIDKeys())
-            return given.send(200, "application/jwk-set+json", body, more: [("cache-control", "public, max-age=3600")])
+            return exchange.send(200, "application/jwk-set+json", body, more: [("cache-control", "public, max-age=3600")])
         default: break
         }
-        if trimmed.hasPrefix("/openapi/") { return respondOpenAPI(given, trimmed) }
-        if let flows, trimmed.hasPrefix(FlowPages.root) {
-            let showsDetails = !(given.query("includeRequestDetails") ?? "").isEmpty
-            if let page = FlowPages.page(trimmed, flows, showsDetails: showsDetails) { return given.text(200, page) }
+        if trimmed.hasPrefix("/openapi/") { return respondOpenAPI(exchange, trimmed) }
+        if let flowControl, trimmed.hasPrefix(FlowPages.root) {
+            let showsDetails = !(exchange.query("includeRequestDetails") ?? "").isEmpty
+            if let page = FlowPages.page(trimmed, flowControl, showsDetails: showsDetails) { return exchange.text(200, page) }
         }
-        respondTree(given, trimmed)
+        respondDocument(exchange, trimmed)
     }
 
-    private func respondTree(_ given: Exchange, _ path: String) {
-        guard let tree = tree(path, given.catalogue.discovery) else {
-            if isVersioned(path, given.catalogue.discovery) { return given.fail(Status.unknownResource()) }
-            return given.text(404, "404 page not found\n")
+    private func respondDocument(_ original: Exchange, _ path: String) {
+        guard let json = document(at: path, original.catalogue.discovery) else {
+            if isVersioned(path, original.catalogue.discovery) { return original.fail(Status.unknownResource()) }
+            return original.text(404, "404 page not found\n")
         }
-        var exchange = given
+        var exchange = original
         do {
             exchange.representation = try Representation.negotiate(
                 accept: exchange.request.header("accept"), allowsForms: false)
-            exchange.representation.isPretty = given.representation.isPretty
-            exchange.json(200, tree)
+            exchange.representation.isPretty = original.representation.isPretty
+            exchange.json(200, json)
         } catch {
             exchange.fail(Refusals.notAcceptable(error))
         }
     }
 
-    private func tree(_ path: String, _ discovery: Discovery) -> JSON? {
+    private func document(at path: String, _ discovery: Discovery) -> JSON? {
         switch path {
-        case "/version": return versionTree
+        case "/version": return versionInfo
         case "/": return discovery.paths()
         default: break
         }
@@ -75,7 +75,7 @@ extension APIServer {
         return root == "apis" && parts.count > 2 && discovery.groups.contains { $0.name == parts[1] }
     }
 
-    private var versionTree: JSON {
+    private var versionInfo: JSON {
         let build = configuration.build
         return [
             "major": "1", "minor": "36", "emulationMajor": "1", "emulationMinor": "36", "minCompatibilityMajor": "1",
@@ -93,26 +93,26 @@ extension APIServer {
     }
 
     /// The first supported clause of Accept decides: aggregated v2, v2beta1, or the legacy lists.
-    private func respondDiscovery(_ given: Exchange, _ root: String) {
-        var exchange = given
-        let discovery = given.catalogue.discovery
-        let accept = given.request.header("accept") ?? ""
+    private func respondDiscovery(_ original: Exchange, _ root: String) {
+        var exchange = original
+        let discovery = original.catalogue.discovery
+        let accept = original.request.header("accept") ?? ""
         for clause in MediaType.clauses(accept) where clause.type == "application/json" {
             guard clause.parameters["as"] == "APIGroupDiscoveryList", clause.parameters["g"] == "apidiscovery.k8s.io",
                 let version = clause.parameters["v"], let body = discovery.document(root, version)
             else {
                 if clause.parameters["as"] == nil { break } else { continue }
             }
-            let more = [("etag", discovery.etag), ("vary", "Accept"), ("cache-control", "public")]
+            let headers = [("etag", discovery.etag), ("vary", "Accept"), ("cache-control", "public")]
             let type = "application/json;g=apidiscovery.k8s.io;v=\(version);as=APIGroupDiscoveryList"
-            if given.request.header("if-none-match") == discovery.etag {
-                return given.send(304, type, ByteBuffer(), more: more)
+            if original.request.header("if-none-match") == discovery.etag {
+                return original.send(304, type, ByteBuffer(), more: headers)
             }
-            return given.send(200, type, body, more: more)
+            return original.send(200, type, body, more: headers)
         }
         do {
             exchange.representation = try Representation.negotiate(accept: accept, allowsForms: false)
-            exchange.json(200, root == "/apis" ? discovery.groupList() : legacyVersions(given))
+            exchange.json(200, root == "/apis" ? discovery.groupList() : legacyVersions(original))
         } catch {
             exchange.fail(Refusals.notAcceptable(error))
         }
@@ -144,17 +144,18 @@ extension APIServer {
     private func respondOpenAPIv2(_ exchange: Exchange) {
         let openAPI = exchange.catalogue.openAPI
         let etag = "\"\(openAPI.hash)\""
-        let more = [("etag", etag), ("vary", "Accept")]
+        let headers = [("etag", etag), ("vary", "Accept")]
         for clause in MediaType.clauses(exchange.request.header("accept") ?? "*/*") {
-            let isProtobuf = [OpenAPIv2Protobuf.accepted, OpenAPIv2Protobuf.contentType].contains(clause.type)
+            let isProtobuf = [OpenAPIv2Protobuf.requestedContentType, OpenAPIv2Protobuf.contentType].contains(clause.type)
             guard isProtobuf || Encoding(mediaType: clause.type) == .json else { continue }
             let type = isProtobuf ? OpenAPIv2Protobuf.contentType : Encoding.json.contentType
             if exchange.request.header("if-none-match") == etag {
-                return exchange.send(304, type, ByteBuffer(), more: more)
+                return exchange.send(304, type, ByteBuffer(), more: headers)
             }
-            if let ready = openAPI.ready(protobuf: isProtobuf) { return exchange.send(200, type, ready, more: more) }
+            if let cached = openAPI.cachedV2(protobuf: isProtobuf) { return exchange.send(200, type, cached, more: headers) }
+            // Building the document takes too long for an event loop.
             return NIOThreadPool.singleton.submit { _ in
-                exchange.send(200, type, openAPI.v2(protobuf: isProtobuf), more: more)
+                exchange.send(200, type, openAPI.v2(protobuf: isProtobuf), more: headers)
             }
         }
         exchange.fail(Refusals.notAcceptable(.noMediaType))
@@ -166,16 +167,16 @@ extension APIServer {
             return exchange.text(404, "404 page not found\n")
         }
         let etag = "\"\(current)\""
-        var more = [("etag", etag), ("vary", "Accept")]
+        var headers = [("etag", etag), ("vary", "Accept")]
         if let hash = exchange.query("hash") {
             if hash != current {
                 return exchange.send(301, "text/plain", ByteBuffer(), more: [("location", openAPI.url(name))])
             }
-            more.append(("cache-control", "public, immutable"))
+            headers.append(("cache-control", "public, immutable"))
         }
         if exchange.request.header("if-none-match") == etag {
-            return exchange.send(304, "application/json", ByteBuffer(), more: more)
+            return exchange.send(304, "application/json", ByteBuffer(), more: headers)
         }
-        exchange.send(200, "application/json", body, more: more)
+        exchange.send(200, "application/json", body, more: headers)
     }
 }

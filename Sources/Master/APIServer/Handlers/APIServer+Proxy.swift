@@ -15,19 +15,21 @@ extension APIServer {
             }
             try await admitConnect(exchange, resource, subresource)
             let read = try await objects.store.read(.linearizable)
-            var backend = try backend(name, resource, exchange.path.scope, objects.reader(read.view))
-            if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) { try await checkMayCreate(exchange) }
+            var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(read.view))
+            // Only a kubelet has its own TLS settings. Exec and similar paths need the same right here as on the pod.
+            if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) { try await requireCreatePermission(exchange) }
             let path = exchange.path.path
-            let isFolder = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
-            let rest = exchange.path.rest + (isFolder ? "/" : "")
+            let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
+            let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
             let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
-            let prefix = Self.escaped(String(path.dropLast(rest.utf8.count)))
-            if rest.isEmpty, exchange.request.isUpgrade == nil, ["GET", "HEAD"].contains(exchange.request.method) {
+            let prefix = Self.escaped(String(path.dropLast(proxiedPath.utf8.count)))
+            // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
+            if proxiedPath.isEmpty, exchange.request.isUpgrade == nil, ["GET", "HEAD"].contains(exchange.request.method) {
                 return exchange.redirect(to: prefix + "/" + query)
             }
-            backend.target = (rest.isEmpty ? "/" : Self.escaped(rest)) + query
-            backend.headers = ProxyHeaders.forward(exchange.request)
-            backend.headers.append(("x-forwarded-uri", prefix + Self.escaped(rest)))
+            backend.target = (proxiedPath.isEmpty ? "/" : Self.escaped(proxiedPath)) + query
+            backend.headers = ProxyHeaders.forBackend(exchange.request)
+            backend.headers.append(("x-forwarded-uri", prefix + Self.escaped(proxiedPath)))
             backend.links = ProxyLinks(
                 prefix: prefix, server: backend.endpoint.authority, client: exchange.request.header("host") ?? "")
             try await backends.forward(exchange, to: backend)
@@ -37,7 +39,7 @@ extension APIServer {
     /// The path, percent-encoded.
     private static func escaped(_ path: String) -> String { percentEncode(path, keeping: "$&+,/:;=@") }
 
-    private func backend(
+    private func backendRequest(
         _ name: ProxyName, _ resource: ResourceSchema, _ namespace: String?, _ reader: ViewReader
     ) throws(StatusError) -> BackendRequest {
         guard let object = reader.get(resource.resource, namespace: namespace, name: name.name) else {
@@ -57,12 +59,12 @@ extension APIServer {
             throw Status.serviceUnavailable("this master has no access to kubelets")
         }
         guard let kubelet = access.endpoint(of: node) else {
-            throw KubeletAccess.refusal(of: node)
+            throw KubeletAccess.noEndpointError(for: node)
         }
         if name.port.isEmpty || name.port == "\(kubelet.port)" {
             return BackendRequest(endpoint: kubelet, tls: access.tls, target: "", headers: [])
         }
-        guard let port = Int(name.port), (1...65535).contains(port), Self.isProxied(kubelet.host) else {
+        guard let port = Int(name.port), (1...65535).contains(port), Self.isAllowedProxyAddress(kubelet.host) else {
             throw Status.badRequest("address not allowed")
         }
         let endpoint = HTTPEndpoint(host: kubelet.host, port: port, isSecure: name.isSecure)
@@ -73,10 +75,12 @@ extension APIServer {
         _ name: ProxyName, _ pod: JSON, _ reader: any ObjectReader
     ) throws(StatusError) -> BackendRequest {
         let ports = (pod["spec", "containers"]?.elements ?? []).flatMap { $0["ports"]?.elements ?? [] }
-        let known = name.port.isEmpty ? ports.first : ports.first { $0["name"]?.string == name.port }
-        let number = Int(name.port) ?? known?["containerPort"]?.int.map { Int($0) }
-        let port = number ?? (name.port.isEmpty ? (name.isSecure ? 443 : 80) : 0)
-        guard let address = pod["status", "podIP"]?.string, Self.isProxied(address) else {
+        let declaredPort = name.port.isEmpty ? ports.first : ports.first { $0["name"]?.string == name.port }
+        let number = Int(name.port) ?? declaredPort?["containerPort"]?.int.map { Int($0) }
+        let defaultPort = name.isSecure ? 443 : 80
+        // 0 stands for an unknown port name, and is rejected below.
+        let port = number ?? (name.port.isEmpty ? defaultPort : 0)
+        guard let address = pod["status", "podIP"]?.string, Self.isAllowedProxyAddress(address) else {
             throw Status.badRequest("address not allowed")
         }
         guard (1...65535).contains(port) else {
@@ -93,18 +97,18 @@ extension APIServer {
             try ClusterServices.portName(of: service, port: port)
         }
         let slices = ClusterServices.slices(of: service.name, service.namespace, reader)
-        var chance = SystemRandomNumberGenerator()
-        let found = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &chance) { backend in
+        var generator = SystemRandomNumberGenerator()
+        let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) { backend in
             guard let pod = backend.pod?.split(separator: "/"), pod.count == 2, pod[0] == service.namespace,
                 let object = reader.get(.pods, namespace: service.namespace, name: String(pod[1]))
             else { return false }
             let addresses = object["status", "podIPs"]?.elements ?? []
-            return Self.isProxied(backend.address) && addresses.contains { $0["ip"]?.string == backend.address }
+            return Self.isAllowedProxyAddress(backend.address) && addresses.contains { $0["ip"]?.string == backend.address }
         }
-        guard let found else {
+        guard let chosen else {
             throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name.name))")
         }
-        return podRequest(found.address, found.port, node: found.node, name, reader)
+        return podRequest(chosen.address, chosen.port, node: chosen.node, name, reader)
     }
 
     private func podRequest(
@@ -115,8 +119,9 @@ extension APIServer {
         return BackendRequest(endpoint: endpoint, target: "", headers: [])
     }
 
-    /// Whether an address may be proxied to. Loopback, link-local and multicast addresses belong to no pod or node.
-    static func isProxied(_ text: String) -> Bool {
+    /// Whether an address may be proxied to. Loopback, link-local, multicast and broadcast addresses belong to no pod
+    /// or node.
+    static func isAllowedProxyAddress(_ text: String) -> Bool {
         guard let address = IPAddress(text) else { return false }
         return !address.isLoopback && !address.isUnspecified && !address.isLinkLocal && !address.isMulticast
             && address.v4 != UInt32.max

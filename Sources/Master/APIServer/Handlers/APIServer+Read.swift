@@ -38,9 +38,9 @@ extension APIServer {
 
     private func answerGet(_ exchange: Exchange, _ resource: ResourceSchema, _ read: ReadView) {
         let path = exchange.path
-        let found = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
-        if let found, found.isEncrypted { return exchange.fail(Refusals.unreadable(found, read.view.opener)) }
-        guard let found, let stored = StoredObject(found.value, revision: found.modRevision) else {
+        let kv = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
+        if let kv, kv.isEncrypted { return exchange.fail(Refusals.unreadable(kv, read.view.opener)) }
+        guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
             // This master may lag behind, so a missing object is looked up again with a linearizable read. That is
             // skipped if the read was already linearizable, or if there is no leader to ask.
             guard let version = exchange.query("resourceVersion"), !version.isEmpty, !read.isStale else {
@@ -48,7 +48,7 @@ extension APIServer {
             }
             return confirmAbsence(exchange, resource)
         }
-        send(exchange, resource, stored, isStale: read.isStale)
+        convertAndSend(exchange, resource, stored, isStale: read.isStale)
     }
 
     private func confirmAbsence(_ exchange: Exchange, _ resource: ResourceSchema) {
@@ -56,23 +56,23 @@ extension APIServer {
             switch outcome {
             case .failure(let error): exchange.fail(error)
             case .success(let read):
-                let found = read.view.get(
+                let kv = read.view.get(
                     StoreKey.object(resource.resource, namespace: exchange.path.scope, name: exchange.path.name))
-                guard let found, let stored = StoredObject(found.value, revision: found.modRevision) else {
+                guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
                     return exchange.fail(Status.notFound(resource.resource, exchange.path.name))
                 }
-                send(exchange, resource, stored, isStale: false)
+                convertAndSend(exchange, resource, stored, isStale: false)
             }
         }
     }
 
-    private func send(_ exchange: Exchange, _ resource: ResourceSchema, _ stored: StoredObject, isStale: Bool) {
+    private func convertAndSend(_ exchange: Exchange, _ resource: ResourceSchema, _ stored: StoredObject, isStale: Bool) {
         if !ObjectConverter.isNeeded(stored, resource) { return render(exchange, resource, stored, isStale: isStale) }
         run(exchange) { [self] () throws(StatusError) in
             let key = StoreKey.object(resource.resource, namespace: exchange.path.scope, name: exchange.path.name)
             let item = StoredItem(key: key, stored: stored)
-            let shown = try await objects.converter.convert([item], to: resource, exchange.schema, objects.store.view())
-            for object in shown { render(exchange, resource, object, isStale: isStale) }
+            let converted = try await objects.converter.convert([item], to: resource, exchange.schema, objects.store.view())
+            for object in converted { render(exchange, resource, object, isStale: isStale) }
         }
     }
 
@@ -131,17 +131,17 @@ extension APIServer {
 
     /// Answers with the result of a scan.
     func sendList(
-        _ exchange: Exchange, _ resource: ResourceSchema, _ found: ListScan.Result, _ revision: Revision,
+        _ exchange: Exchange, _ resource: ResourceSchema, _ page: ListScan.Result, _ revision: Revision,
         warnings: [String]
     ) {
         var meta = ListMeta(revision: revision)
-        if let next = found.next {
+        if let next = page.next {
             meta.continueToken = ContinueToken(revision: revision, after: next).encoded
-            meta.remaining = found.remaining
+            meta.remaining = page.remaining
         }
         do {
             let (body, encoding) = try exchange.renderer.list(
-                found.objects, storedBytes: found.storedBytes, meta, resource, exchange.representation,
+                page.objects, storedBytes: page.storedBytes, meta, resource, exchange.representation,
                 rows: exchange.rows)
             exchange.send(200, encoding.contentType, body, warnings: warnings)
         } catch {
@@ -153,7 +153,7 @@ extension APIServer {
     /// the current revision.
     private func refuseExpired(_ exchange: Exchange, _ query: ListQuery, _ error: StatusError) {
         guard let token = query.continueToken else { return exchange.fail(error) }
-        let fresh = ContinueToken(revision: nil, after: token.after).encoded
+        let inconsistentToken = ContinueToken(revision: nil, after: token.after).encoded
         exchange.fail(
             Status.expired(
                 "The provided continue parameter is too old to display a consistent list result. You can start a new "
@@ -161,6 +161,6 @@ extension APIServer {
                     + "remainder of the results. Continuing with the provided token results in an inconsistent list - "
                     + "objects that were created, modified, or deleted between the time the first chunk was returned "
                     + "and now may show up in the list.",
-                continueToken: fresh))
+                continueToken: inconsistentToken))
     }
 }

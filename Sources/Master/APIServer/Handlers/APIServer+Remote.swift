@@ -11,14 +11,14 @@ import Objects
 extension APIServer {
     /// Forwards a request to an aggregated API server. Returns false if it belongs to this server.
     func respondRemote(_ exchange: Exchange) -> Bool {
-        guard let api = remote.api(for: exchange.path.path) else { return false }
+        guard let api = remoteAPIs.api(for: exchange.path.path) else { return false }
         forward(exchange, to: api)
         return true
     }
 
     /// Passes on a request for the OpenAPI document of an aggregated group.
     func respondRemoteOpenAPI(_ exchange: Exchange, _ name: String) -> Bool {
-        guard let api = remote.api(for: "/" + name) else { return false }
+        guard let api = remoteAPIs.api(for: "/" + name) else { return false }
         forward(exchange, to: api)
         return true
     }
@@ -32,15 +32,15 @@ extension APIServer {
                     namespace: api.backend.namespace, name: api.backend.service, port: api.backend.port,
                     view: objects.store.view())
             } catch {
-                logger.info("no server for \(api.name): \(error.message)")
+                logger.info("no endpoint for APIService \(api.name): \(error.message)")
                 return exchange.text(503, "service unavailable\n")
             }
             var backend = BackendRequest(endpoint: endpoint, target: exchange.request.target, headers: [])
             do { backend.tls = try api.tls.get() } catch { throw Status.internalError("\(error)") }
-            backend.headers = ProxyHeaders.forward(exchange.request).filter { $0.0 != "host" }
+            backend.headers = ProxyHeaders.forBackend(exchange.request).filter { $0.0 != "host" }
             backend.headers += RemoteUser.headers(exchange.attributes.user) + [("audit-id", exchange.auditID)]
             do throws(StatusError) { try await backends.forward(exchange, to: backend) } catch {
-                remote.doubt(api)
+                remoteAPIs.scheduleRecheck(api)
                 throw error
             }
         }

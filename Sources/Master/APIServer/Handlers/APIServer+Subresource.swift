@@ -36,11 +36,12 @@ extension APIServer {
         }
     }
 
+    /// Answers with the scale of a custom resource that a conversion webhook must convert first.
     private func answerConvertedScale(_ exchange: Exchange, _ resource: ResourceSchema, _ view: KVView) {
         run(exchange) { [self] () throws(StatusError) in
             let call = try writeCall(exchange, resource)
-            try await objects.prepare(call, view)
-            guard let kv = view.get(call.key), let object = try objects.current(kv, call) else {
+            try await objects.convertStoredObject(call, view)
+            guard let kv = view.get(call.key), let object = try objects.storedObject(kv, call) else {
                 throw Status.notFound(resource.resource, exchange.path.name)
             }
             answerScale(exchange, Scale.of(object, resource))
@@ -58,9 +59,9 @@ extension APIServer {
         -> BodyDecoder.Decoded
     {
         let kind = subresource.kind
-        let others = kind.kind == "Eviction" ? [GroupVersionKind("policy", "v1beta1", "Eviction")] : []
+        let alternativeKinds = kind.kind == "Eviction" ? [GroupVersionKind("policy", "v1beta1", "Eviction")] : []
         return try decoder(exchange).decode(
-            exchange.request.body, contentType: exchange.request.header("content-type"), as: kind, others: others)
+            exchange.request.body, contentType: exchange.request.header("content-type"), as: kind, others: alternativeKinds)
     }
 
     private func getSubresource(_ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema) {

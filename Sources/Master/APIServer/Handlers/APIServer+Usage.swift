@@ -8,8 +8,8 @@ import Objects
 
 extension APIServer {
     /// The maximum number of kubelets that one request queries concurrently.
-    private static let kubeletsAskedMax = 32
-    private static let summaryTime = TimeAmount.seconds(5)
+    private static let concurrentKubeletsMax = 32
+    private static let summaryTimeout = TimeAmount.seconds(5)
 
     /// Answers requests for `metrics.k8s.io`. Returns false for any other path.
     func respondUsage(_ exchange: Exchange) -> Bool {
@@ -37,30 +37,30 @@ extension APIServer {
     private func respondNodeUsage(
         _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: any ObjectReader
     ) async throws(StatusError) {
-        let nodes = try selected(exchange, .nodes, reader)
-        let found = await usage(of: nodes, kubelets)
+        let nodes = try selectedObjects(exchange, .nodes, reader)
+        let usageByNode = await fetchUsage(of: nodes, kubelets)
         let items = nodes.compactMap { node in
-            found[node.name].map { Self.item(node, "NodeMetrics", ["usage": $0.node]) }
+            usageByNode[node.name].map { Self.metricsObject(node, "NodeMetrics", ["usage": $0.node]) }
         }
-        try answer(exchange, items, "NodeMetrics")
+        try sendMetrics(exchange, items, "NodeMetrics")
     }
 
     private func respondPodUsage(
         _ exchange: Exchange, _ kubelets: KubeletDialer, _ reader: any ObjectReader
     ) async throws(StatusError) {
-        let pods = try selected(exchange, .pods, reader).filter { $0["status", "phase"]?.string == "Running" }
+        let pods = try selectedObjects(exchange, .pods, reader).filter { $0["status", "phase"]?.string == "Running" }
         let names = Set(pods.compactMap { $0["spec", "nodeName"]?.string }).sorted()
         let nodes = names.compactMap { reader.get(.nodes, namespace: nil, name: $0) }
-        let found = await usage(of: nodes, kubelets)
+        let usageByNode = await fetchUsage(of: nodes, kubelets)
         let items = pods.compactMap { pod -> JSON? in
-            let node = found[pod["spec", "nodeName"]?.string ?? ""]
-            return node?.pods["\(pod.namespace)/\(pod.name)"].map { Self.item(pod, "PodMetrics", ["containers": $0]) }
+            let node = usageByNode[pod["spec", "nodeName"]?.string ?? ""]
+            return node?.pods["\(pod.namespace)/\(pod.name)"].map { Self.metricsObject(pod, "PodMetrics", ["containers": $0]) }
         }
-        try answer(exchange, items, "PodMetrics")
+        try sendMetrics(exchange, items, "PodMetrics")
     }
 
     /// The objects that the request selects.
-    private func selected(
+    private func selectedObjects(
         _ exchange: Exchange, _ resource: GroupVersionResource, _ reader: any ObjectReader
     ) throws(StatusError) -> [JSON] {
         if !exchange.path.name.isEmpty {
@@ -70,7 +70,7 @@ extension APIServer {
         return reader.list(resource, namespace: exchange.path.scope).filter { selector.matches($0.labels) }
     }
 
-    private static func item(_ object: JSON, _ kind: String, _ usage: JSON) -> JSON {
+    private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON) -> JSON {
         let now = JSON.string(Timestamp.text(Timestamp.nowSeconds()))
         var metadata: JSON = ["name": .string(object.name), "creationTimestamp": now]
         if !object.namespace.isEmpty { metadata["namespace"] = .string(object.namespace) }
@@ -83,7 +83,7 @@ extension APIServer {
         return item
     }
 
-    private func answer(_ exchange: Exchange, _ items: [JSON], _ kind: String) throws(StatusError) {
+    private func sendMetrics(_ exchange: Exchange, _ items: [JSON], _ kind: String) throws(StatusError) {
         if exchange.path.name.isEmpty {
             return exchange.json(
                 200,
@@ -100,27 +100,28 @@ extension APIServer {
     }
 
     /// Asks the kubelets. Nodes whose kubelet does not answer are left out.
-    private func usage(of nodes: [JSON], _ kubelets: KubeletDialer) async -> [String: NodeUsage] {
+    private func fetchUsage(of nodes: [JSON], _ kubelets: KubeletDialer) async -> [String: NodeUsage] {
         await withTaskGroup(of: (String, NodeUsage?).self) { group in
-            var found: [String: NodeUsage] = [:]
+            var usageByNode: [String: NodeUsage] = [:]
             for (i, node) in nodes.enumerated() {
-                if i >= Self.kubeletsAskedMax, let (name, usage) = await group.next() { found[name] = usage }
+                // At the limit, waits for one query to finish before it starts the next.
+                if i >= Self.concurrentKubeletsMax, let (name, usage) = await group.next() { usageByNode[name] = usage }
                 guard let endpoint = kubelets.endpoint(of: node) else { continue }
                 group.addTask { [logger] in
                     let request = HTTPClientRequest(
-                        method: "GET", endpoint: endpoint, target: "/stats/summary", timeout: Self.summaryTime)
+                        method: "GET", endpoint: endpoint, target: "/stats/summary", timeout: Self.summaryTimeout)
                     do {
-                        let answer = try await kubelets.http.send(request)
-                        guard answer.status == 200, let tree = Wire.parse(answer.body) else { return (node.name, nil) }
-                        return (node.name, NodeUsage(tree, now: Timestamp.nowSeconds()))
+                        let response = try await kubelets.http.send(request)
+                        guard response.status == 200, let json = Wire.parse(response.body) else { return (node.name, nil) }
+                        return (node.name, NodeUsage(json, now: Timestamp.nowSeconds()))
                     } catch {
-                        logger.info("the kubelet of \(node.name) tells no figures: \(error)")
+                        logger.info("failed to get usage from the kubelet of \(node.name): \(error)")
                         return (node.name, nil)
                     }
                 }
             }
-            for await (name, usage) in group { found[name] = usage }
-            return found
+            for await (name, usage) in group { usageByNode[name] = usage }
+            return usageByNode
         }
     }
 }

@@ -44,16 +44,16 @@ extension APIServer {
             switch try WatchStart.of(query) {
             case .after(let revision):
                 let after = revision.rawValue < 0 ? objects.store.view().revision : revision
-                begin(exchange, resource, query, after: after, initial: nil)
+                startWatch(exchange, resource, query, after: after, initial: nil)
             case .objects(let freshness):
-                read(exchange, freshness) { [self] outcome in beginWithObjects(exchange, resource, query, outcome) }
+                read(exchange, freshness) { [self] outcome in startWatchWithObjects(exchange, resource, query, outcome) }
             }
         } catch {
             exchange.fail(error)
         }
     }
 
-    private func beginWithObjects(
+    private func startWatchWithObjects(
         _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, _ outcome: Result<ReadView, StatusError>
     ) {
         switch outcome {
@@ -63,26 +63,26 @@ extension APIServer {
             run(exchange) { [self] () throws(StatusError) in
                 let list = try await ConvertedList(scan, objects.converter, exchange.schema)
                 exchange.response.eventLoop.execute { [self] in
-                    begin(exchange, resource, query, after: read.view.revision, initial: list.result.objects)
+                    startWatch(exchange, resource, query, after: read.view.revision, initial: list.result.objects)
                 }
             }
         case .success(let read):
             do throws(StatusError) {
-                let found = try ListScan(read.view, resource, exchange.path.scope, query.filter).objects()
-                begin(exchange, resource, query, after: read.view.revision, initial: found)
+                let existing = try ListScan(read.view, resource, exchange.path.scope, query.filter).objects()
+                startWatch(exchange, resource, query, after: read.view.revision, initial: existing)
             } catch { exchange.fail(error) }
         }
     }
 
-    private func begin(
+    private func startWatch(
         _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, after: Revision, initial: [FeedObject]?
     ) {
         let attributes = exchange.attributes
-        let (watchers, user) = (shares.watchers, attributes.user)
+        let (watchers, user) = (accountLimits.watchers, attributes.user)
         // Each user has a fair share of this master's limit on concurrent watches.
-        guard watchers.acquire(1, by: user) else { return exchange.fail(Shares.refusal) }
+        guard watchers.acquire(1, by: user) else { return exchange.fail(AccountLimits.tooManyRequests) }
         // The metrics and the audit log count the watch as running until `recordEnd` is called.
-        let recordEnd = exchange.observer.streams(exchange)
+        let recordEnd = exchange.observer.streamStarted(exchange)
         let labels = [attributes.group, attributes.resource, attributes.version]
         let sink = HTTPWatchSink(
             exchange, resource, backlogBytesMax: configuration.watchBacklogBytesMax, batch: feed.batch,
@@ -93,14 +93,15 @@ extension APIServer {
             })
         exchange.response.onClose { sink.end() }
         sink.begin()
+        // Without a timeout from the client, a watch lasts 30 to 60 minutes, as in kube-apiserver.
         let subscription = WatchSubscription(
             resource: resource, namespace: exchange.path.scope, filter: query.filter, after: after,
             wantsBookmarks: query.allowsBookmarks,
             timeoutSeconds: query.timeoutSeconds ?? Int.random(in: 1800...3600), converting: objects)
-        let marksEnd = initial != nil && query.sendsInitialEvents == true && query.allowsBookmarks
+        let marksInitialEventsEnd = initial != nil && query.sendsInitialEvents == true && query.allowsBookmarks
         sink.sendInitial((initial ?? [])[...]) { [feed] in
             exchange.seat?.end()
-            if marksEnd { sink.bookmark(after, endsInitial: true) }
+            if marksInitialEventsEnd { sink.bookmark(after, endsInitial: true) }
             let id = feed.join(subscription, sink)
             exchange.response.onClose { feed.leave(id, resource.resource.stored) }
         }

@@ -36,7 +36,7 @@ extension APIServer {
         _ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void
     ) -> Task<Void, Never> {
         // Runs Lease writes on their own executor, because nodes and elected leaders depend on timely renewals.
-        Task(executorPreference: exchange.path.resource == "leases" ? configuration.urgent : nil) {
+        Task(executorPreference: exchange.path.resource == "leases" ? configuration.leaseExecutor : nil) {
             do throws(StatusError) { try await work() } catch { exchange.fail(error) }
         }
     }
@@ -72,6 +72,7 @@ extension APIServer {
             validation: try WriteOptions(verb: exchange.path.verb).fieldValidation(exchange.query("fieldValidation")))
     }
 
+    /// Sends the result of a write. An object of another kind, such as a Status, is never turned into a Table.
     func answer(_ exchange: Exchange, _ call: WriteCall, _ outcome: WriteOutcome) {
         let status = outcome.isCreated ? 201 : 200
         if outcome.object.apiVersion == call.resource.kind.apiVersion && outcome.object.kind == call.resource.kind.kind
@@ -82,8 +83,8 @@ extension APIServer {
         }
     }
 
-    private func answerCreate(_ exchange: Exchange, _ given: WriteCall) async throws(StatusError) {
-        var call = given
+    private func answerCreate(_ exchange: Exchange, _ original: WriteCall) async throws(StatusError) {
+        var call = original
         let contentType = exchange.request.header("content-type")
         let decoded = try decoder(exchange).decode(
             exchange.request.body, contentType: contentType, as: call.resource.kind)
@@ -97,19 +98,20 @@ extension APIServer {
     }
 
     /// POST to `bindings`, the old form of `pods/NAME/binding`.
-    private func answerBinding(_ exchange: Exchange, _ given: WriteCall, _ binding: JSON) async throws(StatusError) {
+    private func answerBinding(_ exchange: Exchange, _ original: WriteCall, _ binding: JSON) async throws(StatusError) {
         guard let pods = exchange.schema.resource(.pods) else { throw Status.methodNotAllowed() }
-        var call = given
+        var call = original
         call.resource = pods
         call.name = binding.name
         call.subresource = "binding"
         answer(exchange, call, try await objects.post(call, subresource: "binding", binding))
     }
 
-    private func answerUpdate(_ exchange: Exchange, _ given: WriteCall) async throws(StatusError) {
-        var call = given
-        call.isGathered = call.gvr == .leases && call.namespace == "kube-node-lease"
-        if call.isGathered { await renewals.join(timerOn: exchange.response.eventLoop) }
+    private func answerUpdate(_ exchange: Exchange, _ original: WriteCall) async throws(StatusError) {
+        var call = original
+        // Renewals of node Leases wait briefly for each other, so that they share a Raft round.
+        call.isBatched = call.gvr == .leases && call.namespace == "kube-node-lease"
+        if call.isBatched { await renewalBatcher.join(timerOn: exchange.response.eventLoop) }
         let decoder = try decoder(exchange)
         let raw = try decoder.parse(
             exchange.request.body, contentType: exchange.request.header("content-type"), wanted: call.resource.kind.kind
@@ -135,107 +137,107 @@ extension APIServer {
     }
 
     private func answerApply(
-        _ exchange: Exchange, _ given: WriteCall, _ decoder: BodyDecoder
+        _ exchange: Exchange, _ original: WriteCall, _ decoder: BodyDecoder
     ) async throws(StatusError) {
-        if (exchange.query("fieldManager") ?? "").isEmpty { throw WriteOptions(verb: "patch").managerIsMissing() }
+        if (exchange.query("fieldManager") ?? "").isEmpty { throw WriteOptions(verb: "patch").missingManagerError() }
         let config: JSON
-        var doubled: [String] = []
-        do { config = try YAML.parse(Array(exchange.request.body.readableBytesView), duplicates: &doubled) } catch {
+        var duplicates: [String] = []
+        do { config = try YAML.parse(Array(exchange.request.body.readableBytesView), duplicates: &duplicates) } catch {
             throw Status.badRequest("error decoding YAML: error converting YAML to JSON: \(error.message)")
         }
-        var call = given
-        if !doubled.isEmpty {
-            let text = "error converting YAML to JSON: " + BodyDecoder.yamlHeading + doubled.joined(separator: "\n  ")
+        var call = original
+        if !duplicates.isEmpty {
+            let text = "error converting YAML to JSON: " + BodyDecoder.yamlHeading + duplicates.joined(separator: "\n  ")
             if decoder.validation == .strict { throw Status.badRequest("error strict decoding YAML: \(text)") }
             if decoder.validation == .warn { call.warnings += BodyDecoder.warnings(of: [text]) }
         }
-        let application = Application(config: config, isForced: Parameter.bool(exchange.query("force")))
-        answer(exchange, call, try await objects.apply(call, application, decoder))
+        let applyRequest = ApplyRequest(config: config, isForced: Parameter.bool(exchange.query("force")))
+        answer(exchange, call, try await objects.apply(call, applyRequest, decoder))
     }
 
-    private func answerDelete(_ exchange: Exchange, _ given: WriteCall) async throws(StatusError) {
-        var call = given
-        let removal = try removal(exchange)
+    private func answerDelete(_ exchange: Exchange, _ original: WriteCall) async throws(StatusError) {
+        var call = original
+        let removal = try parseRemoval(exchange)
         call.isDryRun = call.isDryRun || removal.isDryRun
         let outcome = try await objects.delete(call, removal)
         if outcome.isRemoved && !objects.behavior(call).deleteReturnsObject {
             return exchange.json(
                 200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: outcome.warnings)
         }
-        do throws(StatusError) { answer(exchange, call, try await objects.shown(outcome, call)) } catch {
+        do throws(StatusError) { answer(exchange, call, try await objects.inRequestedVersion(outcome, call)) } catch {
             // The object is deleted and only its conversion failed, so this reports success with a warning.
             exchange.json(200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: [error.message])
         }
     }
 
-    private func answerDeleteCollection(_ exchange: Exchange, _ given: WriteCall) async throws(StatusError) {
-        var call = given
-        let removal = try removal(exchange)
+    private func answerDeleteCollection(_ exchange: Exchange, _ original: WriteCall) async throws(StatusError) {
+        var call = original
+        let removal = try parseRemoval(exchange)
         call.isDryRun = call.isDryRun || removal.isDryRun
         let query = try ListQuery.parse(call.resource, name: nil, isWatch: false) { exchange.query($0) }
-        let found = try await objects.deleteCollection(call, query, removal)
+        let deletion = try await objects.deleteCollection(call, query, removal)
         if removal.propagation == nil {
             call.warnings += [policy.kinds.behavior(call.gvr).silentPropagationWarning].compactMap { $0 }
         }
         let warnings = call.warnings
         if call.resource.custom?.traits.webhook != nil {
             // The objects are already deleted, so a failing conversion webhook only turns the response into a Status.
-            return await answerDeleted(exchange, call, found.result.objects, found.revision, warnings)
+            return await answerConvertedDeletions(exchange, call, deletion.result.objects, deletion.revision, warnings)
         }
-        sendList(exchange, call.resource, found.result, found.revision, warnings: warnings)
+        sendList(exchange, call.resource, deletion.result, deletion.revision, warnings: warnings)
     }
 
-    private func answerDeleted(
+    private func answerConvertedDeletions(
         _ exchange: Exchange, _ call: WriteCall, _ deleted: [FeedObject], _ revision: Revision, _ warnings: [String]
     ) async {
-        let places = deleted.map { ConvertedList.Entry(namespace: $0.namespace, name: $0.name, stored: $0.stored) }
+        let entries = deleted.map { ConvertedList.Entry(namespace: $0.namespace, name: $0.name, stored: $0.stored) }
         do throws(StatusError) {
             let list = try await ConvertedList(
-                places, call.resource, objects.converter, exchange.schema, objects.store.view())
+                entries, call.resource, objects.converter, exchange.schema, objects.store.view())
             sendList(exchange, call.resource, list.result, revision, warnings: warnings)
         } catch {
             exchange.json(200, Status.success(), warnings: warnings + [error.message])
         }
     }
 
-    private static let deleteOptions = GroupVersionKind("meta.k8s.io", "v1", "DeleteOptions")
+    private static let deleteOptionsKind = GroupVersionKind("meta.k8s.io", "v1", "DeleteOptions")
 
     /// Options of a delete, from the body when there is one, else from the query. Options that cannot be decoded
     /// completely are refused: a misread option must not delete anything.
-    private func removal(_ exchange: Exchange) throws(StatusError) -> Removal {
-        guard exchange.request.body.readableBytes > 0 else { return try Removal(Self.options(exchange)) }
+    private func parseRemoval(_ exchange: Exchange) throws(StatusError) -> Removal {
+        guard exchange.request.body.readableBytes > 0 else { return try Removal(Self.deleteOptionsFromQuery(exchange)) }
         let decoder = BodyDecoder(schema: exchange.schema, validation: .ignore)
         let raw = try decoder.parse(
             exchange.request.body, contentType: exchange.request.header("content-type"), wanted: "DeleteOptions")
-        let tree = raw.tree.isNull ? [:] : raw.tree
-        let version = tree.apiVersion
-        let isKnown =
+        let json = raw.tree.isNull ? [:] : raw.tree
+        let version = json.apiVersion
+        let isKnownVersion =
             ["", "v1", "meta.k8s.io/v1"].contains(version)
             || exchange.schema.served.contains { $0.resource.apiVersion == version }
-        if !isKnown || !["", "DeleteOptions"].contains(tree.kind) {
+        if !isKnownVersion || !["", "DeleteOptions"].contains(json.kind) {
             throw Status.badRequest(
-                "no kind \(Go.quote(tree.kind)) is registered for version \(Go.quote(version)) in scheme "
+                "no kind \(Go.quote(json.kind)) is registered for version \(Go.quote(version)) in scheme "
                     + "\"pkg/apis/meta/internalversion/scheme/register.go:27\"")
         }
-        do { _ = try exchange.schema.check(tree, as: Self.deleteOptions) } catch {
+        do { _ = try exchange.schema.check(json, as: Self.deleteOptionsKind) } catch {
             throw Status.badRequest(error.message)
         }
-        return try Removal(tree)
+        return try Removal(json)
     }
 
-    private static func options(_ exchange: Exchange) throws(StatusError) -> JSON {
-        var tree: JSON = [:]
+    private static func deleteOptionsFromQuery(_ exchange: Exchange) throws(StatusError) -> JSON {
+        var json: JSON = [:]
         if let grace = try Parameter.integer(exchange.query("gracePeriodSeconds")) {
-            tree["gracePeriodSeconds"] = .int(Int64(grace))
+            json["gracePeriodSeconds"] = .int(Int64(grace))
         }
-        if let policy = exchange.query("propagationPolicy") { tree["propagationPolicy"] = .string(policy) }
-        if let orphan = exchange.query("orphanDependents") { tree["orphanDependents"] = .bool(Parameter.bool(orphan)) }
+        if let policy = exchange.query("propagationPolicy") { json["propagationPolicy"] = .string(policy) }
+        if let orphan = exchange.query("orphanDependents") { json["orphanDependents"] = .bool(Parameter.bool(orphan)) }
         if let ignores = exchange.query(Removal.unsafeOption) {
-            tree[Removal.unsafeOption] = .bool(Parameter.bool(ignores))
+            json[Removal.unsafeOption] = .bool(Parameter.bool(ignores))
         }
         for name in ["uid", "resourceVersion"] {
-            if let value = exchange.query(name), !value.isEmpty { tree["preconditions", name] = .string(value) }
+            if let value = exchange.query(name), !value.isEmpty { json["preconditions", name] = .string(value) }
         }
-        return tree
+        return json
     }
 }

@@ -11,8 +11,8 @@ extension APIServer {
         let call = WriteCall(
             attributes: exchange.attributes, resource: resource, namespace: exchange.path.scope,
             name: exchange.path.name, subresource: subresource.name)
-        let options = ConnectOptions.tree(exchange, subresource.kind)
-        let outcome = try await objects.connect(call, options)
+        let options = ConnectOptions.object(exchange, subresource.kind)
+        let outcome = try await objects.admitConnectOptions(call, options)
         if outcome.object != options {
             throw Status.internalError(
                 "admission webhooks and policies cannot change the options of \(subresource.name)")
@@ -24,7 +24,7 @@ enum ConnectOptions {
     private static let flags = ["stdin", "stdout", "stderr", "tty"]
 
     /// The query of the request as upstream's options object.
-    static func tree(_ exchange: Exchange, _ kind: GroupVersionKind) -> JSON {
+    static func object(_ exchange: Exchange, _ kind: GroupVersionKind) -> JSON {
         var options: JSON = ["kind": .string(kind.kind), "apiVersion": .string(kind.apiVersion)]
         switch kind.kind {
         case "PodExecOptions", "PodAttachOptions":

@@ -7,53 +7,54 @@ import NetHTTP
 import Objects
 
 extension APIServer {
-    /// Calls `answer` on the event loop if the client has a right to the request's path; refuses the request otherwise.
-    /// The audit log gets the status of the answer.
+    /// Calls `handler` on the event loop if the client has a right to the request's path; refuses the request
+    /// otherwise. The audit log gets the status of the answer.
     package func permit(
-        _ request: HTTPRequest, _ response: HTTPResponseWriter, _ answer: @escaping @Sendable () -> Void
+        _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
-        if let known = request.context as? Admitted { return begin(known.audit, nil, "", response, answer) }
+        if let admitted = request.context as? Admitted { return proceedOrRefuse(admitted.audit, nil, "", response, handler) }
         let auditID = Self.auditID(request)
-        guard let path = path(of: request) else { return response.send(Self.badPath(auditID)) }
+        guard let path = path(of: request) else { return response.send(Self.invalidPathResponse(auditID)) }
         let attributes = Self.attributes(path, .anonymous, request)
-        judge(request, attributes, auditID, on: response.eventLoop) { [self] verdict, audit in
+        checkAccess(request, attributes, auditID, on: response.eventLoop) { [self] verdict, audit in
             guard let audit, let refusal = verdict.refusal else {
-                return begin(audit, verdict.refusal, auditID, response, answer)
+                return proceedOrRefuse(audit, verdict.refusal, auditID, response, handler)
             }
-            audit.refused(refusal) { response.send(Self.answer(refusal, auditID)) }
+            audit.recordRefusal(refusal) { response.send(Self.errorResponse(refusal, auditID)) }
         }
     }
 
-    /// Audits a request to a path that needs no authorization, and calls `answer` on the event loop. The request is
+    /// Audits a request to a path that needs no authorization, and calls `handler` on the event loop. The request is
     /// refused only if the audit log cannot record it.
     package func record(
-        _ request: HTTPRequest, _ response: HTTPResponseWriter, _ answer: @escaping @Sendable () -> Void
+        _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
-        if let known = request.context as? Admitted { return begin(known.audit, nil, "", response, answer) }
-        guard let audits, let path = path(of: request) else { return answer() }
+        if let admitted = request.context as? Admitted { return proceedOrRefuse(admitted.audit, nil, "", response, handler) }
+        guard let auditLog, let path = path(of: request) else { return handler() }
         let (auditID, now) = (Self.auditID(request), Timestamp.nowSeconds())
         var subject = AuditSubject(attributes: Self.attributes(path, .anonymous, request), annotations: [:])
         do throws(StatusError) {
             let credentials = Self.credentials(request, path: path.path, now: now)
-            let owner = try policy.access.identify(credentials, reader: objects.reader())
-            (subject.caller, subject.annotations) = (owner.user, owner.annotations)
-            subject.attributes.user = owner.user
+            let identity = try policy.access.identify(credentials, reader: objects.reader())
+            (subject.caller, subject.annotations) = (identity.user, identity.annotations)
+            subject.attributes.user = identity.user
         } catch {
             // Wrong credentials: the event has no user.
             subject.caller = nil
         }
         let eventLoop = response.eventLoop
-        audits.open(request, subject, auditID: auditID, receivedAt: now) { [self] trail, refusal in
-            if eventLoop.inEventLoop { return begin(trail, refusal, auditID, response, answer) }
-            eventLoop.execute { self.begin(trail, refusal, auditID, response, answer) }
+        auditLog.open(request, subject, auditID: auditID, receivedAt: now) { [self] trail, refusal in
+            if eventLoop.inEventLoop { return proceedOrRefuse(trail, refusal, auditID, response, handler) }
+            eventLoop.execute { self.proceedOrRefuse(trail, refusal, auditID, response, handler) }
         }
     }
 
-    private func begin(
+    /// Sends `refusal` if there is one, and calls `handler` otherwise. `auditID` is needed only for a refusal.
+    private func proceedOrRefuse(
         _ audit: AuditTrail?, _ refusal: StatusError?, _ auditID: String, _ response: HTTPResponseWriter,
-        _ answer: () -> Void
+        _ handler: () -> Void
     ) {
-        audit?.follow(response)
-        if let refusal { response.send(Self.answer(refusal, auditID)) } else { answer() }
+        audit?.endOnClose(response)
+        if let refusal { response.send(Self.errorResponse(refusal, auditID)) } else { handler() }
     }
 }

@@ -9,28 +9,28 @@ import Objects
 
 extension APIServer {
     /// Paths of the kubelet that reach into a running container.
-    private static let reaching: Set<String> = ["exec", "attach", "portForward", "run"]
+    private static let streamPaths: Set<String> = ["exec", "attach", "portForward", "run"]
 
     /// Whether the path that a kubelet gets runs a command or opens a stream. Reads the path as kubelets do.
     static func reachesIntoPod(_ kubeletPath: String) -> Bool {
-        kubeletPath.split(separator: "/").first.map { reaching.contains(String($0)) } ?? false
+        kubeletPath.split(separator: "/").first.map { streamPaths.contains(String($0)) } ?? false
     }
 
     /// Refuses a stream unless the user also has the verb `create`.
-    func checkMayCreate(_ exchange: Exchange) async throws(StatusError) {
+    func requireCreatePermission(_ exchange: Exchange) async throws(StatusError) {
         var attributes = exchange.attributes
         if attributes.verb == "create" { return }
         attributes.verb = "create"
-        let asked = attributes
+        let createAttributes = attributes
         let consultation = AccessConsultation()
         func decide() async throws(StatusError) -> AuthorizationDecision {
             try await policy.access.consulted(by: consultation) { () throws(StatusError) in
-                policy.access.authorize(asked, reader: objects.reader())
+                policy.access.authorize(createAttributes, reader: objects.reader())
             }
         }
         if try await decide().outcome == .allowed { return }
         try await objects.store.barrier()
         let decision = try await decide()
-        if decision.outcome != .allowed { throw Refusals.refused(asked, decision) }
+        if decision.outcome != .allowed { throw Refusals.refused(createAttributes, decision) }
     }
 }

@@ -14,27 +14,27 @@ struct ReviewSelectors {
 
     /// Reads the selectors from `spec.resourceAttributes`.
     init(_ attributes: JSON) {
-        let (fields, areAllFieldsValid) = Self.read(
+        let (fields, areAllFieldsValid) = Self.parseSelector(
             attributes["fieldSelector"], parse: Self.parseFields, convert: Self.fieldRequirement)
         field = FieldSelector(requirements: fields).text
-        if !areAllFieldsValid { notes.append(Self.note("fieldSelector", isPartial: !fields.isEmpty)) }
-        let (labels, areAllLabelsValid) = Self.read(
+        if !areAllFieldsValid { notes.append(Self.ignoredMessage("fieldSelector", isPartial: !fields.isEmpty)) }
+        let (labels, areAllLabelsValid) = Self.parseSelector(
             attributes["labelSelector"], parse: Self.parseLabels, convert: Self.labelRequirement)
         label = LabelSelector(requirements: labels).text
-        if !areAllLabelsValid { notes.append(Self.note("labelSelector", isPartial: !labels.isEmpty)) }
+        if !areAllLabelsValid { notes.append(Self.ignoredMessage("labelSelector", isPartial: !labels.isEmpty)) }
     }
 
     /// Parses a selector's `requirements` or `rawSelector`. Returns the valid requirements, and whether all were valid.
-    private static func read<Requirement>(
+    private static func parseSelector<Requirement>(
         _ selector: JSON?, parse: (String) throws(StatusError) -> [Requirement], convert: (JSON) -> Requirement?
     ) -> ([Requirement], Bool) {
         guard let selector, !selector.isNull else { return ([], true) }
-        let given = selector[list: "requirements"]
-        if given.isEmpty {
+        let entries = selector[list: "requirements"]
+        if entries.isEmpty {
             do { return (try parse(selector[text: "rawSelector"]), true) } catch { return ([], false) }
         }
-        let read = given.compactMap(convert)
-        return (read, read.count == given.count)
+        let valid = entries.compactMap(convert)
+        return (valid, valid.count == entries.count)
     }
 
     private static func parseFields(_ text: String) throws(StatusError) -> [FieldSelector.Requirement] {
@@ -45,29 +45,29 @@ struct ReviewSelectors {
         try LabelSelector(text).requirements
     }
 
-    private static func fieldRequirement(_ given: JSON) -> FieldSelector.Requirement? {
-        let values = given[list: "values"].compactMap(\.string)
-        guard values.count == 1, ["In", "NotIn"].contains(given[text: "operator"]) else { return nil }
+    private static func fieldRequirement(_ requirement: JSON) -> FieldSelector.Requirement? {
+        let values = requirement[list: "values"].compactMap(\.string)
+        guard values.count == 1, ["In", "NotIn"].contains(requirement[text: "operator"]) else { return nil }
         return FieldSelector.Requirement(
-            field: given[text: "key"], isEqual: given[text: "operator"] == "In", value: values[0])
+            field: requirement[text: "key"], isEqual: requirement[text: "operator"] == "In", value: values[0])
     }
 
-    private static func labelRequirement(_ given: JSON) -> LabelSelector.Requirement? {
+    private static func labelRequirement(_ requirement: JSON) -> LabelSelector.Requirement? {
         do {
-            return try LabelSelector(object: ["matchExpressions": .array([given])]).requirements.first
+            return try LabelSelector(object: ["matchExpressions": .array([requirement])]).requirements.first
         } catch {
             return nil
         }
     }
 
-    private static func note(_ member: String, isPartial: Bool) -> String {
+    private static func ignoredMessage(_ member: String, isPartial: Bool) -> String {
         "spec.resourceAttributes.\(member) \(isPartial ? "partially " : "")ignored due to parse error"
     }
 }
 
 /// Validation.
 extension ReviewSelectors {
-    static func check(_ attributes: JSON, _ issues: inout Issues) {
+    static func validate(_ attributes: JSON, _ issues: inout Issues) {
         for member in ["fieldSelector", "labelSelector"] {
             guard let selector = attributes[member], !selector.isNull else { continue }
             let path = FieldPath("spec.resourceAttributes")[member]
@@ -82,13 +82,13 @@ extension ReviewSelectors {
                     path["requirements"], "when \(path.text) is specified, requirements or rawSelector is required")
             }
             for (position, requirement) in requirements.enumerated() {
-                check(requirement, isLabel: member == "labelSelector", at: path["requirements"][position], &issues)
+                validate(requirement, isLabel: member == "labelSelector", at: path["requirements"][position], &issues)
             }
         }
     }
 
     /// Validates one requirement. Unknown operators are accepted, because a newer client may use them.
-    private static func check(_ requirement: JSON, isLabel: Bool, at path: FieldPath, _ issues: inout Issues) {
+    private static func validate(_ requirement: JSON, isLabel: Bool, at path: FieldPath, _ issues: inout Issues) {
         if isLabel {
             Selectors.checkRequirement(requirement, at: path, allowsGtLt: false, allowsUnknownOperator: true, &issues)
             return Selectors.checkValues(requirement, at: path, &issues)

@@ -19,34 +19,37 @@ package struct Reviews: Sendable {
     package func openIDConfiguration() -> JSON { tokens.openIDConfiguration() }
     package func openIDKeys() -> JSON { tokens.openIDKeys() }
 
+    /// Evaluates a posted review or TokenRequest; nil if the resource is neither. `parent` is the ServiceAccount of a
+    /// TokenRequest.
     package func create(
         _ attributes: RequestAttributes, _ object: JSON, parent: JSON?, reader: any ObjectReader, now: Double
     ) throws(StatusError) -> JSON? {
         switch (attributes.group, attributes.resource, attributes.subresource) {
         case ("", "serviceaccounts", "token"):
             guard let parent else { throw Status.notFound(.serviceAccounts, attributes.name) }
-            try checkNode(attributes, object, reader, now)
+            try checkNodeRestriction(attributes, object, reader, now)
             return try requests.issue(object, account: parent, reader: reader, now: now)
         case ("authentication.k8s.io", "tokenreviews", ""): return try tokenReview(object, reader, now)
         case ("authentication.k8s.io", "selfsubjectreviews", ""): return selfReview(attributes.user, now)
         case ("authorization.k8s.io", "selfsubjectaccessreviews", ""):
-            return try access(object, user: attributes.user, namespace: nil, reader)
+            return try accessReview(object, user: attributes.user, namespace: nil, reader)
         case ("authorization.k8s.io", "subjectaccessreviews", ""):
-            return try access(object, user: nil, namespace: nil, reader)
+            return try accessReview(object, user: nil, namespace: nil, reader)
         case ("authorization.k8s.io", "localsubjectaccessreviews", ""):
-            return try access(object, user: nil, namespace: attributes.namespace, reader)
-        case ("authorization.k8s.io", "selfsubjectrulesreviews", ""): return try rules(object, attributes.user, reader)
+            return try accessReview(object, user: nil, namespace: attributes.namespace, reader)
+        case ("authorization.k8s.io", "selfsubjectrulesreviews", ""): return try rulesReview(object, attributes.user, reader)
         default: return nil
         }
     }
 
+    /// Does the asynchronous work for a TokenReview's token, which the synchronous `create` cannot do. Call it first.
     package func prepare(_ attributes: RequestAttributes, _ object: JSON, now: Double) async {
         guard attributes.resource == "tokenreviews", let token = object["spec", "token"]?.string else { return }
         await access.authenticator.prepare(token: token, now: now)
     }
 
     /// A kubelet may request tokens only for the pods on its node.
-    private func checkNode(
+    private func checkNodeRestriction(
         _ attributes: RequestAttributes, _ object: JSON, _ reader: any ObjectReader, _ now: Double
     ) throws(StatusError) {
         let kind = GroupVersionKind("authentication.k8s.io", "v1", "TokenRequest")
@@ -69,10 +72,10 @@ package struct Reviews: Sendable {
         let audiences = object["spec", "audiences"]?.elements.compactMap(\.string) ?? []
         var status: JSON
         switch access.authenticator.authenticate(token: token, audiences: audiences, now: now, reader: reader) {
-        case .user(let owner, let matched):
-            status = ["authenticated": true, "user": owner.user.tree, "audiences": .array(matched.map { .string($0) })]
-        case .refused(let texts):
-            status = ["user": [:], "error": .string(RoleAuthorizer.aggregate(texts))]
+        case .user(let identity, let matched):
+            status = ["authenticated": true, "user": identity.user.tree, "audiences": .array(matched.map { .string($0) })]
+        case .refused(let reasons):
+            status = ["user": [:], "error": .string(RoleAuthorizer.aggregate(reasons))]
         }
         return [
             "kind": "TokenReview", "apiVersion": "authentication.k8s.io/v1", "metadata": [:],
@@ -86,16 +89,16 @@ extension Reviews {
     private static let group = "authorization.k8s.io"
 
     /// Answers an access review for `user` or, if that is nil, for the user in its spec.
-    private func access(
+    private func accessReview(
         _ object: JSON, user: UserInfo?, namespace: String?, _ reader: any ObjectReader
     )
         throws(StatusError) -> JSON
     {
         let spec = object["spec"] ?? [:]
-        try check(spec, needsUser: user == nil, namespace: namespace)
+        try validate(spec, needsUser: user == nil, namespace: namespace)
         let selectors = ReviewSelectors(spec["resourceAttributes"] ?? .null)
-        let asked = Self.attributes(spec, selectors, user: user ?? Self.user(spec))
-        let decision = access.authorizer.authorize(asked, reader: reader)
+        let attributes = Self.attributes(spec, selectors, user: user ?? Self.user(spec))
+        let decision = access.authorizer.authorize(attributes, reader: reader)
         var status: JSON = ["allowed": .bool(decision.outcome == .allowed)]
         if decision.outcome == .denied { status["denied"] = true }
         if !decision.reason.isEmpty { status["reason"] = .string(decision.reason) }
@@ -111,16 +114,16 @@ extension Reviews {
         ]
     }
 
-    private func check(_ spec: JSON, needsUser: Bool, namespace: String?) throws(StatusError) {
+    private func validate(_ spec: JSON, needsUser: Bool, namespace: String?) throws(StatusError) {
         var issues = Issues()
         let resource = spec["resourceAttributes"].flatMap { $0.isNull ? Optional<JSON>.none : $0 }
-        let path = spec["nonResourceAttributes"].flatMap { $0.isNull ? Optional<JSON>.none : $0 }
-        if let path, resource != nil {
-            let shown: JSON = ["Path": path["path"] ?? "", "Verb": path["verb"] ?? ""]
+        let nonResource = spec["nonResourceAttributes"].flatMap { $0.isNull ? Optional<JSON>.none : $0 }
+        if let nonResource, resource != nil {
+            let invalidValue: JSON = ["Path": nonResource["path"] ?? "", "Verb": nonResource["verb"] ?? ""]
             issues.invalid(
-                "spec.nonResourceAttributes", shown, "cannot be specified in combination with resourceAttributes")
+                "spec.nonResourceAttributes", invalidValue, "cannot be specified in combination with resourceAttributes")
         }
-        if resource == nil && path == nil {
+        if resource == nil && nonResource == nil {
             issues.invalid(
                 "spec.resourceAttributes", .null,
                 "exactly one of nonResourceAttributes or resourceAttributes must be specified")
@@ -128,13 +131,13 @@ extension Reviews {
         if needsUser && (spec["user"]?.string ?? "").isEmpty && (spec["groups"]?.elements ?? []).isEmpty {
             issues.invalid("spec.user", "", "at least one of user or group must be specified")
         }
-        if let resource { ReviewSelectors.check(resource, &issues) }
-        let asked = resource?["namespace"]?.string ?? ""
+        if let resource { ReviewSelectors.validate(resource, &issues) }
+        let requestedNamespace = resource?["namespace"]?.string ?? ""
         if let namespace {
-            if asked != namespace {
-                issues.invalid("spec.resourceAttributes.namespace", .string(asked), "must match metadata.namespace")
+            if requestedNamespace != namespace {
+                issues.invalid("spec.resourceAttributes.namespace", .string(requestedNamespace), "must match metadata.namespace")
             }
-            if path != nil { issues.invalid("spec.nonResourceAttributes", path, "disallowed on this kind of request") }
+            if nonResource != nil { issues.invalid("spec.nonResourceAttributes", nonResource, "disallowed on this kind of request") }
         }
         if issues.isEmpty { return }
         let causes = issues.list.map { StatusCause(reason: $0.reason, message: $0.message, field: $0.field) }
@@ -155,8 +158,8 @@ extension Reviews {
     private static func attributes(
         _ spec: JSON, _ selectors: ReviewSelectors, user: UserInfo
     ) -> RequestAttributes {
-        if let asked = spec["resourceAttributes"], !asked.isNull {
-            func text(_ member: String) -> String { asked[member]?.string ?? "" }
+        if let requested = spec["resourceAttributes"], !requested.isNull {
+            func text(_ member: String) -> String { requested[member]?.string ?? "" }
             let version = text("version")
             var attributes = RequestAttributes(
                 user: user, verb: text("verb"), isResourceRequest: true, group: text("group"),
@@ -165,9 +168,9 @@ extension Reviews {
             (attributes.fieldSelector, attributes.labelSelector) = (selectors.field, selectors.label)
             return attributes
         }
-        let asked = spec["nonResourceAttributes"]
+        let requested = spec["nonResourceAttributes"]
         return RequestAttributes(
-            user: user, verb: asked?["verb"]?.string ?? "", isResourceRequest: false, path: asked?["path"]?.string ?? ""
+            user: user, verb: requested?["verb"]?.string ?? "", isResourceRequest: false, path: requested?["path"]?.string ?? ""
         )
     }
 
@@ -178,7 +181,7 @@ extension Reviews {
         return .object(JSONObject(uniqueMembers: members.map { .init(key: $0.key, value: withoutEmpty($0.value)) }))
     }
 
-    private func rules(_ object: JSON, _ user: UserInfo, _ reader: any ObjectReader) throws(StatusError) -> JSON {
+    private func rulesReview(_ object: JSON, _ user: UserInfo, _ reader: any ObjectReader) throws(StatusError) -> JSON {
         let namespace = object["spec", "namespace"]?.string ?? ""
         if namespace.isEmpty { throw Status.badRequest("no namespace on request") }
         let (rules, errors) = access.authorizer.rules(for: user, namespace: namespace, reader: reader)

@@ -6,17 +6,20 @@ import Objects
 
 struct TokenRequests: Sendable {
     let tokens: TokenIssuer
+    private static let defaultSeconds: Int64 = 3600
     private static let secondsMin: Int64 = 600
     private static let kind = GroupVersionKind("authentication.k8s.io", "v1", "TokenRequest")
 
     func issue(_ request: JSON, account: JSON, reader: any ObjectReader, now: Double) throws(StatusError) -> JSON {
-        try check(request, account)
-        let seconds = request["spec", "expirationSeconds"]?.int ?? 3600
-        try check(seconds)
-        let given = request["spec", "audiences"]?.elements.compactMap(\.string) ?? []
-        let audiences = given.isEmpty ? tokens.audiences : given
-        var claims = base(account, audiences, now: now)
+        try validateIdentity(request, account)
+        let seconds = request["spec", "expirationSeconds"]?.int ?? Self.defaultSeconds
+        try validateExpiration(seconds)
+        let requestedAudiences = request["spec", "audiences"]?.elements.compactMap(\.string) ?? []
+        let audiences = requestedAudiences.isEmpty ? tokens.audiences : requestedAudiences
+        var claims = baseClaims(account, audiences, now: now)
         try bind(&claims, request["spec", "boundObjectRef"], account: account, reader: reader)
+        // As in Kubernetes, a pod's default token stays valid longer than requested, for clients that never reload it.
+        // The claim `warnafter` holds the requested expiry.
         let isExtended =
             tokens.extendsTokens && seconds == TokenIssuer.kubeletSeconds && audiences == tokens.audiences
             && claims["kubernetes.io", "pod"] != nil
@@ -25,19 +28,19 @@ struct TokenRequests: Sendable {
         let token = try tokens.sign(claims)
         RequestScope.annotate(
             "authentication.kubernetes.io/issued-credential-id", "JTI=\(claims["jti"]?.string ?? "")")
-        return answer(request, account, audiences, seconds, token, now: now)
+        return response(request, account, audiences, seconds, token, now: now)
     }
 
     /// Compares name, namespace and uid in the request with the account, so that a request for a deleted account gets
     /// no token of a new one with the same name.
-    private func check(_ request: JSON, _ account: JSON) throws(StatusError) {
+    private func validateIdentity(_ request: JSON, _ account: JSON) throws(StatusError) {
         var issues = Issues()
-        for (member, given, wanted) in [
+        for (member, requested, actual) in [
             ("name", request.name, account.name), ("namespace", request.namespace, account.namespace)
-        ] where !given.isEmpty && given != wanted {
+        ] where !requested.isEmpty && requested != actual {
             issues.invalid(
-                FieldPath("metadata")[member], .string(given), "must match the service account \(member) if specified")
-            try refuse(issues, account.name)
+                FieldPath("metadata")[member], .string(requested), "must match the service account \(member) if specified")
+            try throwIfInvalid(issues, account.name)
         }
         if !request.uid.isEmpty && request.uid != account.uid {
             throw Status.conflict(
@@ -47,13 +50,13 @@ struct TokenRequests: Sendable {
         }
     }
 
-    private func refuse(_ issues: Issues, _ name: String) throws(StatusError) {
+    private func throwIfInvalid(_ issues: Issues, _ name: String) throws(StatusError) {
         if issues.isEmpty { return }
         let causes = issues.list.map { StatusCause(reason: $0.reason, message: $0.message, field: $0.field) }
         throw Status.invalid(Self.kind, name, causes)
     }
 
-    private func check(_ seconds: Int64) throws(StatusError) {
+    private func validateExpiration(_ seconds: Int64) throws(StatusError) {
         var issues = Issues()
         let path: FieldPath = "spec.expirationSeconds"
         if seconds < Self.secondsMin {
@@ -62,10 +65,10 @@ struct TokenRequests: Sendable {
         if seconds > 1 << 32 {
             issues.invalid(path, .int(seconds), "may not specify a duration larger than 2^32 seconds")
         }
-        try refuse(issues, "")
+        try throwIfInvalid(issues, "")
     }
 
-    private func base(_ account: JSON, _ audiences: [String], now: Double) -> JSON {
+    private func baseClaims(_ account: JSON, _ audiences: [String], now: Double) -> JSON {
         let seconds = Int64(now)
         return [
             "aud": .array(audiences.map { .string($0) }), "exp": 0, "iat": .int(seconds), "iss": .string(tokens.issuer),
@@ -87,7 +90,7 @@ struct TokenRequests: Sendable {
         let name = reference["name"]?.string ?? ""
         switch (reference.kind, reference.apiVersion) {
         case ("Pod", "v1"):
-            let pod = try object(.pods, account.namespace, name, reference, reader)
+            let pod = try boundObject(.pods, account.namespace, name, reference, reader)
             if pod["spec", "serviceAccountName"]?.string != account.name {
                 let text =
                     "cannot bind token for serviceaccount \(Go.quote(account.name)) "
@@ -97,15 +100,15 @@ struct TokenRequests: Sendable {
             claims["kubernetes.io", "pod"] = ["name": .string(name), "uid": .string(pod.uid)]
             bindNode(&claims, of: pod, reader)
         case ("Secret", "v1"):
-            let secret = try object(.secrets, account.namespace, name, reference, reader)
+            let secret = try boundObject(.secrets, account.namespace, name, reference, reader)
             claims["kubernetes.io", "secret"] = ["name": .string(name), "uid": .string(secret.uid)]
         case ("Node", "v1"):
-            let node = try object(.nodes, nil, name, reference, reader)
+            let node = try boundObject(.nodes, nil, name, reference, reader)
             claims["kubernetes.io", "node"] = ["name": .string(name), "uid": .string(node.uid)]
         default:
             let version = reference.apiVersion
-            let shown = "\(version.contains("/") ? "" : "/")\(version), Kind=\(reference.kind)"
-            throw Status.badRequest("cannot bind token to object of type \(shown)")
+            let typeName = "\(version.contains("/") ? "" : "/")\(version), Kind=\(reference.kind)"
+            throw Status.badRequest("cannot bind token to object of type \(typeName)")
         }
     }
 
@@ -116,7 +119,7 @@ struct TokenRequests: Sendable {
         claims["kubernetes.io", "node"] = node
     }
 
-    private func object(
+    private func boundObject(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String, _ reference: JSON,
         _ reader: any ObjectReader
     ) throws(StatusError) -> JSON {
@@ -133,7 +136,7 @@ struct TokenRequests: Sendable {
         return object
     }
 
-    private func answer(
+    private func response(
         _ request: JSON, _ account: JSON, _ audiences: [String], _ seconds: Int64, _ token: String, now: Double
     ) -> JSON {
         [

@@ -22,7 +22,7 @@ struct BackendRequest: Sendable {
 struct BackendDialer: Sendable {
     /// How long to wait for the backend's response headers. Clients set their own timeouts; this one only ends
     /// forgotten requests.
-    static let answerTime = TimeAmount.hours(24)
+    static let responseTimeout = TimeAmount.hours(24)
     /// The limit on the connections to one server. Many clients may hold long responses of one pod.
     static let connectionsMax = 4096
     /// The size limit of the answer to a refused upgrade.
@@ -47,14 +47,14 @@ struct BackendDialer: Sendable {
     func forward(_ exchange: Exchange, to backend: BackendRequest) async throws(StatusError) {
         var request = HTTPClientRequest(
             method: exchange.request.method, endpoint: backend.endpoint, target: backend.target,
-            headers: backend.headers, body: exchange.request.body, timeout: Self.answerTime)
+            headers: backend.headers, body: exchange.request.body, timeout: Self.responseTimeout)
         request.bodyStream = exchange.request.bodyStream
         if backend.endpoint.isSecure {
             do { request.tls = try backend.tls ?? podTLS.get() } catch { throw Status.internalError("\(error)") }
         }
         if exchange.request.isUpgrade != nil { return try await upgrade(exchange, request) }
-        let answer = try await open(exchange, request)
-        await relay(answer, to: exchange, backend.links)
+        let backendResponse = try await open(exchange, request)
+        await relay(backendResponse, to: exchange, backend.links)
     }
 
     /// Waits for the head of the answer, and stops waiting when the client disconnects.
@@ -69,7 +69,7 @@ struct BackendDialer: Sendable {
         }
         exchange.response.onClose { task.cancel() }
         switch await task.value {
-        case .success(let answer): return answer
+        case .success(let backendResponse): return backendResponse
         case .failure(let error): throw Self.unreachable(error)
         }
     }
@@ -78,67 +78,69 @@ struct BackendDialer: Sendable {
         Status.serviceUnavailable("error trying to reach service: \(error)")
     }
 
-    private func relay(_ answer: HTTPClientStream, to exchange: Exchange, _ links: ProxyLinks?) async {
-        exchange.response.onClose { answer.body.cancel() }
-        let ended = exchange.observer.streams(exchange, status: answer.status)
-        defer { ended() }
-        var headers = ProxyHeaders.back(answer.headers)
-        var page = links.flatMap { PageRewriter(answer, $0) }
-        if let links, let at = headers.firstIndex(where: { $0.0 == "location" }) {
-            headers[at].1 = links.rewritten(headers[at].1)
-            page = nil
+    private func relay(_ backendResponse: HTTPClientStream, to exchange: Exchange, _ links: ProxyLinks?) async {
+        exchange.response.onClose { backendResponse.body.cancel() }
+        let recordEnd = exchange.observer.streamStarted(exchange, status: backendResponse.status)
+        defer { recordEnd() }
+        var headers = ProxyHeaders.forClient(backendResponse.headers)
+        var pageRewriter = links.flatMap { PageRewriter(backendResponse, $0) }
+        if let links, let index = headers.firstIndex(where: { $0.0 == "location" }) {
+            headers[index].1 = links.rewritten(headers[index].1)
+            pageRewriter = nil
         }
-        if page != nil { headers.removeAll { ["content-length", "content-encoding"].contains($0.0) } }
+        if pageRewriter != nil { headers.removeAll { ["content-length", "content-encoding"].contains($0.0) } }
         if !headers.contains(where: { $0.0 == "audit-id" }) { headers.append(("audit-id", exchange.auditID)) }
         if !headers.contains(where: { $0.0 == "cache-control" }) {
             headers.append(("cache-control", "no-cache, private"))
         }
-        exchange.response.sendHead(status: answer.status, headers: headers)
+        exchange.response.sendHead(status: backendResponse.status, headers: headers)
         do {
-            while let piece = try await answer.body.next() {
-                guard page != nil else {
-                    await exchange.response.take(piece)
+            while let chunk = try await backendResponse.body.next() {
+                guard pageRewriter != nil else {
+                    await exchange.response.writeWithBackpressure(chunk)
                     continue
                 }
-                page?.add(piece)
-                while let part = try page?.next() { await exchange.response.take(part) }
+                pageRewriter?.add(chunk)
+                while let part = try pageRewriter?.next() { await exchange.response.writeWithBackpressure(part) }
             }
-            if let rest = page?.finish() { exchange.response.write(rest) }
+            if let tail = pageRewriter?.finish() { exchange.response.write(tail) }
             exchange.response.end()
         } catch {
             exchange.response.reset()
         }
     }
 
+    /// Passes on an upgrade request. Joins the two connections if the backend accepts it, and relays its error
+    /// otherwise.
     private func upgrade(_ exchange: Exchange, _ request: HTTPClientRequest) async throws(StatusError) {
-        var asking = request
-        asking.http1Only = true
-        asking.responseBytesMax = Self.refusalBytesMax
-        let answer: HTTPUpgradeResponse
-        do { answer = try await http.upgrade(asking) } catch {
+        var upgradeRequest = request
+        upgradeRequest.http1Only = true
+        upgradeRequest.responseBytesMax = Self.refusalBytesMax
+        let backendResponse: HTTPUpgradeResponse
+        do { backendResponse = try await http.upgrade(upgradeRequest) } catch {
             throw Status.internalError("error dialing backend: \(error)")
         }
-        if let backend = answer.connection {
-            let ended = exchange.observer.streams(exchange)
-            backend.onClose { ended() }
-            let headers = ProxyHeaders.back(answer.headers, isUpgrade: true)
+        if let backend = backendResponse.connection {
+            let recordEnd = exchange.observer.streamStarted(exchange)
+            backend.onClose { recordEnd() }
+            let headers = ProxyHeaders.forClient(backendResponse.headers, isUpgrade: true)
             return exchange.response.join(backend, status: 101, headers: headers)
         }
-        guard answer.status >= 400 else {
-            throw Status.internalError("invalid upgrade response: status code \(answer.status)")
+        guard backendResponse.status >= 400 else {
+            throw Status.internalError("invalid upgrade response: status code \(backendResponse.status)")
         }
-        exchange.observer.answered(exchange, status: answer.status, bytes: answer.body.readableBytes)
-        let (headers, type) = (ProxyHeaders.back(answer.headers), answer.headers.first(name: "content-type") ?? "")
-        exchange.recorded(answer.status, type, answer.body) { [response = exchange.response] in
-            response.send(status: answer.status, headers: headers, body: answer.body)
+        exchange.observer.answered(exchange, status: backendResponse.status, bytes: backendResponse.body.readableBytes)
+        let (headers, type) = (ProxyHeaders.forClient(backendResponse.headers), backendResponse.headers.first(name: "content-type") ?? "")
+        exchange.recorded(backendResponse.status, type, backendResponse.body) { [response = exchange.response] in
+            response.send(status: backendResponse.status, headers: headers, body: backendResponse.body)
         }
     }
 }
 
 extension HTTPResponseWriter {
     /// Writes, and returns when the client can take more.
-    fileprivate func take(_ piece: ByteBuffer) async {
-        write(piece)
+    fileprivate func writeWithBackpressure(_ chunk: ByteBuffer) async {
+        write(chunk)
         if !isWritable { await whenWritable() }
     }
 }
@@ -147,32 +149,32 @@ extension HTTPResponseWriter {
 struct PageRewriter {
     private var rewriter: LinkRewriter
     private var inflater: Inflater?
-    private var waiting: ByteBuffer?
+    private var pendingInput: ByteBuffer?
 
     /// A rewriter for a response; nil if that is not HTML or has an unknown encoding.
-    init?(_ answer: HTTPClientStream, _ links: ProxyLinks) {
-        let type = answer.header("content-type")?.prefix { $0 != ";" } ?? ""
+    init?(_ backendResponse: HTTPClientStream, _ links: ProxyLinks) {
+        let type = backendResponse.header("content-type")?.prefix { $0 != ";" } ?? ""
         guard type.drop(while: { $0 == " " }).prefix(while: { $0 != " " }).lowercased() == "text/html" else {
             return nil
         }
-        switch answer.header("content-encoding") ?? "" {
+        switch backendResponse.header("content-encoding") ?? "" {
         case "": inflater = nil
         case "gzip", "deflate":
-            guard let made = Inflater() else { return nil }
-            inflater = made
+            guard let newInflater = Inflater() else { return nil }
+            inflater = newInflater
         default: return nil
         }
         rewriter = LinkRewriter(links)
     }
 
     mutating func add(_ bytes: ByteBuffer) {
-        if let inflater { inflater.add(bytes) } else { waiting = bytes }
+        if let inflater { inflater.add(bytes) } else { pendingInput = bytes }
     }
 
     /// The next part; nil if more input is needed.
     mutating func next() throws(InflateError) -> ByteBuffer? {
-        guard let plain = try inflater?.next() ?? waiting else { return nil }
-        waiting = nil
+        guard let plain = try inflater?.next() ?? pendingInput else { return nil }
+        pendingInput = nil
         return ByteBuffer(bytes: rewriter.feed(plain.readableBytesView))
     }
 

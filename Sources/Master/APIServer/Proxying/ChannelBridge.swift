@@ -7,29 +7,34 @@ import Synchronization
 
 enum ChannelBridge {
     /// Maps each client subprotocol for remote commands to the subprotocol that is used with the kubelet.
-    static let commands = [
+    static let kubeletCommandProtocols = [
         "": "channel.k8s.io", "base64.channel.k8s.io": "channel.k8s.io", "v4.base64.channel.k8s.io": "v4.channel.k8s.io"
     ]
-    static let forwards = ["v4.channel.k8s.io", "v4.base64.channel.k8s.io", ""]
+    /// The client subprotocols for port-forwarding over channels; "" stands for a client that offers none.
+    static let portForwardProtocols = ["v4.channel.k8s.io", "v4.base64.channel.k8s.io", ""]
+
+    /// WebSocket close codes (RFC 6455 §7.4.1). `abnormalClosure` is only reported locally, and must never be sent.
+    private static let abnormalClosure: UInt16 = 1006
+    static let internalError: UInt16 = 1011
 
     /// Joins a client's command session to the kubelet's.
     static func join(_ client: WebSocketConnection, _ codec: ChannelCodec, _ kubelet: WebSocketConnection) {
         client.onClose { _ in kubelet.close() }
-        kubelet.onClose { code in client.close(code: code == 1006 ? 1011 : code) }
+        kubelet.onClose { code in client.close(code: code == abnormalClosure ? internalError : code) }
         let binary = ChannelCodec("")
         client.onMessage { message, _ in
             guard let (channel, bytes) = codec.decode(message) else { return }
             binary.send(bytes, on: channel, to: kubelet)
-            hold(client, whileFull: kubelet)
+            pause(client, whileFull: kubelet)
         }
         kubelet.onMessage { message, _ in
             guard let (channel, bytes) = binary.decode(message) else { return }
             codec.send(bytes, on: channel, to: client)
-            hold(kubelet, whileFull: client)
+            pause(kubelet, whileFull: client)
         }
     }
 
-    private static func hold(_ reader: WebSocketConnection, whileFull writer: WebSocketConnection) {
+    private static func pause(_ reader: WebSocketConnection, whileFull writer: WebSocketConnection) {
         guard !writer.isWritable else { return }
         reader.pauseReading()
         writer.onWritable { reader.resumeReading() }
@@ -58,7 +63,7 @@ enum ChannelBridge {
         client.onClose { _ in kubelet.close() }
         kubelet.onClose { client.close() }
         var streams: [SPDYStream] = []
-        let open = Countdown(from: 2 * ports.count) { client.close() }
+        let openStreams = Countdown(from: 2 * ports.count) { client.close() }
         for (index, port) in ports.enumerated() {
             // The first bytes of each channel are its port, in little-endian order.
             var number = ByteBuffer()
@@ -66,29 +71,29 @@ enum ChannelBridge {
             for offset in 0...1 {
                 codec.send(number, on: UInt8(2 * index + offset), to: client)
             }
-            let head = [("port", "\(port)"), ("requestid", "\(index)")]
-            guard let errors = kubelet.open([("streamtype", "error")] + head),
-                let data = kubelet.open([("streamtype", "data")] + head)
-            else { return client.close(code: 1011) }
+            let streamHeaders = [("port", "\(port)"), ("requestid", "\(index)")]
+            guard let errors = kubelet.open([("streamtype", "error")] + streamHeaders),
+                let data = kubelet.open([("streamtype", "data")] + streamHeaders)
+            else { return client.close(code: internalError) }
             errors.finishSending()
-            pass(errors, to: client, codec, UInt8(2 * index + 1), kubelet)
-            pass(data, to: client, codec, UInt8(2 * index), kubelet)
-            for stream in [errors, data] { stream.onEnd { open.step() } }
+            relay(errors, to: client, codec, UInt8(2 * index + 1), kubelet)
+            relay(data, to: client, codec, UInt8(2 * index), kubelet)
+            for stream in [errors, data] { stream.onEnd { openStreams.decrement() } }
             streams.append(data)
         }
-        let inputs = streams
+        let dataStreams = streams
         client.onMessage { message, _ in
-            guard let (channel, bytes) = codec.decode(message), channel % 2 == 0, channel / 2 < inputs.count,
+            guard let (channel, bytes) = codec.decode(message), channel % 2 == 0, channel / 2 < dataStreams.count,
                 bytes.readableBytes > 0
             else { return }
-            inputs[Int(channel / 2)].send(bytes)
+            dataStreams[Int(channel / 2)].send(bytes)
             guard !kubelet.isWritable else { return }
             client.pauseReading()
             kubelet.onWritable { client.resumeReading() }
         }
     }
 
-    private static func pass(
+    private static func relay(
         _ stream: SPDYStream, to client: WebSocketConnection, _ codec: ChannelCodec, _ channel: UInt8,
         _ kubelet: SPDYSession
     ) {
@@ -103,15 +108,15 @@ enum ChannelBridge {
 
 /// Runs a closure after the last of several steps.
 private final class Countdown: Sendable {
-    private let left: Atomic<Int>
-    private let atEnd: @Sendable () -> Void
+    private let remaining: Atomic<Int>
+    private let onZero: @Sendable () -> Void
 
-    init(from count: Int, _ atEnd: @escaping @Sendable () -> Void) {
-        left = Atomic(count)
-        self.atEnd = atEnd
+    init(from count: Int, _ onZero: @escaping @Sendable () -> Void) {
+        remaining = Atomic(count)
+        self.onZero = onZero
     }
 
-    func step() {
-        if left.wrappingSubtract(1, ordering: .relaxed).newValue == 0 { atEnd() }
+    func decrement() {
+        if remaining.wrappingSubtract(1, ordering: .relaxed).newValue == 0 { onZero() }
     }
 }

@@ -27,12 +27,12 @@ struct KubeletDialer: Sendable {
             method: "GET", endpoint: endpoint, target: target, headers: [("accept", "*/*")], timeout: .seconds(30))
         let stream: HTTPClientStream
         do { stream = try await http.stream(request) } catch { throw Self.unreachable(error) }
-        let isSocket = exchange.response.isWebSocketHandshake
-        if !isSocket { exchange.response.onClose { stream.body.cancel() } }
-        guard stream.status == 200 else { throw await Self.refusal(stream) }
-        if isSocket { return try relay(stream, overSocketOf: exchange) }
-        let ended = exchange.observer.streams(exchange)
-        defer { ended() }
+        let isWebSocket = exchange.response.isWebSocketHandshake
+        if !isWebSocket { exchange.response.onClose { stream.body.cancel() } }
+        guard stream.status == 200 else { throw await Self.statusError(stream) }
+        if isWebSocket { return try relay(stream, overSocketOf: exchange) }
+        let recordEnd = exchange.observer.streamStarted(exchange)
+        defer { recordEnd() }
         exchange.response.sendHead(
             status: 200, headers: exchange.headers(stream.header("content-type") ?? "text/plain"))
         do {
@@ -48,26 +48,26 @@ struct KubeletDialer: Sendable {
 
     /// Sends the pieces as messages of a WebSocket. The first message is empty and confirms the connection.
     private func relay(_ stream: HTTPClientStream, overSocketOf exchange: Exchange) throws(StatusError) {
-        let names = ["binary.k8s.io", "base64.binary.k8s.io", ""]
-        guard let name = WebSocketProtocols(exchange.request).choose(names) else {
+        let supportedProtocols = ["binary.k8s.io", "base64.binary.k8s.io", ""]
+        guard let subprotocol = WebSocketProtocols(exchange.request).choose(supportedProtocols) else {
             stream.body.cancel()
             throw Status.badRequest("unable to upgrade: only binary.k8s.io and base64.binary.k8s.io are supported")
         }
-        let ended = exchange.observer.streams(exchange)
-        exchange.response.takeSocket(name) {
+        let recordEnd = exchange.observer.streamStarted(exchange)
+        exchange.response.acceptWebSocket(subprotocol) {
             stream.body.cancel()
-            ended()
+            recordEnd()
         } then: { socket in
             socket.onClose { _ in stream.body.cancel() }
             socket.onMessage { _, _ in }
             Task {
-                await Self.pump(stream.body, to: socket, isText: name.hasPrefix("base64."))
-                ended()
+                await Self.sendAsMessages(stream.body, to: socket, isText: subprotocol.hasPrefix("base64."))
+                recordEnd()
             }
         }
     }
 
-    private static func pump(_ body: HTTPBodyStream, to socket: WebSocketConnection, isText: Bool) async {
+    private static func sendAsMessages(_ body: HTTPBodyStream, to socket: WebSocketConnection, isText: Bool) async {
         func send(_ bytes: ByteBuffer) {
             if isText { socket.send(text: Base64.encode(bytes.readableBytesView)) } else { socket.send(binary: bytes) }
         }
@@ -81,16 +81,16 @@ struct KubeletDialer: Sendable {
             }
             socket.close()
         } catch {
-            socket.close(code: 1011)
+            socket.close(code: ChannelBridge.internalError)
         }
     }
 
     /// Passes an upgrade to the kubelet and joins the two connections.
     func splice(_ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String) async throws(StatusError) {
-        let passed = [
+        let requestHeaderNames = [
             "connection", "upgrade", "sec-websocket-key", "sec-websocket-version", "x-stream-protocol-version"
         ]
-        var headers = exchange.request.headers.filter { passed.contains($0.name.lowercased()) }.map {
+        var headers = exchange.request.headers.filter { requestHeaderNames.contains($0.name.lowercased()) }.map {
             ($0.name, $0.value)
         }
         let protocols = WebSocketProtocols(exchange.request).offered
@@ -99,40 +99,40 @@ struct KubeletDialer: Sendable {
             method: exchange.request.method, endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30)
         )
         request.http1Only = true
-        let answer: HTTPUpgradeResponse
-        do { answer = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
-        guard let kubelet = answer.connection else {
-            throw Status.failure(Status.reason(of: answer.status), String(buffer: answer.body), code: answer.status)
+        let response: HTTPUpgradeResponse
+        do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
+        guard let kubelet = response.connection else {
+            throw Status.failure(Status.reason(of: response.status), String(buffer: response.body), code: response.status)
         }
-        let kept = [
+        let responseHeaderNames = [
             "upgrade", "connection", "sec-websocket-accept", "sec-websocket-protocol", "x-stream-protocol-version"
         ]
-        let back = answer.headers.filter { kept.contains($0.name.lowercased()) }.map { ($0.name, $0.value) }
-        let ended = exchange.observer.streams(exchange)
-        kubelet.onClose { ended() }
-        exchange.response.join(kubelet, status: 101, headers: back)
+        let responseHeaders = response.headers.filter { responseHeaderNames.contains($0.name.lowercased()) }.map { ($0.name, $0.value) }
+        let recordEnd = exchange.observer.streamStarted(exchange)
+        kubelet.onClose { recordEnd() }
+        exchange.response.join(kubelet, status: 101, headers: responseHeaders)
     }
 
     /// Runs a command for a client whose channel protocol kubelets do not support.
     func translateCommand(
-        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ name: String, to known: String
+        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String, to kubeletProtocol: String
     ) async throws(StatusError) {
         var request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: .seconds(30))
         request.http1Only = true
         let kubelet: WebSocketConnection
-        do { kubelet = try await http.webSocket(request, protocols: [known]) } catch { throw Self.unreachable(error) }
-        let ended = exchange.observer.streams(exchange)
-        kubelet.onClose { _ in ended() }
-        exchange.response.takeSocket(name) {
+        do { kubelet = try await http.webSocket(request, protocols: [kubeletProtocol]) } catch { throw Self.unreachable(error) }
+        let recordEnd = exchange.observer.streamStarted(exchange)
+        kubelet.onClose { _ in recordEnd() }
+        exchange.response.acceptWebSocket(subprotocol) {
             kubelet.close()
         } then: { client in
-            ChannelBridge.join(client, ChannelCodec(name), kubelet)
+            ChannelBridge.join(client, ChannelCodec(subprotocol), kubelet)
         }
     }
 
     /// Forwards ports for a client that uses channels instead of SPDY.
     func translateForward(
-        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ name: String, _ ports: [UInt16]
+        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String, _ ports: [UInt16]
     ) async throws(StatusError) {
         let headers = [
             ("connection", "Upgrade"), ("upgrade", "SPDY/3.1"), ("x-stream-protocol-version", "portforward.k8s.io")
@@ -140,21 +140,21 @@ struct KubeletDialer: Sendable {
         var request = HTTPClientRequest(
             method: "POST", endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30))
         request.http1Only = true
-        let answer: HTTPUpgradeResponse
-        do { answer = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
-        guard let raw = answer.connection else {
-            throw Status.failure(Status.reason(of: answer.status), String(buffer: answer.body), code: answer.status)
+        let response: HTTPUpgradeResponse
+        do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
+        guard let raw = response.connection else {
+            throw Status.failure(Status.reason(of: response.status), String(buffer: response.body), code: response.status)
         }
         guard let session = await SPDYSession.start(on: raw) else {
             raw.abort()
             throw Status.internalError("the kubelet closed the session")
         }
-        let ended = exchange.observer.streams(exchange)
-        session.onClose { ended() }
-        exchange.response.takeSocket(name) {
+        let recordEnd = exchange.observer.streamStarted(exchange)
+        session.onClose { recordEnd() }
+        exchange.response.acceptWebSocket(subprotocol) {
             session.close()
         } then: { client in
-            ChannelBridge.forward(client, ChannelCodec(name), ports, session)
+            ChannelBridge.forward(client, ChannelCodec(subprotocol), ports, session)
         }
     }
 
@@ -162,7 +162,8 @@ struct KubeletDialer: Sendable {
         Status.failure("InternalError", "error dialing backend: \(error)", code: 500)
     }
 
-    private static func refusal(_ stream: HTTPClientStream) async -> StatusError {
+    /// Turns a kubelet's error response into a Status. It stops reading the body after 64 KiB.
+    private static func statusError(_ stream: HTTPClientStream) async -> StatusError {
         var body = ByteBuffer()
         do {
             while body.readableBytes < 64 << 10, var chunk = try await stream.body.next() { body.writeBuffer(&chunk) }
@@ -175,26 +176,27 @@ struct KubeletDialer: Sendable {
 }
 
 /// A flag that records whether the WebSocket upgrade has taken over the connection.
-private final class Taken: Sendable {
+private final class UpgradeFlag: Sendable {
     private let flag = Atomic<Bool>(false)
-    func note() { flag.store(true, ordering: .relaxed) }
-    var isNoted: Bool { flag.load(ordering: .relaxed) }
+    func markSet() { flag.store(true, ordering: .relaxed) }
+    var isSet: Bool { flag.load(ordering: .relaxed) }
 }
 
 extension HTTPResponseWriter {
     /// Takes the connection over as a WebSocket; `otherwise` is called instead when the client is gone.
-    func takeSocket(
-        _ name: String, otherwise: @escaping @Sendable () -> Void,
+    func acceptWebSocket(
+        _ subprotocol: String, otherwise: @escaping @Sendable () -> Void,
         then handler: @escaping @Sendable (WebSocketConnection) -> Void
     ) {
-        let taken = Taken()
-        upgradeToWebSocket(protocol: name.isEmpty ? nil : name) { socket in
-            taken.note()
+        let upgraded = UpgradeFlag()
+        upgradeToWebSocket(protocol: subprotocol.isEmpty ? nil : subprotocol) { socket in
+            upgraded.markSet()
             handler(socket)
         }
-        onClose { if !taken.isNoted { otherwise() } }
+        onClose { if !upgraded.isSet { otherwise() } }
     }
 
+    /// Returns when the client can take more bytes.
     func whenWritable() async {
         await withCheckedContinuation { continuation in onWritable { continuation.resume() } }
     }

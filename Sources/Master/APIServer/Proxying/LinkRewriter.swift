@@ -23,7 +23,7 @@ package struct LinkRewriter {
     package mutating func feed(_ bytes: some Sequence<UInt8>) -> [UInt8] {
         var out: [UInt8] = []
         out.reserveCapacity(bytes.underestimatedCount + 64)
-        for byte in bytes { take(byte, &out) }
+        for byte in bytes { process(byte, &out) }
         return out
     }
 
@@ -33,30 +33,32 @@ package struct LinkRewriter {
         return tag
     }
 
-    private mutating func take(_ byte: UInt8, _ out: inout [UInt8]) {
+    private mutating func process(_ byte: UInt8, _ out: inout [UInt8]) {
         switch state {
         case .text:
             guard byte == UInt8(ascii: "<") else { return out.append(byte) }
             tag = [byte]
             state = .tag(quote: nil)
-        case .tag(let quote): takeTag(byte, quote, &out)
+        case .tag(let quote): processInTag(byte, quote, &out)
         case .comment(let dashes):
             out.append(byte)
             let isEnd = byte == UInt8(ascii: ">") && dashes >= 2
             state = isEnd ? .text : .comment(dashes: byte == UInt8(ascii: "-") ? dashes + 1 : 0)
         case .raw(let end, let matched):
             out.append(byte)
-            let isNext = byte | 0x20 == end[matched] | 0x20
-            let count = isNext ? matched + 1 : byte == end[0] ? 1 : 0
+            // `| 0x20` lowercases an ASCII letter.
+            let isMatch = (byte | 0x20) == (end[matched] | 0x20)
+            let count = isMatch ? matched + 1 : (byte == end[0] ? 1 : 0)
             state = count == end.count ? .text : .raw(end: end, matched: count)
         }
     }
 
-    private mutating func takeTag(_ byte: UInt8, _ quote: UInt8?, _ out: inout [UInt8]) {
+    private mutating func processInTag(_ byte: UInt8, _ quote: UInt8?, _ out: inout [UInt8]) {
         tag.append(byte)
-        if tag.count == 2 && !byte.isLetter && byte != UInt8(ascii: "!") { return leaveTag(to: .text, &out) }
-        if tag.elementsEqual("<!--".utf8) { return leaveTag(to: .comment(dashes: 2), &out) }
-        if tag.count > Self.tagBytesMax { return leaveTag(to: .text, &out) }
+        // A `<` that no letter or `!` follows begins an end tag or is text. Neither has links.
+        if tag.count == 2 && !byte.isLetter && byte != UInt8(ascii: "!") { return flushTag(to: .text, &out) }
+        if tag.elementsEqual("<!--".utf8) { return flushTag(to: .comment(dashes: 2), &out) }
+        if tag.count > Self.tagBytesMax { return flushTag(to: .text, &out) }
         if let quote {
             if byte == quote { state = .tag(quote: nil) }
             return
@@ -64,18 +66,18 @@ package struct LinkRewriter {
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "'"):
             // A quote begins a value only after an equals sign.
-            let before = tag.dropLast().last { !$0.isSpace }
-            if before == UInt8(ascii: "=") { state = .tag(quote: byte) }
+            let previous = tag.dropLast().last { !$0.isSpace }
+            if previous == UInt8(ascii: "=") { state = .tag(quote: byte) }
         case UInt8(ascii: ">"):
             var parser = TagParser(tag)
             tag = parser.rewritten(links)
             let isRaw = TagParser.rawElements.contains(parser.element)
-            leaveTag(to: isRaw ? .raw(end: Array("</\(parser.element)".utf8), matched: 0) : .text, &out)
+            flushTag(to: isRaw ? .raw(end: Array("</\(parser.element)".utf8), matched: 0) : .text, &out)
         default: break
         }
     }
 
-    private mutating func leaveTag(to next: State, _ out: inout [UInt8]) {
+    private mutating func flushTag(to next: State, _ out: inout [UInt8]) {
         out += tag
         tag = []
         state = next
@@ -89,7 +91,7 @@ private struct TagParser {
         "script", "style", "textarea", "title", "xmp", "iframe", "noembed", "noframes"
     ]
     /// Attributes that contain one address, with the elements in which they do.
-    private static let addresses: [String: Set<String>] = [
+    private static let linkAttributes: [String: Set<String>] = [
         "action": ["form"], "background": ["body"], "cite": ["blockquote", "del", "ins", "q"],
         "classid": ["object"], "codebase": ["applet", "object"], "data": ["object"],
         "formaction": ["button", "input"], "href": ["a", "area", "base", "link"], "icon": ["command"],
@@ -99,60 +101,62 @@ private struct TagParser {
     ]
 
     private let bytes: [UInt8]
-    private var at = 1
+    private var position = 1
     private(set) var element = ""
 
     init(_ bytes: [UInt8]) {
         self.bytes = bytes
-        element = word { !$0.isSpace && $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: ">") }.lowercased()
+        element = scan { !$0.isSpace && $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: ">") }.lowercased()
     }
 
-    private mutating func word(_ isPart: (UInt8) -> Bool) -> String {
-        let start = at
-        while at < bytes.count, isPart(bytes[at]) { at += 1 }
-        return String(decoding: bytes[start..<at], as: UTF8.self)
+    /// Advances over the bytes that `isPart` accepts, and returns them.
+    private mutating func scan(_ isPart: (UInt8) -> Bool) -> String {
+        let start = position
+        while position < bytes.count, isPart(bytes[position]) { position += 1 }
+        return String(decoding: bytes[start..<position], as: UTF8.self)
     }
 
     mutating func rewritten(_ links: ProxyLinks) -> [UInt8] {
         var out: [UInt8] = []
-        var copied = 0
-        while at < bytes.count {
-            _ = word { $0.isSpace || $0 == UInt8(ascii: "/") }
-            let start = at
-            let name = word { !$0.isSpace && !"/>=".utf8.contains($0) }.lowercased()
-            _ = word(\.isSpace)
-            guard at < bytes.count, bytes[at] == UInt8(ascii: "=") else {
-                if at == start { at += 1 }
+        var copiedUpTo = 0
+        while position < bytes.count {
+            _ = scan { $0.isSpace || $0 == UInt8(ascii: "/") }
+            let start = position
+            let name = scan { !$0.isSpace && !"/>=".utf8.contains($0) }.lowercased()
+            _ = scan(\.isSpace)
+            guard position < bytes.count, bytes[position] == UInt8(ascii: "=") else {
+                if position == start { position += 1 }
                 continue
             }
-            at += 1
-            _ = word(\.isSpace)
+            position += 1
+            _ = scan(\.isSpace)
             let value = valueRange()
-            guard Self.addresses[name]?.contains(element) == true else { continue }
-            out += bytes[copied..<value.lowerBound]
+            guard Self.linkAttributes[name]?.contains(element) == true else { continue }
+            out += bytes[copiedUpTo..<value.lowerBound]
             out += Array(links.rewritten(String(decoding: bytes[value], as: UTF8.self)).utf8)
-            copied = value.upperBound
+            copiedUpTo = value.upperBound
         }
-        return out + bytes[copied...]
+        return out + bytes[copiedUpTo...]
     }
 
     /// The value without its quotes. Moves the position behind the value.
     private mutating func valueRange() -> Range<Int> {
-        guard at < bytes.count, bytes[at] == UInt8(ascii: "\"") || bytes[at] == UInt8(ascii: "'") else {
-            let start = at
-            _ = word { !$0.isSpace && $0 != UInt8(ascii: ">") }
-            return start..<at
+        guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") || bytes[position] == UInt8(ascii: "'") else {
+            let start = position
+            _ = scan { !$0.isSpace && $0 != UInt8(ascii: ">") }
+            return start..<position
         }
-        let quote = bytes[at]
-        at += 1
-        let start = at
-        _ = word { $0 != quote }
-        defer { at = min(at + 1, bytes.count) }
-        return start..<at
+        let quote = bytes[position]
+        position += 1
+        let start = position
+        _ = scan { $0 != quote }
+        defer { position = min(position + 1, bytes.count) }
+        return start..<position
     }
 }
 
 extension UInt8 {
+    /// ASCII letters, and ASCII whitespace (space, and tab to carriage return).
     fileprivate var isLetter: Bool { (0x61...0x7A).contains(self | 0x20) }
     fileprivate var isSpace: Bool { self == 0x20 || (0x09...0x0D).contains(self) }
 }

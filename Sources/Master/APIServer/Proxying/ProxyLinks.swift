@@ -19,9 +19,9 @@ package struct ProxyLinks: Sendable {
         let parts = Parts(link)
         guard let parts, parts.path.hasPrefix("/"), parts.host.isEmpty || parts.host == server || parts.host == client
         else { return link }
-        let start = parts.host == client && !client.isEmpty ? parts.origin : ""
-        let isBelow = parts.path == prefix || parts.path.hasPrefix(prefix + "/")
-        return start + (isBelow ? "" : prefix) + parts.path
+        let keptOrigin = parts.host == client && !client.isEmpty ? parts.origin : ""
+        let hasPrefixAlready = parts.path == prefix || parts.path.hasPrefix(prefix + "/")
+        return keptOrigin + (hasPrefixAlready ? "" : prefix) + parts.path
     }
 
     private struct Parts {

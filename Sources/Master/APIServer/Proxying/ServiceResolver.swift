@@ -24,13 +24,13 @@ struct ClusterServices: ServiceResolver {
         }
         let portName = try Self.portName(of: service, port: port)
         let slices = Self.slices(of: name, namespace, reader)
-        var chance = SystemRandomNumberGenerator()
+        var generator = SystemRandomNumberGenerator()
         guard
-            let found = EndpointChoice.choose(slices, portName: portName, service, using: &chance, where: { _ in true })
+            let backend = EndpointChoice.choose(slices, portName: portName, service, using: &generator, where: { _ in true })
         else { throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name))") }
         return HTTPEndpoint(
             host: "\(name).\(namespace).svc", port: port, isSecure: true,
-            via: route(to: found.address, found.port, node: found.node, reader))
+            via: route(to: backend.address, backend.port, node: backend.node, reader))
     }
 
     /// The route to an address: through the kubelet of its node, or directly when the endpoint has no node.
@@ -44,26 +44,26 @@ struct ClusterServices: ServiceResolver {
 
     /// The name of the Service's port with this number.
     static func portName(of service: JSON, port: Int) throws(StatusError) -> String {
-        let found = service["spec", "ports"]?.elements.first { $0["port"]?.int == Int64(port) }
-        guard let found else {
+        let servicePort = service["spec", "ports"]?.elements.first { $0["port"]?.int == Int64(port) }
+        guard let servicePort else {
             throw Status.serviceUnavailable("no service port \(port) found for service \(Go.quote(service.name))")
         }
-        return found["name"]?.string ?? ""
+        return servicePort["name"]?.string ?? ""
     }
 
     /// The EndpointSlices of a Service. Slices of other Services are not parsed.
     static func slices(of service: String, _ namespace: String, _ reader: ViewReader) -> [JSON] {
         guard let schema = reader.schema.resource(.endpointSlices) else { return [] }
         let label = "kubernetes.io/service-name"
-        var found: [JSON] = []
+        var matching: [JSON] = []
         reader.view.forEach(.prefix(Key(StoreKey.prefix(.endpointSlices, namespace: namespace)))) { kv in
             guard let stored = StoredObject(kv.value, revision: kv.modRevision),
                 stored.mentions(service), stored.labels[label] == service
             else { return true }
-            if let tree = reader.trees.tree(kv, schema, reader.view) { found.append(tree) }
+            if let json = reader.trees.tree(kv, schema, reader.view) { matching.append(json) }
             return true
         }
-        return found
+        return matching
     }
 }
 
@@ -78,24 +78,24 @@ struct ServiceBackend: Hashable, Sendable {
 
 /// Chooses among the endpoints of a Service. Pure: the caller passes the random number generator.
 enum EndpointChoice {
-    /// A random ready endpoint with a port named `portName` that `isFit` accepts, preferably of the Service's first
-    /// address family.
+    /// A random ready endpoint with a port named `portName` that `isAcceptable` accepts, preferably of the Service's
+    /// first address family.
     static func choose(
-        _ slices: [JSON], portName: String, _ service: JSON, using chance: inout some RandomNumberGenerator,
-        where isFit: (ServiceBackend) -> Bool
+        _ slices: [JSON], portName: String, _ service: JSON, using generator: inout some RandomNumberGenerator,
+        where isAcceptable: (ServiceBackend) -> Bool
     ) -> ServiceBackend? {
         let family = service["spec", "ipFamilies"]?[0]?.string
-        let mixed = slices.shuffled(using: &chance)
-        let preferred = mixed.filter { $0["addressType"]?.string == family }
-        let others = mixed.filter { $0["addressType"]?.string != family && $0["addressType"]?.string != "FQDN" }
+        let shuffledSlices = slices.shuffled(using: &generator)
+        let preferred = shuffledSlices.filter { $0["addressType"]?.string == family }
+        let others = shuffledSlices.filter { $0["addressType"]?.string != family && $0["addressType"]?.string != "FQDN" }
         for slice in preferred + others {
             let ports = slice["ports"]?.elements ?? []
             guard let port = ports.first(where: { ($0["name"]?.string ?? "") == portName })?["port"]?.int,
                 (1...65535).contains(port)
             else { continue }
             let ready = (slice["endpoints"]?.elements ?? []).filter { $0["conditions", "ready"]?.bool != false }
-            let backends = ready.shuffled(using: &chance).lazy.compactMap { backend($0, Int(port)) }
-            if let found = backends.first(where: isFit) { return found }
+            let backends = ready.shuffled(using: &generator).lazy.compactMap { backend($0, Int(port)) }
+            if let chosen = backends.first(where: isAcceptable) { return chosen }
         }
         return nil
     }

@@ -17,6 +17,7 @@ struct WebSocketProtocols: Sendable {
         guard request.isUpgrade == "websocket" else { return }
         for name in WebSocketHandshake.offered(request) {
             if name.hasPrefix(Self.bearerPrefix) {
+                // A second token makes the credentials invalid.
                 token = token == nil ? Self.decoded(name.dropFirst(Self.bearerPrefix.count)) : ""
             } else {
                 offered.append(name)
@@ -27,15 +28,16 @@ struct WebSocketProtocols: Sendable {
         if offered.isEmpty && token != nil { token = "" }
     }
 
+    /// Decodes unpadded base64url; "" if the text is invalid.
     private static func decoded(_ text: Substring) -> String {
-        let plain = text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }
-        let padded = String(plain) + String(repeating: "=", count: (4 - plain.count % 4) % 4)
+        let base64 = text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }
+        let padded = String(base64) + String(repeating: "=", count: (4 - base64.count % 4) % 4)
         return Base64.bytes(padded).flatMap { String(validating: $0, as: UTF8.self) } ?? ""
     }
 
-    /// The first offered subprotocol that is in `known`; "" for a client that offers none.
-    func choose(_ known: [String]) -> String? {
-        offered.isEmpty ? (known.contains("") ? "" : nil) : offered.first { known.contains($0) }
+    /// The first offered subprotocol that is in `supported`; "" for a client that offers none.
+    func choose(_ supported: [String]) -> String? {
+        offered.isEmpty ? (supported.contains("") ? "" : nil) : offered.first { supported.contains($0) }
     }
 }
 

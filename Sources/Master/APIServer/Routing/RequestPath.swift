@@ -20,7 +20,8 @@ package struct RequestPath: Sendable, Hashable {
     package var isBelowNamespace = false
 
     /// Parses a request target. As in Kubernetes, the path is percent-decoded before it is split, so `%2F` also
-    /// separates segments. Returns nil if the path cannot be decoded, or if a segment is `.` or `..`.
+    /// separates segments. Returns nil if the path cannot be decoded, or if a segment is `.` or `..`. `fieldName` is
+    /// the name in a field selector `metadata.name=x`; it counts as the object's name in a list or watch.
     package static func parse(method: String, target: String, isWatch: Bool, fieldName: String?) -> RequestPath? {
         // Splits bytes, not characters, because Swift treats a slash and a following combining mark as one character.
         let encoded = target.utf8.prefix { $0 != UInt8(ascii: "?") && $0 != UInt8(ascii: "#") }
@@ -31,23 +32,23 @@ package struct RequestPath: Sendable, Hashable {
         let path = "/" + segments.joined(separator: "/")
         var request = RequestPath(isResource: false, verb: method.lowercased(), path: path)
         while segments.last == "" { segments.removeLast() }
-        guard let parts = request.takeGroupVersion(segments) else { return request }
-        request.takeResource(parts, method: method, isWatch: isWatch)
-        if request.hasGap(segments) { return RequestPath(isResource: false, verb: method.lowercased(), path: path) }
+        guard let parts = request.parseGroupVersion(segments) else { return request }
+        request.parseResource(parts, method: method, isWatch: isWatch)
+        if request.hasEmptySegment(segments) { return RequestPath(isResource: false, verb: method.lowercased(), path: path) }
         if request.name.isEmpty, ["list", "watch"].contains(request.verb), let fieldName { request.name = fieldName }
         return request
     }
 
     /// Whether the path has an empty segment. Only the proxied part of a path may have one.
-    private func hasGap(_ segments: [String]) -> Bool {
+    private func hasEmptySegment(_ segments: [String]) -> Bool {
         guard let first = segments.firstIndex(of: "") else { return false }
-        let passed = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1
-        return subresource != "proxy" || first < segments.count - passed
+        let proxiedSegmentCount = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1
+        return subresource != "proxy" || first < segments.count - proxiedSegmentCount
     }
 
     /// Parses the prefix `api/v1` or `apis/group/version`, and returns the remaining segments; nil if no resource
     /// follows.
-    private mutating func takeGroupVersion(_ segments: [String]) -> [String]? {
+    private mutating func parseGroupVersion(_ segments: [String]) -> [String]? {
         let prefix = segments.first == "api" ? 2 : segments.first == "apis" ? 3 : 0
         guard prefix > 0, segments.count > prefix else { return nil }
         if prefix == 3 { group = segments[1] }
@@ -55,22 +56,22 @@ package struct RequestPath: Sendable, Hashable {
         return Array(segments.dropFirst(prefix))
     }
 
-    private mutating func takeResource(_ given: [String], method: String, isWatch: Bool) {
+    private mutating func parseResource(_ segments: [String], method: String, isWatch: Bool) {
         isResource = true
-        var parts = given
-        let isOldWatch = parts.count > 1 && parts[0] == "watch"
-        if isOldWatch { parts.removeFirst() }
-        takeNamespace(&parts)
+        var parts = segments
+        let isLegacyWatchPath = parts.count > 1 && parts[0] == "watch"
+        if isLegacyWatchPath { parts.removeFirst() }
+        parseNamespace(&parts)
         resource = parts.first ?? ""
         if parts.count > 1 { name = parts[1] }
         if parts.count > 2 { subresource = parts[2] }
         if parts.count > 3 { rest = "/" + parts[3...].joined(separator: "/") }
-        verb = isOldWatch ? "watch" : Self.verb(method, name: name, isWatch: isWatch)
+        verb = isLegacyWatchPath ? "watch" : Self.verb(method, name: name, isWatch: isWatch)
     }
 
     /// Takes the namespace from a path such as `namespaces/ns/pods/...`. `namespaces/ns` and its own subresources
     /// address the Namespace object itself.
-    private mutating func takeNamespace(_ parts: inout [String]) {
+    private mutating func parseNamespace(_ parts: inout [String]) {
         guard parts.first == "namespaces", parts.count > 1 else { return }
         namespace = parts[1]
         guard parts.count > 2, parts[2] != "status", parts[2] != "finalize" else { return }
@@ -86,7 +87,7 @@ package struct RequestPath: Sendable, Hashable {
         case "PUT": "update"
         case "PATCH": "patch"
         case "DELETE": name.isEmpty ? "deletecollection" : "delete"
-        case "GET", "HEAD": !name.isEmpty ? "get" : isWatch ? "watch" : "list"
+        case "GET", "HEAD": !name.isEmpty ? "get" : (isWatch ? "watch" : "list")
         default: ""
         }
     }

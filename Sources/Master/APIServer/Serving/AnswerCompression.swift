@@ -25,12 +25,12 @@ enum AnswerCompression {
     static func send(_ answer: HTTPAnswer, _ response: HTTPResponseWriter) {
         NIOThreadPool.singleton.submit { _ in
             guard !response.isFinished else { return }
-            var sent = answer
-            if let small = Gzip.compress(answer.body) {
-                sent.body = small
-                sent.headers += [("content-encoding", "gzip"), ("vary", "Accept-Encoding")]
+            var result = answer
+            if let compressed = Gzip.compress(answer.body) {
+                result.body = compressed
+                result.headers += [("content-encoding", "gzip"), ("vary", "Accept-Encoding")]
             }
-            response.send(sent)
+            response.send(result)
         }
     }
 }

@@ -13,11 +13,13 @@ struct Exchange: Sendable {
     let path: RequestPath
     var attributes: RequestAttributes
     let auditID: String
+    /// Records the request's metrics and span.
     let observer: RequestObserver
     var renderer: Renderer
     /// The catalogue when the request began.
     var catalogue: Catalogue
-    let answers: FairBudget
+    /// Limits the bytes of large responses that the user's clients have not read yet.
+    let responseBudget: FairBudget
     var representation = Representation.json
     /// Warnings that every answer to this request carries.
     var warnings: [String] = []
@@ -33,6 +35,7 @@ struct Exchange: Sendable {
     var isUnexecuted = false
 
     var schema: SchemaTable { catalogue.schema }
+    /// The part of each object that the rows of a Table include (`includeObject`).
     var rows: RowObject { request.query("includeObject").flatMap { RowObject(rawValue: $0) } ?? .metadata }
 
     /// The request as the audit log sees it.
@@ -40,7 +43,7 @@ struct Exchange: Sendable {
 
     func query(_ name: String) -> String? { request.query(name) }
 
-    /// The headers of every response.
+    /// The headers of every response, followed by `more`. 299 is the warning code that Kubernetes uses.
     func headers(_ contentType: String, warnings: [String] = [], more: [(String, String)] = []) -> [(String, String)] {
         var headers = [("content-type", contentType), ("audit-id", auditID)]
         if !more.contains(where: { $0.0 == "cache-control" }) { headers.append(("cache-control", "no-cache, private")) }
@@ -64,10 +67,10 @@ struct Exchange: Sendable {
         _ status: Int, _ contentType: String, _ body: ByteBuffer, warnings: [String] = [], more: [(String, String)] = []
     ) {
         let size = body.readableBytes
-        if size > Shares.smallAnswerBytes {
+        if size > AccountLimits.smallAnswerBytes {
             let user = attributes.user
-            guard answers.acquire(size, by: user) else { return fail(Shares.refusal) }
-            response.onSent { [answers] in answers.release(size, by: user.name) }
+            guard responseBudget.acquire(size, by: user) else { return fail(AccountLimits.tooManyRequests) }
+            response.onSent { [responseBudget] in responseBudget.release(size, by: user.name) }
         }
         observer.answered(self, status: status, bytes: size)
         var answer = HTTPAnswer(
@@ -83,15 +86,15 @@ struct Exchange: Sendable {
     func recorded(
         _ status: Int, _ contentType: String, _ body: ByteBuffer, _ send: @escaping @Sendable () -> Void
     ) {
-        if let audit { audit.answered(audited, status, contentType, body, send: send) } else { send() }
+        if let audit { audit.recordResponse(audited, status, contentType, body, send: send) } else { send() }
     }
 
     /// Responds without a body.
     func empty(_ status: Int) {
         observer.answered(self, status: status, bytes: 0)
-        let head = [("audit-id", auditID), ("cache-control", "no-cache, private")] + flowHeaders
+        let headers = [("audit-id", auditID), ("cache-control", "no-cache, private")] + flowHeaders
         recorded(status, "", ByteBuffer()) { [response] in
-            response.send(status: status, headers: head, body: ByteBuffer())
+            response.send(status: status, headers: headers, body: ByteBuffer())
         }
     }
 
@@ -102,10 +105,10 @@ struct Exchange: Sendable {
     }
 
     /// Responds with any JSON value, such as a discovery document or a Status, in the negotiated encoding.
-    func json(_ status: Int, _ tree: JSON, warnings: [String] = [], more: [(String, String)] = []) {
-        if let audit, tree.kind == "Status" { audit.take(status: tree) }
+    func json(_ status: Int, _ json: JSON, warnings: [String] = [], more: [(String, String)] = []) {
+        if let audit, json.kind == "Status" { audit.record(status: json) }
         let (body, encoding) = renderer.bytes(
-            tree, Representation(encoding: representation.encoding, isPretty: representation.isPretty))
+            json, Representation(encoding: representation.encoding, isPretty: representation.isPretty))
         send(status, encoding.contentType, body, warnings: warnings, more: more)
     }
 
@@ -125,10 +128,10 @@ struct Exchange: Sendable {
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
             more.append(("retry-after", "\(seconds)"))
         }
-        var refused = self
+        var failed = self
         // A request with several writes counts as executed once one of them is committed.
-        refused.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
-        refused.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
+        failed.isUnexecuted = error.isUnexecuted && times?.marks.committed == nil
+        failed.json(error.code, error.status, warnings: warnings + error.warnings, more: more)
     }
 }
 
@@ -143,19 +146,19 @@ enum WarningTexts {
         var seen: Set<String> = []
         let unique = texts.filter { !$0.isEmpty && seen.insert($0).inserted }
         if unique.reduce(0, { $0 + $1.unicodeScalars.count }) <= totalMax { return unique }
-        var left = totalMax
-        var short: [String] = []
-        for text in unique where left > 0 {
-            short.append(String(String.UnicodeScalarView(text.unicodeScalars.prefix(itemMax))))
-            left -= min(itemMax, text.unicodeScalars.count)
+        var remaining = totalMax
+        var truncated: [String] = []
+        for text in unique where remaining > 0 {
+            truncated.append(String(String.UnicodeScalarView(text.unicodeScalars.prefix(itemMax))))
+            remaining -= min(itemMax, text.unicodeScalars.count)
         }
-        return short
+        return truncated
     }
 }
 
 extension Exchange {
     /// The warnings about a deprecated API; empty for all others.
-    static func deprecations(_ resource: ResourceSchema) -> [String] {
+    static func deprecationWarnings(_ resource: ResourceSchema) -> [String] {
         if let custom = resource.custom { return [custom.traits.deprecation].compactMap { $0 } }
         guard resource.group.isEmpty else { return [] }
         switch resource.plural {

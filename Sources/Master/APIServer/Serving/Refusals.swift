@@ -8,12 +8,12 @@ import Objects
 
 extension Refusals {
     /// Refuses an invalid `includeObject` before the request is carried out.
-    static func badRows(_ exchange: Exchange) -> StatusError? {
-        guard case .table = exchange.representation.form, let wanted = exchange.query("includeObject"),
-            !wanted.isEmpty, RowObject(rawValue: wanted) == nil
+    static func invalidIncludeObject(_ exchange: Exchange) -> StatusError? {
+        guard case .table = exchange.representation.form, let value = exchange.query("includeObject"),
+            !value.isEmpty, RowObject(rawValue: value) == nil
         else { return nil }
         return Status.badRequest(
-            "Unable to convert to Table as requested: includeObject: Invalid value: \(Go.quote(wanted)): "
+            "Unable to convert to Table as requested: includeObject: Invalid value: \(Go.quote(value)): "
                 + "must be 'Metadata', 'Object', 'None', or empty")
     }
 
@@ -40,8 +40,8 @@ extension Refusals {
         switch refusal {
         case .noForm: return Status.notAcceptable(Encoding.mediaTypes)
         case .noMediaType:
-            let watched = streams ? ["application/json", "application/vnd.kubernetes.protobuf"] : []
-            let types = (Encoding.mediaTypes + watched.map { "\($0);stream=watch" }).joined(separator: ", ")
+            let streamTypes = streams ? ["application/json", "application/vnd.kubernetes.protobuf"] : []
+            let types = (Encoding.mediaTypes + streamTypes.map { "\($0);stream=watch" }).joined(separator: ", ")
             return Status.failure(
                 "NotAcceptable", "406: Not Acceptable\n\nAvailable representations: \(types)", details: [:])
         }

@@ -13,10 +13,10 @@ struct ListMeta: Sendable {
     var remaining: Int?
 
     var tree: JSON {
-        var tree: JSON = ["resourceVersion": .string("\(revision)")]
-        if !continueToken.isEmpty { tree["continue"] = .string(continueToken) }
-        if let remaining { tree["remainingItemCount"] = .int(Int64(remaining)) }
-        return tree
+        var json: JSON = ["resourceVersion": .string("\(revision)")]
+        if !continueToken.isEmpty { json["continue"] = .string(continueToken) }
+        if let remaining { json["remainingItemCount"] = .int(Int64(remaining)) }
+        return json
     }
 }
 
@@ -25,19 +25,19 @@ struct Renderer: Sendable {
     let now: @Sendable () -> Double
 
     /// Encodes any JSON value in the requested encoding. Falls back to JSON if the kind has no protobuf encoding.
-    func bytes(_ tree: JSON, _ representation: Representation) -> (body: ByteBuffer, encoding: Encoding) {
+    func bytes(_ json: JSON, _ representation: Representation) -> (body: ByteBuffer, encoding: Encoding) {
         switch representation.encoding {
-        case .json: return (json(tree, pretty: representation.isPretty), .json)
-        case .yaml: return (ByteBuffer(bytes: YAML.write(tree)), .yaml)
+        case .json: return (encodeJSON(json, pretty: representation.isPretty), .json)
+        case .yaml: return (ByteBuffer(bytes: YAML.write(json)), .yaml)
         case .protobuf:
-            do { return (ByteBuffer(bytes: try schema.encodeProtobuf(tree)), .protobuf) } catch {
-                return (json(tree, pretty: false), .json)
+            do { return (ByteBuffer(bytes: try schema.encodeProtobuf(json)), .protobuf) } catch {
+                return (encodeJSON(json, pretty: false), .json)
             }
         }
     }
 
-    private func json(_ tree: JSON, pretty: Bool) -> ByteBuffer {
-        var bytes = pretty ? PrettyJSON.write(tree) : tree.serialized()
+    private func encodeJSON(_ json: JSON, pretty: Bool) -> ByteBuffer {
+        var bytes = pretty ? PrettyJSON.write(json) : json.serialized()
         bytes.append(UInt8(ascii: "\n"))
         return ByteBuffer(bytes: bytes)
     }
@@ -58,7 +58,7 @@ struct Renderer: Sendable {
         }
     }
 
-    /// A stored object in the asked form.
+    /// A stored object in the requested form.
     func object(
         _ stored: StoredObject, _ resource: ResourceSchema, _ representation: Representation, rows: RowObject
     ) throws(StatusError) -> (body: ByteBuffer, encoding: Encoding) {
@@ -71,12 +71,12 @@ struct Renderer: Sendable {
             buffer.writeStaticString("\n")
             return (buffer, .json)
         }
-        if let body = protobuf(resource, representation, isList: false)?.object(stored) { return (body, .protobuf) }
-        let tree = try shaped(stored.tree(resource) ?? .null, resource, representation.form, rows: rows)
-        return bytes(tree, representation)
+        if let body = protobufTranscoder(resource, representation, isList: false)?.object(stored) { return (body, .protobuf) }
+        let json = try shaped(stored.tree(resource) ?? .null, resource, representation.form, rows: rows)
+        return bytes(json, representation)
     }
 
-    /// A list in the asked form.
+    /// A list in the requested form.
     func list(
         _ objects: [FeedObject], storedBytes: Int, _ meta: ListMeta, _ resource: ResourceSchema,
         _ representation: Representation, rows: RowObject
@@ -91,10 +91,10 @@ struct Renderer: Sendable {
         if representation.encoding == .json && representation.form == .object && !representation.isPretty
             && objects.allSatisfy({ resource.isServedAsStored($0.stored) })
         {
-            return (gather(objects, storedBytes, meta, resource), .json)
+            return (listFromStoredBytes(objects, storedBytes, meta, resource), .json)
         }
-        if let form = protobuf(resource, representation, isList: true),
-            let body = form.list(objects.lazy.map(\.stored), storedBytes: storedBytes, metadata: meta.tree)
+        if let transcoder = protobufTranscoder(resource, representation, isList: true),
+            let body = transcoder.list(objects.lazy.map(\.stored), storedBytes: storedBytes, metadata: meta.tree)
         {
             return (body, .protobuf)
         }
@@ -103,9 +103,9 @@ struct Renderer: Sendable {
     }
 
     /// The transcoder from stored JSON to protobuf; nil if the response is not protobuf or needs parsed objects.
-    private func protobuf(_ resource: ResourceSchema, _ asked: Representation, isList: Bool) -> StoredProtobuf? {
-        guard asked.encoding == .protobuf else { return nil }
-        switch (asked.form, isList) {
+    private func protobufTranscoder(_ resource: ResourceSchema, _ representation: Representation, isList: Bool) -> StoredProtobuf? {
+        guard representation.encoding == .protobuf else { return nil }
+        switch (representation.form, isList) {
         case (.object, _): return StoredProtobuf(resource, in: schema)
         case (.metadata(let version), false), (.metadataList(let version), true):
             return StoredProtobuf(resource, metadataVersion: version, in: schema)
@@ -113,7 +113,8 @@ struct Renderer: Sendable {
         }
     }
 
-    private func gather(
+    /// Builds a JSON list by copying the stored bytes of its objects, without parsing them.
+    private func listFromStoredBytes(
         _ objects: [FeedObject], _ storedBytes: Int, _ meta: ListMeta, _ resource: ResourceSchema
     )
         -> ByteBuffer
@@ -147,7 +148,7 @@ struct Renderer: Sendable {
                 "items": .array(items.map { Self.partial($0, version) })
             ]
         case .object:
-            let bare = items.map { item in
+            let itemsWithoutKind = items.map { item in
                 var item = item
                 item["kind"] = nil
                 item["apiVersion"] = nil
@@ -156,11 +157,12 @@ struct Renderer: Sendable {
             return [
                 "kind": .string(resource.listKind), "apiVersion": .string(resource.resource.apiVersion),
                 "metadata": meta.tree,
-                "items": .array(bare)
+                "items": .array(itemsWithoutKind)
             ]
         }
     }
 
+    /// The object as a PartialObjectMetadata.
     static func partial(_ object: JSON, _ version: String) -> JSON {
         [
             "kind": "PartialObjectMetadata", "apiVersion": .string("meta.k8s.io/\(version)"),
@@ -182,16 +184,16 @@ struct Renderer: Sendable {
         includesColumns: Bool = true
     ) -> JSON {
         let now = now()
-        let made = objects.map { object -> JSON in
+        let tableRows = objects.map { object -> JSON in
             let row = schema.tableRow(object, of: resource, now: now)
-            var tree: JSON = ["cells": .array(row.cells)]
-            if !row.conditions.isEmpty { tree["conditions"] = .array(row.conditions) }
-            tree["object"] = .some(Self.rowObject(object, version, rows))
-            return tree
+            var json: JSON = ["cells": .array(row.cells)]
+            if !row.conditions.isEmpty { json["conditions"] = .array(row.conditions) }
+            json["object"] = .some(Self.rowObject(object, version, rows))
+            return json
         }
         return [
             "kind": "Table", "apiVersion": .string("meta.k8s.io/\(version)"), "metadata": metadata,
-            "columnDefinitions": includesColumns ? schema.columnDefinitions(resource) : .null, "rows": .array(made)
+            "columnDefinitions": includesColumns ? schema.columnDefinitions(resource) : .null, "rows": .array(tableRows)
         ]
     }
 }
@@ -207,9 +209,9 @@ enum PrettyJSON {
     private static func append(_ value: JSON, _ level: Int, _ out: inout [UInt8]) {
         switch value {
         case .array(let values) where !values.isEmpty:
-            block("[", "]", values.count, level, &out) { i, out in append(values[i], level + 1, &out) }
+            appendContainer("[", "]", values.count, level, &out) { i, out in append(values[i], level + 1, &out) }
         case .object(let object) where !object.isEmpty:
-            block("{", "}", object.count, level, &out) { i, out in
+            appendContainer("{", "}", object.count, level, &out) { i, out in
                 let member = object.members[i]
                 JSON.string(member.key).write(into: &out)
                 out.append(contentsOf: ": ".utf8)
@@ -219,7 +221,7 @@ enum PrettyJSON {
         }
     }
 
-    private static func block(
+    private static func appendContainer(
         _ open: Unicode.Scalar, _ close: Unicode.Scalar, _ count: Int, _ level: Int, _ out: inout [UInt8],
         _ item: (Int, inout [UInt8]) -> Void
     ) {

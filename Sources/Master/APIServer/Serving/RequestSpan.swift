@@ -10,31 +10,31 @@ struct RequestSpan: Sendable {
     private let tracer: Tracer
     /// The client's trace context; nil if it sent none.
     private let caller: TraceContext?
-    private let own: TraceContext
+    private let requestContext: TraceContext
     private let began = Timestamp.nowSeconds()
 
     init(_ tracer: Tracer, _ request: HTTPRequest) {
         self.tracer = tracer
         caller = request.header("traceparent").flatMap { TraceContext(traceparent: $0) }
-        own = tracer.begin(after: caller)
+        requestContext = tracer.begin(after: caller)
     }
 
     /// The trace context that a write passes to the pod that it creates. Only a client's own trace is passed on.
-    var handedOn: TraceContext? { caller == nil || !own.isSampled ? nil : own }
+    var propagatedContext: TraceContext? { caller == nil || !requestContext.isSampled ? nil : requestContext }
 
     func end(_ exchange: Exchange, status: Int) {
         let marks = exchange.times?.marks
-        var context = own
+        var context = requestContext
         // Makes the request that creates a pod the root of that pod's trace, which the kubelet can derive from the
         // pod's UID.
-        if caller == nil, let pod = marks?.pod, let first = tracer.context(ofPod: pod, annotation: nil) {
-            context = first
+        if caller == nil, let pod = marks?.pod, let podContext = tracer.context(ofPod: pod, annotation: nil) {
+            context = podContext
         }
         let attributes = exchange.attributes
-        let what = attributes.isResourceRequest ? attributes.resource : attributes.path
+        let target = attributes.isResourceRequest ? attributes.resource : attributes.path
         tracer.record(
             Span(
-                "\(attributes.verb) \(what)", context, parent: caller?.span ?? 0, kind: .server, start: began,
+                "\(attributes.verb) \(target)", context, parent: caller?.span ?? 0, kind: .server, start: began,
                 end: Timestamp.nowSeconds(),
                 attributes: [
                     ("http.request.method", .text(exchange.request.method)), ("url.path", .text(attributes.path)),

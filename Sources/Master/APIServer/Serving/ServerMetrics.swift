@@ -49,9 +49,9 @@ final class ServerMetrics: Sendable {
     }
 
     /// Records the expiry of a client certificate, in seconds since 1970.
-    func sawCertificate(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
+    func recordCertificateExpiry(until end: Int64, now: Double) { certificates.observe(Double(end) - now) }
 
-    fileprivate func refused(_ status: Int, _ labels: [String]) {
+    fileprivate func recordIfThrottled(_ status: Int, _ labels: [String]) {
         if status == 429 { terminations.add(1, ["\(status)"] + labels) }
     }
 }
@@ -59,55 +59,56 @@ final class ServerMetrics: Sendable {
 /// Records the metrics, the span and the slow-request log line of one request.
 final class RequestObserver: Sendable {
     private let metrics: ServerMetrics
-    private let slow: SlowRequests
+    private let slowRequests: SlowRequests
     private let started = ContinuousClock.now
     private let isAnswered = Atomic<Bool>(false)
     /// Nanoseconds in which the request waited for a seat.
-    private let waiting = Atomic<Int64>(0)
+    private let waitedNanoseconds = Atomic<Int64>(0)
     /// The request's span; nil if requests are not traced.
     let span: RequestSpan?
 
-    init(_ metrics: ServerMetrics, _ slow: SlowRequests, _ span: RequestSpan?) {
+    init(_ metrics: ServerMetrics, _ slowRequests: SlowRequests, _ span: RequestSpan?) {
         self.metrics = metrics
-        self.slow = slow
+        self.slowRequests = slowRequests
         self.span = span
     }
 
+    /// Records the response. Only the first call has an effect.
     func answered(_ exchange: Exchange, status: Int, bytes: Int) {
         guard !isAnswered.exchange(true, ordering: .relaxed) else { return }
         span?.end(exchange, status: status)
         let labels = Labels(exchange)
-        let dry = exchange.query("dryRun").map { $0.isEmpty || $0 == "All" ? $0 : "invalid" } ?? ""
+        let dryRun = exchange.query("dryRun").map { $0.isEmpty || $0 == "All" ? $0 : "invalid" } ?? ""
         metrics.requests.add(
             1,
             [
-                "\(status)", "apiserver", dry, labels.group, labels.resource, labels.scope, labels.subresource,
+                "\(status)", "apiserver", dryRun, labels.group, labels.resource, labels.scope, labels.subresource,
                 labels.verb, labels.version
             ])
         let elapsed = (ContinuousClock.now - started) / Duration.seconds(1)
-        let waited = waiting.load(ordering: .relaxed) + (exchange.times?.marks.consultedNanoseconds ?? 0)
+        let waited = waitedNanoseconds.load(ordering: .relaxed) + (exchange.times?.marks.consultedNanoseconds ?? 0)
         metrics.durations.observe(
             elapsed, waited: Double(waited) / 1e9,
             [
-                "apiserver", dry, labels.group, labels.resource, labels.scope, labels.subresource, labels.verb,
+                "apiserver", dryRun, labels.group, labels.resource, labels.scope, labels.subresource, labels.verb,
                 labels.version
             ])
-        metrics.refused(status, labels.list)
-        if elapsed >= SlowRequests.secondsMin { slow.note(exchange, status: status, seconds: elapsed) }
+        metrics.recordIfThrottled(status, labels.list)
+        if elapsed >= SlowRequests.secondsMin { slowRequests.log(exchange, status: status, seconds: elapsed) }
         if bytes > 0 { metrics.responseSizes.observe(Double(bytes), labels.list) }
     }
 
     /// Records that the request has waited for a seat since `start`.
     func waited(since start: ContinuousClock.Instant) {
-        waiting.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
+        waitedNanoseconds.add(Int64((ContinuousClock.now - start) / .nanoseconds(1)), ordering: .relaxed)
     }
 
     /// Called when the response closes. If no response was sent by then, the request is left out of the metrics.
-    func answeredWithoutHead() { isAnswered.store(true, ordering: .relaxed) }
+    func responseClosed() { isAnswered.store(true, ordering: .relaxed) }
 
     /// Records the start of a stream, which counts as in progress until the returned closure is called. `status` is the
     /// code of another server's response, or nil if this server grants the stream.
-    func streams(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
+    func streamStarted(_ exchange: Exchange, status: Int? = nil) -> @Sendable () -> Void {
         let labels = Labels(exchange).list
         let metrics = metrics
         metrics.longRunning.add(1, labels)
@@ -142,8 +143,8 @@ final class RequestObserver: Sendable {
             resource = attributes.resource
             subresource = attributes.subresource
             version = attributes.version
-            let isOne = !attributes.name.isEmpty || attributes.verb == "create"
-            scope = isOne ? "resource" : !attributes.namespace.isEmpty ? "namespace" : "cluster"
+            let isSingleObject = !attributes.name.isEmpty || attributes.verb == "create"
+            scope = isSingleObject ? "resource" : (attributes.namespace.isEmpty ? "cluster" : "namespace")
         }
 
         private static func isApply(_ request: HTTPRequest) -> Bool {
@@ -158,6 +159,7 @@ final class RequestObserver: Sendable {
             case "update": return "PUT"
             case "deletecollection": return "DELETE"
             case "patch": return isApply(request) ? "APPLY" : "PATCH"
+            // A client can send any method, so long ones get one common label.
             default: return attributes.verb.utf8.count > 20 ? "OTHER" : attributes.verb.uppercased()
             }
         }

@@ -18,7 +18,8 @@ final class SlowRequests: Sendable {
 
     init(_ logger: Logger) { self.logger = logger }
 
-    func note(_ exchange: Exchange, status: Int, seconds: Double) {
+    /// Logs the request, unless the current period already has `linesMax` lines.
+    func log(_ exchange: Exchange, status: Int, seconds: Double) {
         let now = MonotonicTime.seconds()
         let skipped = period.withLock { period -> Int? in
             if now - period.beganAt > Self.periodSeconds { period = Period(beganAt: now, skipped: period.skipped) }

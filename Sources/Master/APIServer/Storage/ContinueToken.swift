@@ -20,14 +20,14 @@ struct ContinueToken: Sendable, Hashable {
             throw Status.badRequest("invalid continue token: continue key is not valid: illegal base64 data")
         }
         do {
-            let tree = try JSON.parse(bytes)
-            guard tree["v"]?.string == "meta.k8s.io/v1", let number = tree["rv"]?.int,
-                let start = tree["start"]?.string, start.utf8.last == 0
+            let json = try JSON.parse(bytes)
+            guard json["v"]?.string == "meta.k8s.io/v1", let rawRevision = json["rv"]?.int,
+                let start = json["start"]?.string, start.utf8.last == 0
             else {
                 throw Status.badRequest(
                     "invalid continue token: continue key is not valid: unrecognized encoded version")
             }
-            revision = number > 0 ? Revision(number) : nil
+            revision = rawRevision > 0 ? Revision(rawRevision) : nil
             after = Array(start.utf8.dropLast())
         } catch let error as JSONError {
             throw Status.badRequest("invalid continue token: continue key is not valid: \(error.message)")
@@ -40,16 +40,17 @@ struct ContinueToken: Sendable, Hashable {
 
     /// Decodes base64url with or without padding, as leniently as upstream.
     private static func decoded(_ text: String) -> [UInt8]? {
-        var plain = String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }.filter { $0 != "=" })
-        while plain.utf8.count % 4 != 0 { plain += "=" }
-        return Base64.bytes(plain)
+        var base64 = String(text.map { $0 == "-" ? "+" : $0 == "_" ? "/" : $0 }.filter { $0 != "=" })
+        while base64.utf8.count % 4 != 0 { base64 += "=" }
+        return Base64.bytes(base64)
     }
 
     var encoded: String {
-        let tree: JSON = [
+        // As in kube-apiserver, `start` is the first key after the page: the last key plus a zero byte.
+        let json: JSON = [
             "v": "meta.k8s.io/v1", "rv": .int(revision?.rawValue ?? -1),
             "start": .string(String(decoding: after, as: UTF8.self) + "\0")
         ]
-        return Base64URL.encode(tree.serialized())
+        return Base64URL.encode(json.serialized())
     }
 }

@@ -1,12 +1,12 @@
 // A list of custom resources that a webhook converts. Selectors are applied to the converted objects, since a webhook
-// may change labels. The objects are converted in parts until the list is full.
+// may change labels. The objects are converted in batches until the list is full.
 import API
 import KVCore
 import Objects
 
 struct ConvertedList: Sendable {
-    /// The number of objects in one part.
-    static let partMax = 5000
+    /// The number of objects in one batch.
+    static let batchMax = 5000
 
     struct Entry: Sendable {
         var namespace: String
@@ -19,32 +19,32 @@ struct ConvertedList: Sendable {
     private(set) var next: [UInt8]?
     private(set) var remaining: Int?
 
-    /// `given` has the filter, the limit and the start of the list.
+    /// `initialScan` has the filter, the limit and the start of the list.
     init(
-        _ given: ListScan, _ converter: ObjectConverter, _ schema: SchemaTable
+        _ initialScan: ListScan, _ converter: ObjectConverter, _ schema: SchemaTable
     ) async throws(StatusError) {
-        var scan = given
+        var scan = initialScan
         let (limit, filter, resource) = (scan.limit, scan.filter, scan.resource)
-        scan.filter = filter.places
+        scan.filter = filter.nameAndNamespaceOnly
         while true {
-            scan.limit = limit > 0 && filter.isEverything ? min(Self.partMax, limit - entries.count) : Self.partMax
-            let found = try scan.run()
-            let places = found.objects.map { Entry(namespace: $0.namespace, name: $0.name, stored: $0.stored) }
-            let part = try await Self.converted(places, resource, converter, schema, scan.view)
-            for entry in part {
+            scan.limit = limit > 0 && filter.isEverything ? min(Self.batchMax, limit - entries.count) : Self.batchMax
+            let page = try scan.run()
+            let unconverted = page.objects.map { Entry(namespace: $0.namespace, name: $0.name, stored: $0.stored) }
+            let batch = try await Self.converted(unconverted, resource, converter, schema, scan.view)
+            for entry in batch {
                 if limit > 0 && entries.count == limit {
-                    next = scan.place(of: entries[limit - 1])
+                    next = scan.position(of: entries[limit - 1])
                     return
                 }
                 if filter.isEverything || filter.matches(entry.object) { entries.append(entry) }
             }
-            guard let more = found.next else { return }
+            guard let nextPosition = page.next else { return }
             if limit > 0 && entries.count == limit {
-                next = filter.isEverything ? more : scan.place(of: entries[limit - 1])
-                remaining = filter.isEverything ? found.remaining : nil
+                next = filter.isEverything ? nextPosition : scan.position(of: entries[limit - 1])
+                remaining = filter.isEverything ? page.remaining : nil
                 return
             }
-            scan.after = more
+            scan.after = nextPosition
         }
     }
 
@@ -85,7 +85,7 @@ extension ConvertedList.Entry {
 
 extension ListScan {
     /// The position of an object, for a token with which a client continues.
-    fileprivate func place(of entry: ConvertedList.Entry) -> [UInt8] {
+    fileprivate func position(of entry: ConvertedList.Entry) -> [UInt8] {
         let key = StoreKey.object(
             resource.resource, namespace: resource.isNamespaced ? entry.namespace : nil, name: entry.name)
         return Array(key.bytes.dropFirst(prefix.utf8.count))

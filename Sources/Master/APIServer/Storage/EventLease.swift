@@ -15,14 +15,14 @@ final class EventLease: Sendable {
 
     /// The lease to write an event under.
     func lease(_ store: any ReplicatedStore, now: Double) async -> LeaseID {
-        let found = current.withLock { current in
+        let sharedLease = current.withLock { current in
             current.flatMap { now - $0.since < Self.shareSeconds && now >= $0.since ? $0.lease : nil }
         }
-        if let found { return found }
+        if let sharedLease { return sharedLease }
         do {
-            let made = try await store.grantLease(ttlSeconds: Self.timeToLiveSeconds + Int64(Self.shareSeconds))
-            current.withLock { $0 = (made, now) }
-            return made
+            let granted = try await store.grantLease(ttlSeconds: Self.timeToLiveSeconds + Int64(Self.shareSeconds))
+            current.withLock { $0 = (granted, now) }
+            return granted
         } catch {
             return .none
         }

@@ -36,20 +36,20 @@ final class FeedObject {
     }
 
     /// Drops the cached parse results.
-    func settle() {
+    func dropCaches() {
         cachedLabels = nil
         cachedTree = nil
     }
 
     func tree(_ resource: ResourceSchema) -> JSON {
         if let cachedTree, cachedTree.apiVersion == resource.kind.apiVersion { return cachedTree }
-        let tree = stored.tree(resource) ?? .null
-        cachedTree = tree
-        return tree
+        let json = stored.tree(resource) ?? .null
+        cachedTree = json
+        return json
     }
 }
 
-/// A change.
+/// One change of an object. `current` is nil for a deletion, and `previous` for a creation.
 final class FeedEvent {
     let revision: Revision
     let current: FeedObject?
@@ -76,22 +76,22 @@ final class FeedEvent {
 
     /// The bytes of this event, made by `make` the first time.
     func bytes(_ key: EncodingKey, _ make: () -> ByteBuffer) -> ByteBuffer {
-        if let found = encoded.first(where: { $0.key == key }) { return found.bytes }
-        let made = make()
-        encoded.append((key, made))
-        return made
+        if let cached = encoded.first(where: { $0.key == key }) { return cached.bytes }
+        let newBytes = make()
+        encoded.append((key, newBytes))
+        return newBytes
     }
 
     /// Called when all watchers have the event: only the stored bytes are kept, for later watchers.
-    func settle() {
+    func dropCaches() {
         encoded = []
-        current?.settle()
-        previous?.settle()
+        current?.dropCaches()
+        previous?.dropCaches()
     }
 
     /// The event for a watcher with a filter: an object that enters the selection is added, one that leaves it is
     /// deleted.
-    func seen(_ filter: ObjectFilter) -> (WatchEventType, FeedObject)? {
+    func filtered(by filter: ObjectFilter) -> (WatchEventType, FeedObject)? {
         let before = previous.flatMap { filter.matches($0) ? $0 : nil }
         let after = current.flatMap { filter.matches($0) ? $0 : nil }
         switch (before, after) {
@@ -122,6 +122,7 @@ extension FeedEvent {
 
 /// Extracts the namespace and the name from a store key.
 enum ObjectKey {
+    /// `prefixCount` is the length in bytes of the resource's key prefix. Returns nil if the key has another form.
     static func split(_ key: Key, _ prefixCount: Int, _ isNamespaced: Bool) -> (namespace: String, name: String)? {
         guard key.bytes.count > prefixCount else { return nil }
         let rest = key.bytes[prefixCount...]

@@ -8,11 +8,13 @@ import Objects
 struct ListQuery: Sendable {
     var filter: ObjectFilter
     var resourceVersion: String
+    /// The parameter `resourceVersionMatch`.
     var match: String
     var limit: Int
     var continueToken: ContinueToken?
     var isWatch: Bool
     var allowsBookmarks: Bool
+    /// The parameter `sendInitialEvents`; nil if it is absent.
     var sendsInitialEvents: Bool?
     var timeoutSeconds: Int?
 
@@ -32,7 +34,7 @@ struct ListQuery: Sendable {
         // The limit of 68 years keeps the deadline within 64 bits of nanoseconds.
         query.timeoutSeconds = timeout.flatMap { $0 > 0 ? min($0, 1 << 31) : nil }
         let token = parameter("continue") ?? ""
-        if let cause = query.problem(hasToken: !token.isEmpty) {
+        if let cause = query.validationError(hasToken: !token.isEmpty) {
             throw Status.invalid(GroupVersionKind("meta.k8s.io", "v1", "ListOptions"), "", [cause])
         }
         if !token.isEmpty {
@@ -44,9 +46,9 @@ struct ListQuery: Sendable {
         return query
     }
 
-    private func problem(hasToken: Bool) -> StatusCause? {
-        func forbidden(_ field: String, _ why: String) -> StatusCause {
-            StatusCause(reason: "FieldValueForbidden", message: "Forbidden: \(why)", field: field)
+    private func validationError(hasToken: Bool) -> StatusCause? {
+        func forbidden(_ field: String, _ detail: String) -> StatusCause {
+            StatusCause(reason: "FieldValueForbidden", message: "Forbidden: \(detail)", field: field)
         }
         let field = "resourceVersionMatch"
         if hasToken && (isWatch || !match.isEmpty) {

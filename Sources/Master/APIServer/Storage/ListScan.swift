@@ -11,7 +11,7 @@ struct ListScan {
     let resource: ResourceSchema
     let prefix: String
     /// Whether a name identifies at most one key: true within one namespace, and for cluster-scoped kinds.
-    private let isOnePlace: Bool
+    private let isNameUnique: Bool
     var filter: ObjectFilter
     /// The last key of the previous page, without `prefix`; empty for the first page.
     var after: [UInt8] = []
@@ -24,16 +24,17 @@ struct ListScan {
         self.view = view
         self.resource = resource
         self.filter = filter
-        isOnePlace = namespace != nil || !resource.isNamespaced
+        isNameUnique = namespace != nil || !resource.isNamespaced
         prefix = StoreKey.prefix(resource.resource, namespace: namespace)
     }
 
-    private var allPrefixCount: Int { StoreKey.prefix(resource.resource).utf8.count }
+    private var resourcePrefixLength: Int { StoreKey.prefix(resource.resource).utf8.count }
 
     private var range: KeyRange {
         // Reads only the named object's key, so that other objects need not be decrypted.
-        if isOnePlace, after.isEmpty, let name = filter.onlyName { return .only(Key(prefix + name)) }
+        if isNameUnique, after.isEmpty, let name = filter.onlyName { return .only(Key(prefix + name)) }
         var range = KeyRange.prefix(Key(prefix))
+        // Appending a zero byte gives the smallest key after `after`.
         if !after.isEmpty { range.lower = Key(Array(prefix.utf8) + after + [0]) }
         return range
     }
@@ -53,13 +54,13 @@ struct ListScan {
     /// Throws when a value cannot be decrypted.
     func run() throws(StatusError) -> Result {
         var result = Result()
-        let count = allPrefixCount
-        var cutKey: Key?
+        let prefixLength = resourcePrefixLength
+        var pageEndKey: Key?
         var lastKey: Key?
         var unreadable: KeyValue?
         view.forEach(range, containing: filter.signature, sign: StoredTerms.signature) { kv in
             if (limit > 0 && result.objects.count == limit) || (bytesMax > 0 && result.storedBytes >= bytesMax) {
-                cutKey = lastKey
+                pageEndKey = lastKey
                 return false
             }
             if kv.isEncrypted {
@@ -67,7 +68,7 @@ struct ListScan {
                 return false
             }
             guard filter.mayMatch(kv.value),
-                let (namespace, name) = ObjectKey.split(kv.key, count, resource.isNamespaced),
+                let (namespace, name) = ObjectKey.split(kv.key, prefixLength, resource.isNamespaced),
                 let stored = StoredObject(kv.value, revision: kv.modRevision)
             else { return true }
             let object = FeedObject(stored: stored, namespace: namespace, name: name)
@@ -78,10 +79,10 @@ struct ListScan {
             return true
         }
         if let unreadable { throw Refusals.unreadable(unreadable, view.opener) }
-        if let cutKey {
-            result.next = Array(cutKey.bytes.dropFirst(prefix.utf8.count))
+        if let pageEndKey {
+            result.next = Array(pageEndKey.bytes.dropFirst(prefix.utf8.count))
             if filter.isEverything {
-                result.remaining = view.count(KeyRange(lower: Key(cutKey.bytes + [0]), upper: Key(prefix).prefixEnd))
+                result.remaining = view.count(KeyRange(lower: Key(pageEndKey.bytes + [0]), upper: Key(prefix).prefixEnd))
             }
         }
         return result

@@ -14,10 +14,10 @@ struct ObjectFilter: Sendable {
     /// node.
     private var needsTree: Bool
     private let resource: ResourceSchema
-    /// The maximum number of marks. It is small, because each mark costs a search through the whole object.
-    private static let marksMax = 4
+    /// The maximum number of prefilters. It is small, because each costs a search through the whole object.
+    private static let prefiltersMax = 4
     /// Substrings that occur in the stored bytes of every matching object: a cheap prefilter.
-    private var marks: [StoredMark]
+    private var prefilters: [SubstringPrefilter]
     /// The Bloom filter of the terms that every matching object has.
     private(set) var signature = Signature.empty
 
@@ -30,30 +30,30 @@ struct ObjectFilter: Sendable {
         namespace = self.fields.required("metadata.namespace")
         let isPod = schema.resource == .pods
         onlyNode = isPod ? self.fields.required("spec.nodeName").flatMap { $0.isEmpty ? nil : $0 } : nil
-        let known = ["metadata.name": self.name, "metadata.namespace": namespace, "spec.nodeName": onlyNode]
-        needsTree = self.fields.requirements.contains { !$0.isEqual || known[$0.field] != $0.value }
-        let builtIn = schema.custom == nil ? self.fields.requirements : []
-        let ofFields = builtIn.compactMap { StoredMark($0, of: schema.resource) }
-        marks = Array((ofFields + self.labels.requirements.compactMap { StoredMark($0) }).prefix(Self.marksMax))
-        for mark in marks { mark.add(to: &signature) }
+        let directlyCheckedFields = ["metadata.name": self.name, "metadata.namespace": namespace, "spec.nodeName": onlyNode]
+        needsTree = self.fields.requirements.contains { !$0.isEqual || directlyCheckedFields[$0.field] != $0.value }
+        let builtInRequirements = schema.custom == nil ? self.fields.requirements : []
+        let fieldPrefilters = builtInRequirements.compactMap { SubstringPrefilter($0, of: schema.resource) }
+        prefilters = Array((fieldPrefilters + self.labels.requirements.compactMap { SubstringPrefilter($0) }).prefix(Self.prefiltersMax))
+        for prefilter in prefilters { prefilter.add(to: &signature) }
     }
 
     /// False only when the object with these stored bytes cannot match.
-    func mayMatch(_ value: [UInt8]) -> Bool { marks.allSatisfy { $0.mayStand(in: value) } }
+    func mayMatch(_ value: [UInt8]) -> Bool { prefilters.allSatisfy { $0.mayOccur(in: value) } }
 
     /// A copy of the filter with only names and namespaces, which no conversion changes.
-    var places: ObjectFilter {
+    var nameAndNamespaceOnly: ObjectFilter {
         var filter = self
         filter.labels = .everything
         filter.needsTree = false
         filter.onlyNode = nil
-        filter.marks = []
+        filter.prefilters = []
         filter.signature = .empty
         return filter
     }
 
     /// Whether the filter depends on labels or other content of the object.
-    var judgesContent: Bool { !labels.isEverything || needsTree || onlyNode != nil }
+    var dependsOnContent: Bool { !labels.isEverything || needsTree || onlyNode != nil }
 
     var isEverything: Bool { labels.isEverything && fields.isEverything && name == nil }
     /// The only name that can match.

@@ -18,24 +18,25 @@ struct PodWrite: Sendable {
     /// The ID of the request; nil for a write by one of this master's control loops.
     var request: String?
     var began: Double
+    /// When the write was proposed and committed, and its revision.
     var marks: WriteTimes.Marks
 
     var tree: JSON {
-        var tree: JSON = [
+        var json: JSON = [
             "action": .string(action.rawValue), "user": .string(user), "manager": .string(manager),
             "began": .double(began), "revision": .int(marks.revision.rawValue)
         ]
-        tree["request"] = request.map { .string($0) }
-        tree["proposed"] = marks.proposed.map { .double($0) }
-        tree["committed"] = marks.committed.map { .double($0) }
-        return tree
+        json["request"] = request.map { .string($0) }
+        json["proposed"] = marks.proposed.map { .double($0) }
+        json["committed"] = marks.committed.map { .double($0) }
+        return json
     }
 }
 
 package final class PodJournal: Sendable {
     static let podsMax = 2048
     /// The length limit of client-supplied strings.
-    private static let textMax = 128
+    private static let stringLengthMax = 128
 
     private struct State {
         var writes: [String: [PodWrite]] = [:]
@@ -49,19 +50,19 @@ package final class PodJournal: Sendable {
     init(tracer: Tracer? = nil) { self.tracer = tracer }
 
     /// Records that `call` has created or bound the pod.
-    func note(_ action: PodWrite.Action, _ pod: JSON, _ call: WriteCall) {
+    func record(_ action: PodWrite.Action, _ pod: JSON, _ call: WriteCall) {
         let times = call.consultation.times
         let write = PodWrite(
-            action: action, user: String(call.attributes.user.name.prefix(Self.textMax)),
-            manager: String(call.fieldManager.prefix(Self.textMax)),
-            request: RequestScope.auditID.map { String($0.prefix(Self.textMax)) }, began: times.began,
+            action: action, user: String(call.attributes.user.name.prefix(Self.stringLengthMax)),
+            manager: String(call.fieldManager.prefix(Self.stringLengthMax)),
+            request: RequestScope.auditID.map { String($0.prefix(Self.stringLengthMax)) }, began: times.began,
             marks: times.marks)
         if action == .create { times.create(pod: pod.uid) }
-        note(write, uid: pod.uid)
+        append(write, uid: pod.uid)
         trace(write, pod)
     }
 
-    private func note(_ write: PodWrite, uid: String) {
+    private func append(_ write: PodWrite, uid: String) {
         state.withLock { state in
             if state.writes[uid] == nil {
                 if state.uids.count < Self.podsMax {
@@ -82,13 +83,13 @@ package final class PodJournal: Sendable {
     /// HTTP requests have their own span, so only writes by this master's controllers are recorded here.
     private func trace(_ write: PodWrite, _ pod: JSON) {
         guard let tracer, write.request == nil, let committed = write.marks.committed,
-            let cause = tracer.context(ofPod: pod.uid, annotation: pod.annotations[TraceContext.annotation])
+            let podContext = tracer.context(ofPod: pod.uid, annotation: pod.annotations[TraceContext.annotation])
         else { return }
-        let isFirst = write.action == .create
+        let isCreation = write.action == .create
         tracer.record(
             Span(
-                "\(write.action.rawValue) pod", isFirst ? cause : tracer.begin(after: cause),
-                parent: isFirst ? 0 : cause.span, start: write.began, end: committed,
+                "\(write.action.rawValue) pod", isCreation ? podContext : tracer.begin(after: podContext),
+                parent: isCreation ? 0 : podContext.span, start: write.began, end: committed,
                 attributes: [
                     ("k8s.pod.uid", .text(pod.uid)), ("k8s.pod.name", .text(pod.name)),
                     ("k8s.namespace.name", .text(pod.namespace)), ("enduser.id", .text(write.user))

@@ -22,20 +22,20 @@ package struct Removal: Sendable, Hashable {
     }
 
     /// Reads a DeleteOptions object. Throws 422 for values that upstream rejects.
-    init(_ tree: JSON) throws(StatusError) {
-        gracePeriodSeconds = tree["gracePeriodSeconds"]?.int.flatMap { Int(exactly: $0) }
+    init(_ json: JSON) throws(StatusError) {
+        gracePeriodSeconds = json["gracePeriodSeconds"]?.int.flatMap { Int(exactly: $0) }
         if let grace = gracePeriodSeconds, grace < 0 { gracePeriodSeconds = 1 }
-        propagation = tree["propagationPolicy"]?.string
-        uid = tree["preconditions", "uid"]?.string
-        resourceVersion = tree["preconditions", "resourceVersion"]?.string
-        ignoresReadError = tree[Self.unsafeOption]?.bool == true
-        let dryRun = tree["dryRun"]?.elements.map { $0.string ?? "" } ?? []
+        propagation = json["propagationPolicy"]?.string
+        uid = json["preconditions", "uid"]?.string
+        resourceVersion = json["preconditions", "resourceVersion"]?.string
+        ignoresReadError = json[Self.unsafeOption]?.bool == true
+        let dryRun = json["dryRun"]?.elements.map { $0.string ?? "" } ?? []
         isDryRun = try WriteOptions(verb: "delete").isDryRun(dryRun)
-        try check(orphan: tree["orphanDependents"]?.bool)
-        if let orphan = tree["orphanDependents"]?.bool { propagation = orphan ? "Orphan" : "Background" }
+        try validatePropagation(orphan: json["orphanDependents"]?.bool)
+        if let orphan = json["orphanDependents"]?.bool { propagation = orphan ? "Orphan" : "Background" }
     }
 
-    private func check(orphan: Bool?) throws(StatusError) {
+    private func validatePropagation(orphan: Bool?) throws(StatusError) {
         guard let propagation else { return }
         let kind = GroupVersionKind("meta.k8s.io", "v1", "DeleteOptions")
         if orphan != nil {
@@ -68,25 +68,25 @@ extension Removal {
     static let gcFinalizers = ["orphan", "foregroundDeletion"]
 
     /// Whether no finalizer holds the object. A Namespace also has finalizers in its spec.
-    static func isFree(_ object: JSON) -> Bool {
+    static func hasNoFinalizers(_ object: JSON) -> Bool {
         object.finalizers.isEmpty && (object["spec", "finalizers"]?.elements ?? []).isEmpty
     }
 
-    static func graceIsOver(_ object: JSON) -> Bool {
+    static func isGracePeriodOver(_ object: JSON) -> Bool {
         (object["metadata", "deletionGracePeriodSeconds"]?.int ?? 0) == 0
     }
 
     func checkPreconditions(_ object: JSON, _ kind: GroupVersionKind) throws(StatusError) {
-        let shown = GroupVersionResource(kind.group, kind.version, kind.kind)
+        let resource = GroupVersionResource(kind.group, kind.version, kind.kind)
         if let uid, uid != object.uid {
             throw Status.conflict(
-                shown, object.name,
+                resource, object.name,
                 "the UID in the precondition (\(uid)) does not match the UID in record (\(object.uid)). "
                     + "The object might have been deleted and then recreated")
         }
         if let resourceVersion, resourceVersion != object.resourceVersion {
             throw Status.conflict(
-                shown, object.name,
+                resource, object.name,
                 "the ResourceVersion in the precondition (\(resourceVersion)) does not match the ResourceVersion in "
                     + "record (\(object.resourceVersion)). The object might have been modified")
         }
@@ -96,33 +96,33 @@ extension Removal {
     /// request.
     package func decide(_ stored: JSON, grace: Int, defaultPropagation: String, now: Double) -> RemovalDecision {
         var object = stored
-        object["metadata", "finalizers"] = Self.list(finalizers(stored, defaultPropagation))
-        let held = !Self.isFree(object)
-        if stored.isBeingDeleted { return again(stored, object, grace: grace, held: held, now: now) }
-        if grace == 0 && !held {
+        object["metadata", "finalizers"] = Self.finalizerList(finalizers(stored, defaultPropagation))
+        let hasFinalizers = !Self.hasNoFinalizers(object)
+        if stored.isBeingDeleted { return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now) }
+        if grace == 0 && !hasFinalizers {
             // Marks a pod anyway, so that the response shows its deletion time and a grace period of 0.
-            if object.kind == "Pod" { Self.mark(&object, grace: 0, now: now) }
+            if object.kind == "Pod" { Self.markForDeletion(&object, grace: 0, now: now) }
             return .remove(object)
         }
-        Self.mark(&object, grace: grace, now: now)
+        Self.markForDeletion(&object, grace: grace, now: now)
         return .keep(object)
     }
 
     /// Decides on a repeated deletion of an object that is already marked. The request can shorten the grace period but
-    /// not extend it. `held` says that finalizers remain.
-    private func again(_ stored: JSON, _ given: JSON, grace: Int, held: Bool, now: Double) -> RemovalDecision {
-        var object = given
-        let pending = Int(stored["metadata", "deletionGracePeriodSeconds"]?.int ?? 0)
-        if grace == 0 || pending == 0 {
+    /// not extend it. `hasFinalizers` says that finalizers remain.
+    private func decideRepeated(_ stored: JSON, _ withFinalizers: JSON, grace: Int, hasFinalizers: Bool, now: Double) -> RemovalDecision {
+        var object = withFinalizers
+        let pendingGrace = Int(stored["metadata", "deletionGracePeriodSeconds"]?.int ?? 0)
+        if grace == 0 || pendingGrace == 0 {
             let hasGrace = !Self.isNamespace(object) && object.kind != Definition.kind.kind
             if hasGrace { object["metadata", "deletionGracePeriodSeconds"] = 0 }
-            if !held { return .remove(object) }
+            if !hasFinalizers { return .remove(object) }
             return object == stored ? .unchanged(stored) : .keep(object)
         }
-        if grace < pending {
+        if grace < pendingGrace {
             // The shorter period counts from the first deletion. If it is over already, one second remains.
             let oldEnd = stored["metadata", "deletionTimestamp"]?.string.flatMap(Timestamp.parseSeconds) ?? now
-            let end = oldEnd - Double(pending) + Double(grace)
+            let end = oldEnd - Double(pendingGrace) + Double(grace)
             object["metadata", "deletionTimestamp"] = .string(Timestamp.text(max(end, now)))
             object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(end < now ? 1 : grace))
             return .keep(object)
@@ -130,7 +130,7 @@ extension Removal {
         return object == stored ? .unchanged(stored) : .keep(object)
     }
 
-    private static func mark(_ object: inout JSON, grace: Int, now: Double) {
+    private static func markForDeletion(_ object: inout JSON, grace: Int, now: Double) {
         object["metadata", "deletionTimestamp"] = .string(Timestamp.text(now + Double(grace)))
         // A CRD is marked as terminating through its status: it has no grace period, and its generation does not
         // change.
@@ -149,8 +149,8 @@ extension Removal {
     /// The finalizers that follow from the propagation policy.
     private func finalizers(_ object: JSON, _ defaultPropagation: String) -> [String] {
         let existing = object.finalizers
-        let hasOwn = existing.contains { Self.gcFinalizers.contains($0) }
-        if propagation == nil && hasOwn { return existing }
+        let hasGCFinalizer = existing.contains { Self.gcFinalizers.contains($0) }
+        if propagation == nil && hasGCFinalizer { return existing }
         let others = existing.filter { !Self.gcFinalizers.contains($0) }
         switch propagation ?? defaultPropagation {
         case "Orphan": return others + ["orphan"]
@@ -159,7 +159,7 @@ extension Removal {
         }
     }
 
-    private static func list(_ finalizers: [String]) -> JSON? {
+    private static func finalizerList(_ finalizers: [String]) -> JSON? {
         finalizers.isEmpty ? nil : .array(finalizers.map { .string($0) })
     }
 }

@@ -8,6 +8,7 @@ import Logging
 import Objects
 
 extension ResourceStore {
+    /// The admission chain of one write: the built-in plugins, and the webhooks and policies that match it.
     func admission(
         _ call: WriteCall, _ operation: WriteRequest.Operation, _ view: KVView, removal: Removal? = nil
     ) -> WriteAdmission {
@@ -19,13 +20,14 @@ extension ResourceStore {
         let shape = RequestShape(
             operation, GroupVersionResource(attributes.group, attributes.version, attributes.resource),
             subresource: attributes.subresource, isInNamespace: isInNamespace)
-        let dynamic = isPosted ? nil : dynamic(shape, call.consultation, reader)
+        let dynamic = isPosted ? nil : dynamicAdmission(shape, call.consultation, reader)
         return WriteAdmission(
             policy.admission, reader, call.resource,
             options: dynamic == nil ? .null : Self.options(call, operation, removal), dynamic)
     }
 
-    private func dynamic(
+    /// The webhooks and admission policies that match a request; nil if there are none.
+    private func dynamicAdmission(
         _ shape: RequestShape, _ consultation: Consultation, _ reader: ViewReader
     ) -> DynamicAdmission? {
         let schema = reader.schema
@@ -55,14 +57,14 @@ extension ResourceStore {
     }
 
     /// Runs admission on an object that a client posts as an action. Webhooks and policies may change or reject it.
-    func admitted(
+    func admitPosted(
         _ call: WriteCall, _ operation: WriteRequest.Operation, _ object: JSON, _ view: KVView
     ) throws(StatusError) -> (object: JSON, notes: AdmissionNotes) {
         let attributes = call.attributes
         let resource = GroupVersionResource(attributes.group, attributes.version, attributes.resource)
         let shape = RequestShape(
             operation, resource, subresource: attributes.subresource, isInNamespace: !attributes.namespace.isEmpty)
-        guard var dynamic = dynamic(shape, call.consultation, reader(view)) else {
+        guard var dynamic = dynamicAdmission(shape, call.consultation, reader(view)) else {
             return (object, AdmissionNotes())
         }
         let kind = GroupVersionKind(apiVersion: object.apiVersion, kind: object.kind)
@@ -85,25 +87,25 @@ extension ResourceStore {
     }
 
     /// The options of an exec, attach, port-forward or proxy after admission.
-    func connect(_ call: WriteCall, _ options: JSON) async throws(StatusError) -> WriteOutcome {
+    func admitConnectOptions(_ call: WriteCall, _ options: JSON) async throws(StatusError) -> WriteOutcome {
         try await commit(nil, call.consultation) { (view) throws(StatusError) in
-            let (object, notes) = try admitted(call, .connect, options, view)
+            let (object, notes) = try admitPosted(call, .connect, options, view)
             return .answer(WriteOutcome(object: object, warnings: notes.warnings), notes.annotations)
         }
     }
 
-    /// Calls the webhooks and records their responses in `consultation`. `asked` is the time that earlier calls for
+    /// Calls the webhooks and records their responses in `consultation`. `timeSpent` is the time that earlier calls for
     /// this write took. Returns the duration of these calls.
-    func ask(
-        _ questions: [WebhookQuestion], _ consultation: Consultation, _ view: KVView, after asked: Duration
+    func callWebhooks(
+        _ questions: [WebhookQuestion], _ consultation: Consultation, _ view: KVView, after timeSpent: Duration
     ) async throws(StatusError) -> Duration {
-        let left = webhookTimeMax - asked
-        guard left > .zero, !consultation.isExhausted else {
+        let timeLeft = webhookTimeMax - timeSpent
+        guard timeLeft > .zero, !consultation.isExhausted else {
             throw Status.timeout("request did not complete within requested timeout")
         }
         let began = ContinuousClock.now
         if let webhooks {
-            consultation.note(await webhooks.ask(questions, view, within: left))
+            consultation.note(await webhooks.ask(questions, view, within: timeLeft))
         } else {
             consultation.note(questions.map { ($0, .failure("this master calls no webhooks")) })
         }
@@ -112,7 +114,7 @@ extension ResourceStore {
     }
 
     /// Gives the audit annotations of webhooks and policies to the request's event in the audit log.
-    func audit(_ plan: WritePlan) {
+    func recordAuditAnnotations(_ plan: WritePlan) {
         for (key, value) in plan.annotations { RequestScope.annotate(key, value) }
     }
 }

@@ -6,7 +6,7 @@ import KVCore
 import Objects
 
 /// A configuration that a client applies.
-struct Application: Sendable {
+struct ApplyRequest: Sendable {
     var config: JSON
     var isForced: Bool
 }
@@ -18,30 +18,30 @@ extension ResourceStore {
 
     /// Merges a configuration into the object, which is created when it is absent.
     func apply(
-        _ given: WriteCall, _ application: Application, _ decoder: BodyDecoder
+        _ original: WriteCall, _ request: ApplyRequest, _ decoder: BodyDecoder
     ) async throws(StatusError)
         -> WriteOutcome
     {
-        let call = await leased(given)
+        let call = await withEventLease(original)
         if call.subresource == "scale" { throw Status.unsupportedPatchType() }
-        let config = try Self.checkedConfig(application.config, call)
+        let config = try Self.validatedConfig(request.config, call)
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
             var call = call
-            guard let kv = view.get(call.key), let old = try current(kv, call) else {
+            guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planApplyCreate(call, config, decoder, view)
             }
             try Self.checkIdentity(config, old, call)
-            let result = try apply(config, call, to: old, force: application.isForced)
+            let result = try merge(config, call, to: old, force: request.isForced)
             let object = try Self.decodePatched(result.object, call.resource.kind, decoder).object
-            call.managed = .some(result.managers)
+            call.appliedManagedFields = .some(result.managers)
             return try planUpdate(call, old: old, kv: kv, object, view)
         }
-        if call.gvr == .pods && outcome.isCreated && !call.isDryRun { journal.note(.create, outcome.object, call) }
+        if call.gvr == .pods && outcome.isCreated && !call.isDryRun { journal.record(.create, outcome.object, call) }
         return outcome
     }
 
-    private static func checkedConfig(_ given: JSON, _ call: WriteCall) throws(StatusError) -> JSON {
-        var config = given
+    private static func validatedConfig(_ original: JSON, _ call: WriteCall) throws(StatusError) -> JSON {
+        var config = original
         let kind = GroupVersionKind(apiVersion: config.apiVersion, kind: config.kind)
         if kind.kind.isEmpty || kind.version.isEmpty {
             throw Status.badRequest("invalid object type: \(kind.group)/\(kind.version), Kind=\(kind.kind)")
@@ -68,38 +68,39 @@ extension ResourceStore {
     }
 
     private func planApplyCreate(
-        _ given: WriteCall, _ config: JSON, _ decoder: BodyDecoder, _ view: KVView
+        _ original: WriteCall, _ config: JSON, _ decoder: BodyDecoder, _ view: KVView
     ) throws(StatusError) -> WritePlan {
-        guard given.subresource.isEmpty else { throw Status.notFound(given.gvr, given.name) }
+        guard original.subresource.isEmpty else { throw Status.notFound(original.gvr, original.name) }
         if !config.uid.isEmpty {
             throw Status.conflict(
-                given.gvr, given.name,
+                original.gvr, original.name,
                 "uid mismatch: the provided object specified uid \(config.uid), and no existing object was found")
         }
-        let result = try apply(config, given, to: nil, force: false)
-        var call = given
-        call.managed = .some(result.managers)
+        let result = try merge(config, original, to: nil, force: false)
+        var call = original
+        call.appliedManagedFields = .some(result.managers)
         return try planUpsertCreate(call, try decoder.check(result.object, as: call.resource.kind).object, view)
     }
 
-    private func apply(
+    private func merge(
         _ config: JSON, _ call: WriteCall, to live: JSON?, force: Bool
     ) throws(StatusError) -> ServerSideApply.Result {
-        let rules = ServerSideApply(schema, kind: call.resource.kind)
-        let owners = live.map { self.owners(of: $0, call, rules) } ?? ManagedFields()
-        return try rules.apply(config, to: live, owners, fieldCall(call), force: force)
+        let merger = ServerSideApply(schema, kind: call.resource.kind)
+        let owners = live.map { self.owners(of: $0, call, merger) } ?? ManagedFields()
+        return try merger.apply(config, to: live, owners, fieldManagerCall(call), force: force)
     }
 
-    private func owners(of live: JSON, _ call: WriteCall, _ rules: ServerSideApply) -> ManagedFields {
-        guard let found = ManagedFields(live["metadata", "managedFields"]), !found.isEmpty else {
-            return rules.first(live, hasStatus: hasStatus(call))
+    /// The field owners of the live object. If it has no `managedFields` yet, they are derived from its content.
+    private func owners(of live: JSON, _ call: WriteCall, _ merger: ServerSideApply) -> ManagedFields {
+        guard let existing = ManagedFields(live["metadata", "managedFields"]), !existing.isEmpty else {
+            return merger.first(live, hasStatus: hasStatus(call))
         }
-        return found
+        return existing
     }
 
     private func hasStatus(_ call: WriteCall) -> Bool { call.resource.subresource("status") != nil }
 
-    private func fieldCall(_ call: WriteCall) -> ServerSideApply.Call {
+    private func fieldManagerCall(_ call: WriteCall) -> ServerSideApply.Call {
         ServerSideApply.Call(
             manager: call.fieldManager, subresource: call.fieldSubresource ?? call.subresource,
             hasStatus: hasStatus(call), now: Timestamp.text(call.consultation.now(now)))
@@ -107,14 +108,14 @@ extension ResourceStore {
 
     /// The `managedFields` after an ordinary write; nil if none are tracked.
     func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields? {
-        if let managed = call.managed { return managed }
+        if let appliedManagedFields = call.appliedManagedFields { return appliedManagedFields }
         let existing = ManagedFields(old?["metadata", "managedFields"]) ?? ManagedFields()
         var owners = existing
-        if let given = new["metadata", "managedFields"], given != old?["metadata", "managedFields"] {
-            guard let changed = ManagedFields(given), !changed.isEmpty else { return nil }
-            owners = changed
+        if let requested = new["metadata", "managedFields"], requested != old?["metadata", "managedFields"] {
+            guard let replacement = ManagedFields(requested), !replacement.isEmpty else { return nil }
+            owners = replacement
         }
         guard !owners.isEmpty || call.fieldManager == Self.clientSideApply else { return nil }
-        return ServerSideApply(schema, kind: call.resource.kind).updated(owners, from: old, to: new, fieldCall(call))
+        return ServerSideApply(schema, kind: call.resource.kind).updated(owners, from: old, to: new, fieldManagerCall(call))
     }
 }

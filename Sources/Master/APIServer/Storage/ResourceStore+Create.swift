@@ -13,46 +13,47 @@ extension ResourceStore {
     static let generatedNamesMax = 8
 
     /// Stores a new object that was decoded and defaulted.
-    func create(_ given: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
-        let call = await leased(given)
-        await waitForNeeds(call, object)
-        let base = object["metadata", "generateName"]?.string ?? ""
-        guard object.name.isEmpty, !base.isEmpty else {
+    func create(_ original: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
+        let call = await withEventLease(original)
+        await waitForDependencies(call, object)
+        let namePrefix = object["metadata", "generateName"]?.string ?? ""
+        guard object.name.isEmpty, !namePrefix.isEmpty else {
             do { return try await createNamed(call, object) } catch {
-                guard error.isAlreadyExists, !base.isEmpty else { throw error }
+                guard error.isAlreadyExists, !namePrefix.isEmpty else { throw error }
                 throw Status.generateNameConflict(call.gvr, object.name)
             }
         }
         for attempt in 1...Self.generatedNamesMax {
             var named = object
-            named["metadata", "name"] = .string(Identity.name(from: base))
+            named["metadata", "name"] = .string(Identity.name(from: namePrefix))
             do { return try await createNamed(call, named) } catch {
                 guard error.isAlreadyExists else { throw error }
                 if attempt == Self.generatedNamesMax { throw Status.generateNameConflict(call.gvr, named.name) }
             }
         }
-        throw Status.generateNameConflict(call.gvr, base)
+        throw Status.generateNameConflict(call.gvr, namePrefix)
     }
 
-    private func createNamed(_ given: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
-        var call = given
+    private func createNamed(_ original: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
+        var call = original
         call.name = object.name
-        var prepared = stamped(object, call, uid: Identity.uid())
+        var prepared = withSystemMetadata(object, call, uid: Identity.uid())
         let isPod = call.gvr == .pods
         if isPod, let context = call.consultation.times.context {
             prepared["metadata", "annotations", TraceContext.annotation] = .string(context.traceparent)
         }
-        let (write, new) = (call, prepared)
+        // Constants, because the closure below cannot capture variables.
+        let (finalCall, newObject) = (call, prepared)
         let outcome = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
-            try planCreate(write, new, view)
+            try planCreate(finalCall, newObject, view)
         }
-        if isPod && !call.isDryRun { journal.note(.create, outcome.object, call) }
+        if isPod && !call.isDryRun { journal.record(.create, outcome.object, call) }
         return outcome
     }
 
     /// Sets the system metadata of a new object, overwriting the fields that clients may not choose.
-    private func stamped(_ given: JSON, _ call: WriteCall, uid: String) -> JSON {
-        var object = given
+    private func withSystemMetadata(_ original: JSON, _ call: WriteCall, uid: String) -> JSON {
+        var object = original
         object["metadata", "uid"] = .string(uid)
         object["metadata", "creationTimestamp"] = .string(Timestamp.text(call.consultation.now(now)))
         for key in ["resourceVersion", "selfLink", "deletionTimestamp", "deletionGracePeriodSeconds", "managedFields"] {
@@ -63,28 +64,28 @@ extension ResourceStore {
     }
 
     /// Plans a PUT or an apply that creates the object. The user also needs permission to create.
-    func planUpsertCreate(_ given: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
-        var call = given
+    func planUpsertCreate(_ original: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
+        var call = original
         call.attributes.verb = "create"
         let decision = policy.access.authorize(call.attributes, reader: reader(view))
         if decision.outcome != .allowed { throw Refusals.refused(call.attributes, decision) }
-        return try planCreate(call, stamped(object, call, uid: call.consultation.uid), view)
+        return try planCreate(call, withSystemMetadata(object, call, uid: call.consultation.uid), view)
     }
 
-    private func planCreate(_ asked: WriteCall, _ given: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
-        let (call, current) = try defined(asked, given, view)
-        let (object, doubled) = OwnerReferences.unique(current, verb: call.attributes.verb)
+    private func planCreate(_ originalCall: WriteCall, _ original: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
+        let (call, adapted) = try adaptedToDefinition(originalCall, original, view)
+        let (object, duplicateWarnings) = OwnerReferences.unique(adapted, verb: call.attributes.verb)
         let reader = reader(view)
         let behavior = behavior(call)
         var write = WriteRequest(
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: call.consultation.now(now))
         write.fieldManager = call.fieldManager
-        write.warnings = call.warnings + doubled
+        write.warnings = call.warnings + duplicateWarnings
         var admission = admission(call, .create, view)
         _ = try admission.admit(&write)
         behavior.prepareForCreate(&write)
-        try refuse(behavior.validateCreate(write), call, write)
+        try throwIfInvalid(behavior.validateCreate(write), call, write)
         try admission.validate(&write)
         if view.get(call.key) != nil { throw Status.alreadyExists(call.gvr, call.name) }
         try behavior.allocate(&write, reader: reader, view: view)
@@ -92,7 +93,7 @@ extension ResourceStore {
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
         outcome.object["metadata", "managedFields"] = owners(after: call, from: nil, to: object)?.tree
         outcome.isCreated = true
-        let charge = try charge(write, view)
+        let charge = try quotaCharge(write, view)
         if call.isDryRun {
             outcome.object["metadata", "resourceVersion"] = nil
             return .answer(outcome, admission.annotations)
@@ -113,7 +114,7 @@ extension ResourceStore {
         return [.modRevision(of: key, is: view.get(key)?.modRevision ?? .zero)]
     }
 
-    func refuse(_ errors: [FieldError], _ call: WriteCall, _ write: WriteRequest) throws(StatusError) {
+    func throwIfInvalid(_ errors: [FieldError], _ call: WriteCall, _ write: WriteRequest) throws(StatusError) {
         if errors.isEmpty { return }
         let isEvent = write.kind.group == EventConversion.group
         let kind = isEvent ? GroupVersionKind("", "v1", write.kind.kind) : write.kind

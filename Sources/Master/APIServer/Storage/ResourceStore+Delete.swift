@@ -39,12 +39,12 @@ extension ResourceStore {
             grace: behavior.graceSeconds(stored, requested: removal.gracePeriodSeconds),
             defaultPropagation: behavior.defaultPropagation,
             now: write.now)
-        var plan = plan(call, decision, kv, write, behavior, view)
+        var plan = planDecision(call, decision, kv, write, behavior, view)
         plan.annotations = admission.annotations
         return plan
     }
 
-    private func plan(
+    private func planDecision(
         _ call: WriteCall, _ decision: RemovalDecision, _ kv: KeyValue, _ write: WriteRequest,
         _ behavior: any KindBehavior, _ view: KVView
     ) -> WritePlan {
@@ -67,7 +67,7 @@ extension ResourceStore {
 
     /// The number of concurrent deletions in a collection: enough to batch Raft writes, few enough not to starve other
     /// writers.
-    static let deletionsAtOnce = 64
+    static let concurrentDeletionsMax = 64
 
     /// Deletes all objects that match; those already gone are skipped. Answers with the objects that it found.
     func deleteCollection(
@@ -77,41 +77,42 @@ extension ResourceStore {
         var scan = ListScan(read.view, call.resource, call.namespace, query.filter)
         scan.limit = query.limit
         scan.after = query.continueToken?.after ?? []
-        let isJudgedConverted = call.resource.custom?.traits.webhook != nil && query.filter.judgesContent
-        let found = isJudgedConverted ? try await ConvertedList(scan, converter, schema).result : try scan.run()
-        let calls = found.objects.map { object -> WriteCall in
-            var one = call
-            one.name = object.name
-            one.namespace = call.resource.isNamespaced ? object.namespace : nil
-            one.consultation = Consultation()
-            return one
+        let filtersAfterConversion = call.resource.custom?.traits.webhook != nil && query.filter.dependsOnContent
+        let page = filtersAfterConversion ? try await ConvertedList(scan, converter, schema).result : try scan.run()
+        let calls = page.objects.map { object -> WriteCall in
+            var objectCall = call
+            objectCall.name = object.name
+            objectCall.namespace = call.resource.isNamespaced ? object.namespace : nil
+            objectCall.consultation = Consultation()
+            return objectCall
         }
         if var error = await deleteAll(calls, removal) {
             // The other objects of the collection can still be deleted.
             error.isUnexecuted = false
             throw error
         }
-        return (found, read.view.revision)
+        return (page, read.view.revision)
     }
 
     /// Deletes the objects concurrently. After the first error it starts no more deletions, and returns that error.
     private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> StatusError? {
         await withTaskGroup(of: StatusError?.self) { group in
-            var rest = calls[...]
-            for call in rest.prefix(Self.deletionsAtOnce) { group.addTask { await refusal(of: call, removal) } }
-            rest = rest.dropFirst(Self.deletionsAtOnce)
+            var pending = calls[...]
+            for call in pending.prefix(Self.concurrentDeletionsMax) { group.addTask { await deleteIfPresent(call, removal) } }
+            pending = pending.dropFirst(Self.concurrentDeletionsMax)
             var failure: StatusError?
             while let outcome = await group.next() {
                 failure = failure ?? outcome
-                if failure == nil, !Task.isCancelled, let call = rest.popFirst() {
-                    group.addTask { await refusal(of: call, removal) }
+                if failure == nil, !Task.isCancelled, let call = pending.popFirst() {
+                    group.addTask { await deleteIfPresent(call, removal) }
                 }
             }
-            return failure ?? (rest.isEmpty ? nil : Status.timeout("the client went away before all was deleted"))
+            return failure ?? (pending.isEmpty ? nil : Status.timeout("the client disconnected before all objects were deleted"))
         }
     }
 
-    private func refusal(of call: WriteCall, _ removal: Removal) async -> StatusError? {
+    /// Returns the error of a failed deletion; nil on success, or if the object is already gone.
+    private func deleteIfPresent(_ call: WriteCall, _ removal: Removal) async -> StatusError? {
         do throws(StatusError) {
             _ = try await delete(call, removal)
             return nil

@@ -10,6 +10,7 @@ extension ResourceStore {
     ) throws(StatusError) -> WritePlan {
         let reader = reader(view)
         let pod = reader.get(.pods, namespace: deletion.namespace, name: deletion.name)
+        // A pod that is missing or needs no disruption condition is deleted without consulting a budget.
         guard let pod, !PodEviction.needsNoMark(pod) else { return try planDelete(deletion, removal, view) }
         let budgets = reader.list(.podDisruptionBudgets, namespace: deletion.namespace)
         let budget = try EvictionBudget.judge(pod, budgets, now: now)

@@ -28,7 +28,7 @@ extension ResourceStore {
                 parent = reader.get(call.gvr, namespace: call.namespace, name: call.name)
                 if parent == nil { throw Status.notFound(call.gvr, call.name) }
             }
-            let (posted, notes) = try admitted(call, .create, object, view)
+            let (posted, notes) = try admitPosted(call, .create, object, view)
             guard
                 let answer = try policy.reviews.create(
                     call.attributes, posted, parent: parent, reader: reader, now: call.consultation.now(now))
@@ -50,14 +50,14 @@ extension ResourceStore {
             guard let kv = view.get(call.key),
                 let pod = StoredObject(kv.value, revision: kv.modRevision)?.tree(call.resource)
             else { throw Status.notFound(call.gvr, call.name) }
-            let (posted, notes) = try admitted(call, .create, binding, view)
+            let (posted, notes) = try admitPosted(call, .create, binding, view)
             let node = reader(view).get(.nodes, namespace: nil, name: posted["target", "name"]?.string ?? "")
             let bound = try PodBinding.bound(pod, by: posted, node: node, now: now)
             var plan = try planUpdate(call, old: pod, kv: kv, bound, view)
             plan.annotations += notes.annotations
             return plan
         }
-        if !call.isDryRun { journal.note(.bind, outcome.object, call) }
+        if !call.isDryRun { journal.record(.bind, outcome.object, call) }
         return WriteOutcome(object: Status.created(), isCreated: true)
     }
 
@@ -72,10 +72,10 @@ extension ResourceStore {
         var deletion = call
         deletion.subresource = ""
         deletion.isDryRun = removal.isDryRun
-        let (one, options, now) = (deletion, removal, now())
+        let (deleteCall, deleteOptions, now) = (deletion, removal, now())
         _ = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
-            let notes = try admitted(call, .create, eviction, view).notes
-            var plan = try planEviction(one, options, view, now: now)
+            let notes = try admitPosted(call, .create, eviction, view).notes
+            var plan = try planEviction(deleteCall, deleteOptions, view, now: now)
             plan.annotations += notes.annotations
             return plan
         }

@@ -12,37 +12,37 @@ extension ResourceStore {
     ) async throws(StatusError) -> WriteOutcome {
         if call.subresource == "scale" {
             let scale = try decoder.check(raw.tree, as: Scale.kind, doubled: raw.doubled)
-            try Self.checkNamed(scale.object, call)
+            try Self.requireMatchingName(scale.object, call)
             return try await updateScale(call) { (_) throws(StatusError) in scale.object }
         }
         let decoded = try decoder.check(raw.tree, as: call.resource.kind, doubled: raw.doubled)
-        try Self.checkNamed(decoded.object, call)
-        var noted = call
-        noted.warnings += decoded.warnings
-        return try await update(noted) { (_) throws(StatusError) in decoded.object }
+        try Self.requireMatchingName(decoded.object, call)
+        var callWithWarnings = call
+        callWithWarnings.warnings += decoded.warnings
+        return try await update(callWithWarnings) { (_) throws(StatusError) in decoded.object }
     }
 
     /// Applies a patch to the stored object, again for each attempt.
     func patch(
-        _ given: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
+        _ original: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
     ) async throws(StatusError)
         -> WriteOutcome
     {
         if type == .apply { throw Status.unsupportedPatchType() }
-        if type == .strategic && given.resource.custom != nil { throw Refusals.noStrategicPatch }
-        var call = given
+        if type == .strategic && original.resource.custom != nil { throw Refusals.noStrategicPatch }
+        var call = original
         if call.subresource == "scale" {
-            return try await updateScale(call) { (current) throws(StatusError) in
-                try Self.patched(current, type, patch, Scale.kind, decoder).object
+            return try await updateScale(call) { (currentScale) throws(StatusError) in
+                try Self.patched(currentScale, type, patch, Scale.kind, decoder).object
             }
         }
         let kind = call.resource.kind
         call.warnings += try await patchWarnings(call, type, patch, decoder)
-        let target = call
+        let finalCall = call
         return try await update(call) { (stored) throws(StatusError) in
-            guard let stored else { throw Status.notFound(target.gvr, target.name) }
+            guard let stored else { throw Status.notFound(finalCall.gvr, finalCall.name) }
             let object = try Self.patched(stored, type, patch, kind, decoder).object
-            try Self.checkNamed(object, target)
+            try Self.requireMatchingName(object, finalCall)
             return object
         }
     }
@@ -54,26 +54,26 @@ extension ResourceStore {
     )
         async throws(StatusError) -> [String]
     {
-        guard decoder.validation == .warn, let stored = try await latest(call) else { return [] }
+        guard decoder.validation == .warn, let stored = try await currentObject(call) else { return [] }
         return try Self.patched(stored, type, patch, call.resource.kind, decoder).warnings
     }
 
-    private func latest(_ call: WriteCall) async throws(StatusError) -> JSON? {
+    private func currentObject(_ call: WriteCall) async throws(StatusError) -> JSON? {
         if call.resource.custom == nil { return reader().get(call.gvr, namespace: call.namespace, name: call.name) }
         let view = store.view()
-        try await prepare(call, view)
+        try await convertStoredObject(call, view)
         guard let kv = view.get(call.key) else { return nil }
-        return try current(kv, call)
+        return try storedObject(kv, call)
     }
 
     private static func patched(
         _ stored: JSON, _ type: PatchType, _ patch: JSON, _ kind: GroupVersionKind, _ decoder: BodyDecoder
     ) throws(StatusError) -> BodyDecoder.Decoded {
-        var unknown: [String] = []
-        let made = try apply(type, patch, to: stored, kind, decoder, &unknown)
+        var patchProblems: [String] = []
+        let result = try apply(type, patch, to: stored, kind, decoder, &patchProblems)
         var decoder = decoder
-        decoder.problems = unknown + decoder.problems
-        return try decodePatched(decoder.sortingFreeForm(made, kind, unlessSameAs: stored), kind, decoder)
+        decoder.problems = patchProblems + decoder.problems
+        return try decodePatched(decoder.sortingFreeForm(result, kind, unlessSameAs: stored), kind, decoder)
     }
 
     private static func apply(
@@ -98,21 +98,21 @@ extension ResourceStore {
         do { return try decoder.check(patched, as: kind) } catch {
             guard error.code == 400 else { throw error }
             let marker = "cannot be handled as a \(kind.kind): "
-            let message = error.message.range(after: marker) ?? error.message
+            let message = error.message.suffix(after: marker) ?? error.message
             throw Status.patchInvalid(sortedMembers(patched), message)
         }
     }
 
     /// The tree with its members sorted by name, except inside the metadata, as upstream's patch library writes it.
-    private static func sortedMembers(_ tree: JSON) -> JSON {
-        guard let metadata = tree["metadata"] else { return tree.sorted }
-        var sorted = tree.sorted
+    private static func sortedMembers(_ json: JSON) -> JSON {
+        guard let metadata = json["metadata"] else { return json.sorted }
+        var sorted = json.sorted
         sorted["metadata"] = metadata
         return sorted
     }
 
     /// Throws unless the object has the name and namespace of the request's URL.
-    private static func checkNamed(_ object: JSON, _ call: WriteCall) throws(StatusError) {
+    private static func requireMatchingName(_ object: JSON, _ call: WriteCall) throws(StatusError) {
         try checkName(object, call)
         if object.name.isEmpty {
             throw Status.badRequest(
@@ -138,13 +138,13 @@ extension ResourceStore {
 
 extension String {
     /// The text after the first occurrence of `marker`.
-    fileprivate func range(after marker: String) -> String? {
+    fileprivate func suffix(after marker: String) -> String? {
         let text = Array(utf8)
-        let sought = Array(marker.utf8)
-        guard text.count >= sought.count else { return nil }
-        for start in 0...(text.count - sought.count)
-        where text[start] == sought[0] && text[start..<(start + sought.count)].elementsEqual(sought) {
-            return String(decoding: text[(start + sought.count)...], as: UTF8.self)
+        let needle = Array(marker.utf8)
+        guard text.count >= needle.count else { return nil }
+        for start in 0...(text.count - needle.count)
+        where text[start] == needle[0] && text[start..<(start + needle.count)].elementsEqual(needle) {
+            return String(decoding: text[(start + needle.count)...], as: UTF8.self)
         }
         return nil
     }

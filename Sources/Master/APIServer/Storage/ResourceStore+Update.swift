@@ -11,10 +11,10 @@ typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> JS
 
 extension ResourceStore {
     /// Replaces the object (or a subresource of it) with the result of `transform`.
-    func update(_ given: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome {
-        let call = await leased(given)
+    func update(_ original: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome {
+        let call = await withEventLease(original)
         return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
-            guard let kv = view.get(call.key), let old = try current(kv, call) else {
+            guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planUpsert(call, transform, view)
             }
             return try planUpdate(call, old: old, kv: kv, try transform(old), view)
@@ -38,47 +38,52 @@ extension ResourceStore {
         return try planUpsertCreate(call, object, view)
     }
 
+    /// Plans the update of `old`, which is stored as `kv`, to `newObject`: preconditions, admission, validation and
+    /// quota.
     func planUpdate(
-        _ asked: WriteCall, old: JSON, kv: KeyValue, _ made: JSON, _ view: KVView
+        _ originalCall: WriteCall, old: JSON, kv: KeyValue, _ newObject: JSON, _ view: KVView
     )
         throws(StatusError) -> WritePlan
     {
-        let (call, given) = try defined(asked, made, view)
+        let (call, requested) = try adaptedToDefinition(originalCall, newObject, view)
         let behavior = behavior(call)
-        try checkLock(call, old: old, given, behavior)
-        let (object, doubled) = OwnerReferences.unique(given, verb: call.attributes.verb)
+        try checkPreconditions(call, old: old, requested, behavior)
+        let (object, duplicateWarnings) = OwnerReferences.unique(requested, verb: call.attributes.verb)
         let reader = reader(view)
         var write = WriteRequest(
             operation: .update, attributes: call.attributes, kind: call.resource.kind,
             object: Self.keepingSystemFields(object, of: old), old: old,
             isDryRun: call.isDryRun, now: call.consultation.now(now))
         write.fieldManager = call.fieldManager
-        write.warnings = call.warnings + doubled
+        write.warnings = call.warnings + duplicateWarnings
         // A binding or an eviction skips the kind's update rules. The server itself builds the new object, and changes
         // fields that no client may change.
-        let isOurs = ["binding", "eviction"].contains(call.subresource)
-        if !isOurs { behavior.prepareForUpdate(&write, subresource: call.subresource) }
+        let isServerBuilt = ["binding", "eviction"].contains(call.subresource)
+        if !isServerBuilt { behavior.prepareForUpdate(&write, subresource: call.subresource) }
         var admission = admission(call, .update, view)
-        if try admission.admit(&write), !isOurs {
+        // If admission has changed the object, the system fields and the kind's rules are applied again.
+        if try admission.admit(&write), !isServerBuilt {
             write.object = Self.keepingSystemFields(write.object, of: old)
             behavior.prepareForUpdate(&write, subresource: call.subresource)
         }
-        if !isOurs {
-            try refuse(
+        if !isServerBuilt {
+            try throwIfInvalid(
                 behavior.validateUpdate(write, subresource: call.subresource) + Self.finalizerErrors(write), call, write
             )
         }
         try admission.validate(&write)
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
-        let owners = owners(after: call, from: old, to: given)
-        let charge = try charge(write, view)
+        let owners = owners(after: call, from: old, to: requested)
+        let charge = try quotaCharge(write, view)
         var plan = planSave(call, old: old, kv: kv, write, owners, behavior, view)
         plan.charge = charge
         plan.annotations = admission.annotations
         return plan
     }
 
+    /// Plans how an admitted update is stored: as a put, as no write if nothing has changed, or as a delete if it
+    /// removes the last finalizer of an object that is being deleted.
     private func planSave(
         _ call: WriteCall, old: JSON, kv: KeyValue, _ write: WriteRequest, _ owners: ManagedFields?,
         _ behavior: any KindBehavior, _ view: KVView
@@ -91,7 +96,7 @@ extension ResourceStore {
             return .answer(outcome)
         }
         let guards: [Compare] = [.modRevision(of: call.key, is: kv.modRevision)] + write.guards
-        if old.isBeingDeleted && Removal.isFree(object) && Removal.graceIsOver(object) {
+        if old.isBeingDeleted && Removal.hasNoFinalizers(object) && Removal.isGracePeriodOver(object) {
             outcome.isRemoved = true
             return WritePlan(
                 txn: Txn(
@@ -115,7 +120,7 @@ extension ResourceStore {
 extension ResourceStore {
     /// Enforces optimistic concurrency: throws if the new object's UID or resourceVersion differs from the stored
     /// object's, or if the kind requires a resourceVersion and none is given.
-    private func checkLock(_ call: WriteCall, old: JSON, _ new: JSON, _ behavior: any KindBehavior) throws(StatusError)
+    private func checkPreconditions(_ call: WriteCall, old: JSON, _ new: JSON, _ behavior: any KindBehavior) throws(StatusError)
     {
         let uid = new.uid
         if !uid.isEmpty && uid != old.uid {
@@ -139,8 +144,8 @@ extension ResourceStore {
     }
 
     /// Restores the fields that no client may change.
-    static func keepingSystemFields(_ given: JSON, of old: JSON) -> JSON {
-        var object = given
+    static func keepingSystemFields(_ requested: JSON, of old: JSON) -> JSON {
+        var object = requested
         for key in [
             "name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"
         ] {

@@ -15,28 +15,29 @@ struct UnconvertedObject: Sendable {
 }
 
 extension ResourceStore {
-    private func isConverted(_ call: WriteCall) -> Bool { call.resource.custom?.traits.webhook != nil }
+    private func hasConversionWebhook(_ call: WriteCall) -> Bool { call.resource.custom?.traits.webhook != nil }
 
     /// Converts the object that a plan over `view` will read. Does nothing for kinds without a webhook.
-    func prepare(_ call: WriteCall?, _ view: KVView) async throws(StatusError) {
-        guard let call, isConverted(call), let item = item(call, view) else { return }
+    func convertStoredObject(_ call: WriteCall?, _ view: KVView) async throws(StatusError) {
+        guard let call, hasConversionWebhook(call), let item = storedItem(call, view) else { return }
         _ = try await converter.convert([item], to: call.resource, schema, view)
     }
 
-    private func item(_ call: WriteCall, _ view: KVView) -> StoredItem? {
+    private func storedItem(_ call: WriteCall, _ view: KVView) -> StoredItem? {
         view.get(call.key).flatMap { kv in
             StoredObject(kv.value, revision: kv.modRevision).map { StoredItem(key: call.key, stored: $0) }
         }
     }
 
-    /// The stored object in the version of the write; nil if it is unreadable. Throws if `prepare` did not convert it.
-    func current(_ kv: KeyValue, _ call: WriteCall) throws(StatusError) -> JSON? {
+    /// The stored object in the version of the write; nil if it is unreadable. Throws if `convertStoredObject` did not
+    /// convert it.
+    func storedObject(_ kv: KeyValue, _ call: WriteCall) throws(StatusError) -> JSON? {
         if kv.isEncrypted { throw Refusals.unreadable(kv, store.opener) }
         guard let stored = StoredObject(kv.value, revision: kv.modRevision) else { return nil }
-        guard let found = converter.known(StoredItem(key: kv.key, stored: stored), as: call.resource) else {
+        guard let converted = converter.cached(StoredItem(key: kv.key, stored: stored), as: call.resource) else {
             throw Self.needsConversion
         }
-        return found.tree(call.resource)
+        return converted.tree(call.resource)
     }
 
     /// Thrown by a plan that lacks a conversion.
@@ -45,10 +46,10 @@ extension ResourceStore {
 
     /// Returns the call, changed to the API version in which its object is stored. This avoids a conversion webhook.
     func inStoredVersion(_ call: WriteCall, _ view: KVView) -> WriteCall {
-        guard isConverted(call), let kv = view.get(call.key) else { return call }
-        var same = call
-        same.resource = storedVersion(of: kv, call.resource, view)
-        return same
+        guard hasConversionWebhook(call), let kv = view.get(call.key) else { return call }
+        var storedCall = call
+        storedCall.resource = storedVersion(of: kv, call.resource, view)
+        return storedCall
     }
 
     /// The version in which an object is stored, if a webhook converts the kind; otherwise the given one.
@@ -78,35 +79,35 @@ extension ResourceStore {
     }
 
     /// The plan with its new object converted to the stored version of the kind.
-    func converted(_ plan: WritePlan, _ view: KVView) async throws(StatusError) -> WritePlan {
-        guard let rest = plan.unconverted, var txn = plan.txn, let traits = rest.call.resource.custom?.traits else {
+    func inStorageVersion(_ plan: WritePlan, _ view: KVView) async throws(StatusError) -> WritePlan {
+        guard let pending = plan.unconverted, var txn = plan.txn, let traits = pending.call.resource.custom?.traits else {
             return plan
         }
-        let name = GroupVersionResource(rest.call.gvr.group, traits.storageVersion, rest.call.gvr.resource)
+        let name = GroupVersionResource(pending.call.gvr.group, traits.storageVersion, pending.call.gvr.resource)
         guard let storage = catalogue.resource(name, in: view) else { throw Status.unknownResource() }
-        let objects = try await converter.convert([rest.object], to: storage, view)
+        let objects = try await converter.convert([pending.object], to: storage, view)
         let value = StoredObject.encode(objects.first ?? .null, version: traits.storageVersion)
-        if let unchanged = rest.unchanged, unchanged.value == value, txn.success.count == 1 {
+        if let unchanged = pending.unchanged, unchanged.value == value, txn.success.count == 1 {
             return .answer(unchanged.outcome)
         }
         txn.success = txn.success.map { op in
-            guard case .put(var request) = op, request.key == rest.call.key else { return op }
+            guard case .put(var request) = op, request.key == pending.call.key else { return op }
             request.value = value
             return .put(request)
         }
-        var ready = plan
-        ready.txn = txn
-        ready.unconverted = nil
-        return ready
+        var convertedPlan = plan
+        convertedPlan.txn = txn
+        convertedPlan.unconverted = nil
+        return convertedPlan
     }
 
     /// The object of an answer, in the version of the client's request.
-    func shown(_ outcome: WriteOutcome, _ call: WriteCall) async throws(StatusError) -> WriteOutcome {
-        guard isConverted(call), outcome.object.kind == call.resource.kind.kind,
+    func inRequestedVersion(_ outcome: WriteOutcome, _ call: WriteCall) async throws(StatusError) -> WriteOutcome {
+        guard hasConversionWebhook(call), outcome.object.kind == call.resource.kind.kind,
             outcome.object.apiVersion != call.resource.kind.apiVersion
         else { return outcome }
-        var shown = outcome
-        shown.object = try await converter.convert([outcome.object], to: call.resource, store.view()).first ?? .null
-        return shown
+        var result = outcome
+        result.object = try await converter.convert([outcome.object], to: call.resource, store.view()).first ?? .null
+        return result
     }
 }

@@ -13,11 +13,12 @@ import Raft
 
 /// The objects of all kinds over the replicated store.
 package struct ResourceStore: Sendable {
+    /// The maximum number of times that one write is planned and proposed.
     static let attemptsMax = 24
 
     /// A write is retried after a conflict only within this time from its start. An older write may have been delayed
     /// by a leader change while its client wrote again through another master, and must not overwrite that newer write.
-    let replansWithin: Duration
+    let conflictRetryWindow: Duration
     /// The time limit for all webhooks of one write.
     let webhookTimeMax: Duration
     package let store: any ReplicatedStore
@@ -27,9 +28,12 @@ package struct ResourceStore: Sendable {
     let trees: TreeCache
     /// Tracks the revision at which an RBAC object last changed. Compiled RBAC rules are cached until it changes.
     let roles = ChangeStamp(prefix: "/registry/rbac.authorization.k8s.io/")
+    /// The pods of each node and the objects that they reference, for the Node authorizer.
     let pods = PodIndex()
     let eventLease = EventLease()
+    /// Checks writes against ResourceQuotas, counting the writes that are in flight.
     let quotas = QuotaLedger()
+    /// The admission webhooks and policies in the store.
     let admissions = LiveAdmissionRegistry()
     /// Calls admission webhooks; nil if this server cannot call any.
     let webhooks: WebhookCaller?
@@ -39,14 +43,14 @@ package struct ResourceStore: Sendable {
 
     init(
         store: any ReplicatedStore, catalogue: LiveCatalogue, policy: Policy,
-        replansWithin: Duration, webhookTimeMax: Duration, webhooks: WebhookCaller? = nil,
+        conflictRetryWindow: Duration, webhookTimeMax: Duration, webhooks: WebhookCaller? = nil,
         conversions: WebhookClient? = nil, journal: PodJournal = PodJournal(),
         now: @escaping @Sendable () -> Double = { Timestamp.nowSeconds() }
     ) {
         self.store = store
         self.catalogue = catalogue
         self.policy = policy
-        self.replansWithin = replansWithin
+        self.conflictRetryWindow = conflictRetryWindow
         self.webhookTimeMax = webhookTimeMax
         self.webhooks = webhooks
         self.now = now
@@ -70,13 +74,14 @@ package struct ResourceStore: Sendable {
     }
 
     /// The call with a lease if it writes an Event, so that the Event expires.
-    func leased(_ call: WriteCall) async -> WriteCall {
+    func withEventLease(_ call: WriteCall) async -> WriteCall {
         guard call.gvr.stored == GroupVersionResource("", "", "events"), !call.isDryRun else { return call }
         var leased = call
         leased.lease = await eventLease.lease(store, now: now())
         return leased
     }
 
+    /// The kind's own rules for preparing, validating and deleting objects (upstream's "strategy").
     func behavior(_ call: WriteCall) -> any KindBehavior {
         if let custom = call.resource.custom { return CustomResourceKind(resource: call.resource, custom: custom) }
         return policy.kinds.behavior(call.resource.resource)
@@ -84,16 +89,16 @@ package struct ResourceStore: Sendable {
 
     /// Adapts a custom resource and its call to the CRD as stored in `view`, because the CRD may have changed since the
     /// request was decoded. Returns built-in kinds unchanged.
-    func defined(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
+    func adaptedToDefinition(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
         guard let custom = call.resource.custom else { return (call, object) }
-        let stored = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
-        if stored == custom.traits.revision { return (call, object) }
-        guard let resource = catalogue.resource(call.gvr, in: view), let now = resource.custom else {
+        let storedRevision = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
+        if storedRevision == custom.traits.revision { return (call, object) }
+        guard let resource = catalogue.resource(call.gvr, in: view), let currentKind = resource.custom else {
             throw Status.unknownResource()
         }
         var current = call
         current.resource = resource
-        return (current, now.converted(object))
+        return (current, currentKind.converted(object))
     }
 }
 
@@ -107,12 +112,12 @@ package struct WriteCall: Sendable {
     package var subresource = ""
     var isDryRun = false
     /// Whether the write was started together with others, so that they share a Raft round.
-    var isGathered = false
+    var isBatched = false
     var fieldManager = ""
     /// The subresource to record in `managedFields`, if it differs from `subresource`.
     var fieldSubresource: String?
     /// The object's `managedFields`, if an apply has computed them.
-    var managed: ManagedFields?
+    var appliedManagedFields: ManagedFields?
     /// The leader's term that the write depends on. If its Raft log entry is appended in another term, the write has no
     /// effect.
     var fence: Term?
@@ -168,24 +173,25 @@ extension ResourceStore {
     ) async throws(StatusError) -> WriteOutcome {
         var view = store.view()
         let began = ContinuousClock.now
-        // The time spent waiting for webhooks, which does not count against `replansWithin`.
-        var asked = Duration.zero
+        // The time spent waiting for webhooks, which does not count against `conflictRetryWindow`.
+        var webhookTime = Duration.zero
         for _ in 0..<Self.attemptsMax {
-            let decided = try await converted(try await decide(view, consultation, call, &asked, plan), view)
-            audit(decided)
-            guard let txn = decided.txn else { return decided.outcome }
+            let planned = try await makePlan(view, consultation, call, &webhookTime, plan)
+            let finalPlan = try await inStorageVersion(planned, view)
+            recordAuditAnnotations(finalPlan)
+            guard let txn = finalPlan.txn else { return finalPlan.outcome }
             // Lets the other writes of the group make their plans, so that all proposals come together.
-            if call?.isGathered == true { await Task.yield() }
+            if call?.isBatched == true { await Task.yield() }
             consultation.times.propose()
-            guard let result = try await propose(txn, decided.charge, fence) else {
+            guard let result = try await propose(txn, finalPlan.charge, fence) else {
                 view = store.view()
                 continue
             }
             if result.succeeded {
                 consultation.times.commit(result.revision)
-                return decided.outcome.stamped(result.revision)
+                return finalPlan.outcome.stamped(result.revision)
             }
-            guard !Task.isCancelled, .now - began - asked < replansWithin else {
+            guard !Task.isCancelled, .now - began - webhookTime < conflictRetryWindow else {
                 throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
             }
             view = store.view()
@@ -199,8 +205,8 @@ extension ResourceStore {
 
     /// Proposes the plan. Returns nil if the write had to wait for others that use the same quota, and must be planned
     /// again.
-    private func propose(_ given: Txn, _ charge: QuotaCharge?, _ fence: Term?) async throws(StatusError) -> TxnResult? {
-        let txn = try await store.sealed(given)
+    private func propose(_ plainTxn: Txn, _ charge: QuotaCharge?, _ fence: Term?) async throws(StatusError) -> TxnResult? {
+        let txn = try await store.sealed(plainTxn)
         guard let charge else { return try await propose(txn, fence) }
         var isConfirmed = false
         while true {
@@ -230,16 +236,17 @@ extension ResourceStore {
     }
 
     /// Runs `plan` until it returns a plan or a final error. `plan` is synchronous: to call a webhook, it records the
-    /// call in `consultation` and throws. This function then makes the recorded calls, adds their duration to `asked`
-    /// and runs `plan` again. Any other error is final only after a ReadIndex has confirmed the state that caused it.
-    private func decide(
-        _ given: KVView, _ consultation: Consultation, _ call: WriteCall?, _ asked: inout Duration,
+    /// call in `consultation` and throws. This function then makes the recorded calls, adds their duration to
+    /// `webhookTime` and runs `plan` again. Any other error is final only after a ReadIndex has confirmed the state
+    /// that caused it.
+    private func makePlan(
+        _ initialView: KVView, _ consultation: Consultation, _ call: WriteCall?, _ webhookTime: inout Duration,
         _ plan: (KVView) throws(StatusError) -> WritePlan
     ) async throws(StatusError) -> WritePlan {
-        var view = given
+        var view = initialView
         var isConfirmed = false
         while true {
-            try await prepare(call, view)
+            try await convertStoredObject(call, view)
             do {
                 return try await policy.access.consulted(by: consultation.access) { () throws(StatusError) in
                     // Discards the webhook calls of the previous attempt, because this attempt may need different ones.
@@ -255,7 +262,7 @@ extension ResourceStore {
                     if confirmed.revision == view.revision { throw error }
                     (view, isConfirmed) = (confirmed, true)
                 } else {
-                    asked += try await ask(questions, consultation, view, after: asked)
+                    webhookTime += try await callWebhooks(questions, consultation, view, after: webhookTime)
                     (view, isConfirmed) = (store.view(), false)
                 }
             }

@@ -4,6 +4,8 @@ import API
 import Objects
 
 struct WriteOptions {
+    private static let managerBytesMax = 128
+
     let verb: String
 
     private var kind: GroupVersionKind {
@@ -12,27 +14,27 @@ struct WriteOptions {
         return GroupVersionKind("meta.k8s.io", "v1", name)
     }
 
-    private func refuse(_ reason: String, _ message: String, _ field: String) -> StatusError {
+    private func invalidOption(_ reason: String, _ message: String, _ field: String) -> StatusError {
         Status.invalid(kind, "", [StatusCause(reason: reason, message: message, field: field)])
     }
 
     func isDryRun(_ values: [String]) throws(StatusError) -> Bool {
         if values.isEmpty { return false }
         if values.allSatisfy({ $0 == "All" }) { return true }
-        let shown = values.map { Go.quote($0) }.joined(separator: ",")
-        throw refuse("FieldValueNotSupported", "Unsupported value: [\(shown)]: supported values: \"All\"", "dryRun")
+        let quoted = values.map { Go.quote($0) }.joined(separator: ",")
+        throw invalidOption("FieldValueNotSupported", "Unsupported value: [\(quoted)]: supported values: \"All\"", "dryRun")
     }
 
     /// Rejects the `force` option, which only an apply may use.
     func checkForce(_ value: String?) throws(StatusError) {
         if value == nil { return }
-        throw refuse("FieldValueForbidden", "Forbidden: may not be specified for non-apply patch", "force")
+        throw invalidOption("FieldValueForbidden", "Forbidden: may not be specified for non-apply patch", "force")
     }
 
     func fieldManager(_ value: String?) throws(StatusError) -> String {
         guard let value else { return "" }
-        if value.utf8.count > 128 {
-            throw refuse("FieldValueTooLong", "Too long: may not be more than 128 bytes", "fieldManager")
+        if value.utf8.count > Self.managerBytesMax {
+            throw invalidOption("FieldValueTooLong", "Too long: may not be more than 128 bytes", "fieldManager")
         }
         var causes: [StatusCause] = []
         var offset = 0
@@ -57,20 +59,21 @@ struct WriteOptions {
         }
     }
 
-    func managerIsMissing() -> StatusError {
-        refuse("FieldValueRequired", "Required value: is required for apply patch", "fieldManager")
+    func missingManagerError() -> StatusError {
+        invalidOption("FieldValueRequired", "Required value: is required for apply patch", "fieldManager")
     }
 
-    /// The default field manager: the name of the client program.
+    /// The default field manager: the name of the client program, which is the printable ASCII of its User-Agent before
+    /// the first `/`.
     static func manager(userAgent: String?) -> String {
         let program = (userAgent ?? "").utf8.prefix { $0 != UInt8(ascii: "/") }.filter { $0 >= 0x20 && $0 < 0x7f }
-        return program.isEmpty ? "unknown" : String(decoding: program.prefix(128), as: UTF8.self)
+        return program.isEmpty ? "unknown" : String(decoding: program.prefix(managerBytesMax), as: UTF8.self)
     }
 
     func fieldValidation(_ value: String?) throws(StatusError) -> FieldValidation {
         guard let value, !value.isEmpty else { return .warn }
-        if let found = FieldValidation(rawValue: value) { return found }
-        throw refuse(
+        if let validation = FieldValidation(rawValue: value) { return validation }
+        throw invalidOption(
             "FieldValueNotSupported",
             "Unsupported value: \(Go.quote(value)): supported values: \"\", \"Ignore\", \"Strict\", \"Warn\"",
             "fieldValidation")

@@ -20,38 +20,38 @@ final class Watcher {
     let sink: any WatchSink
     let deadline: NIODeadline?
     /// Every event up to this revision was sent or did not match.
-    var seen: Revision
+    var processedRevision: Revision
     var nextBookmark: NIODeadline
     /// The watcher's own subscription to the store, if it started before the hub's oldest event.
-    var ownFeed: WatchID?
+    var catchUpWatch: WatchID?
     /// Converts the objects of events first, when the watched version needs that.
     var conversion: WatchConversion?
 
     init(_ subscription: WatchSubscription, _ sink: any WatchSink, now: NIODeadline) {
         self.subscription = subscription
         self.sink = sink
-        seen = subscription.after
+        processedRevision = subscription.after
         deadline = subscription.timeoutSeconds.map { now + .seconds(Int64($0)) }
         // The first bookmark comes soon, so that a quiet watch is resumable from the start.
         nextBookmark = now
     }
 
     /// Passes an event to the sink. Returns false if the sink is closed or full.
-    func take(_ event: FeedEvent) -> Bool {
-        guard event.revision > seen else { return true }
+    func receive(_ event: FeedEvent) -> Bool {
+        guard event.revision > processedRevision else { return true }
         let object = event.current ?? event.previous
         if let namespace = subscription.namespace, object?.namespace != namespace { return true }
         if let conversion {
-            if let object, !subscription.filter.places.matches(object) { return true }
-            return conversion.take(event)
+            if let object, !subscription.filter.nameAndNamespaceOnly.matches(object) { return true }
+            return conversion.enqueue(event)
         }
-        return pass(event)
+        return deliverIfMatching(event)
     }
 
     /// Applies the watcher's filter to the event and delivers it if it matches. Returns false if the sink accepts no
     /// more.
-    func pass(_ event: FeedEvent) -> Bool {
-        guard let (type, object) = event.seen(subscription.filter) else { return true }
+    func deliverIfMatching(_ event: FeedEvent) -> Bool {
+        guard let (type, object) = event.filtered(by: subscription.filter) else { return true }
         return sink.deliver(type, object, event)
     }
 }
@@ -69,12 +69,13 @@ final class ResourceHub {
     let isNamespaced: Bool
     /// Identifies the state of a custom resource's CRD. When it changes, watches end, and clients restart them.
     let edition: String?
-    /// Events after this revision are all in `events`.
-    private(set) var floor: Revision = .zero
+    /// Events after this revision are all in `recent`.
+    private(set) var historyStart: Revision = .zero
     private var recent: [FeedEvent] = []
     private var recentBytes = 0
     var watchers = WatcherTable()
-    var ownFeeds: [WatcherID: Watcher] = [:]
+    /// The watchers that began before `historyStart`, and still read from their own subscription to the store.
+    var catchingUp: [WatcherID: Watcher] = [:]
 
     init(_ schema: ResourceSchema) {
         resource = schema.resource.stored
@@ -86,57 +87,59 @@ final class ResourceHub {
     func reset(at revision: Revision) {
         recent = []
         recentBytes = 0
-        floor = revision
+        historyStart = revision
     }
 
     /// Sends a watcher the retained events that it has not seen, and then adds it. A watcher whose sink closes is not
     /// added.
     func add(_ id: WatcherID, _ watcher: Watcher) {
         let node = watcher.subscription.filter.onlyNode
-        for event in events(after: watcher.seen) {
+        for event in events(after: watcher.processedRevision) {
             if let node, event.current?.nodeName != node, event.previous?.nodeName != node { continue }
-            defer { event.settle() }
-            guard watcher.take(event) else { return }
+            defer { event.dropCaches() }
+            guard watcher.receive(event) else { return }
         }
         watchers.add(id, watcher)
     }
 
-    func remember(_ event: FeedEvent) {
+    /// Retains an event. Old events are dropped in bulk, once the history has twice its limit.
+    func record(_ event: FeedEvent) {
         let (eventsMax, bytesMax) = (eventsMax, bytesMax)
         recent.append(event)
         recentBytes += event.storedBytes
         guard recent.count >= 2 * eventsMax || recentBytes >= 2 * bytesMax else { return }
-        var cut = max(0, recent.count - eventsMax)
-        var left = recent[cut...].reduce(0) { $0 + $1.storedBytes }
-        while left > bytesMax, cut < recent.count {
-            left -= recent[cut].storedBytes
-            cut += 1
+        var dropCount = max(0, recent.count - eventsMax)
+        var keptBytes = recent[dropCount...].reduce(0) { $0 + $1.storedBytes }
+        while keptBytes > bytesMax, dropCount < recent.count {
+            keptBytes -= recent[dropCount].storedBytes
+            dropCount += 1
         }
-        guard cut > 0 else { return }
-        let last = recent[cut - 1].revision
-        recent.removeFirst(cut)
+        guard dropCount > 0 else { return }
+        let last = recent[dropCount - 1].revision
+        recent.removeFirst(dropCount)
         // All events of one revision are kept or dropped together.
-        let torn = recent.prefix { $0.revision == last }.count
-        recent.removeFirst(torn)
+        let sameRevisionCount = recent.prefix { $0.revision == last }.count
+        recent.removeFirst(sameRevisionCount)
         recentBytes = recent.reduce(0) { $0 + $1.storedBytes }
-        floor = last
+        historyStart = last
     }
 
     func removeWatchers() -> [Watcher] {
-        let all = Array(watchers.all.values) + Array(ownFeeds.values)
+        let all = Array(watchers.all.values) + Array(catchingUp.values)
         watchers = WatcherTable()
-        ownFeeds = [:]
+        catchingUp = [:]
         return all
     }
 
     /// Removes the watches of clients; those of this process stay.
-    func removeOutsideWatchers() -> [Watcher] {
-        let all = Array(watchers.all.values) + Array(ownFeeds.values)
+    func removeClientWatchers() -> [Watcher] {
+        let all = Array(watchers.all.values) + Array(catchingUp.values)
         for (id, watcher) in watchers.all where !watcher.subscription.isInProcess { watchers.remove(id) }
-        ownFeeds = ownFeeds.filter(\.value.subscription.isInProcess)
+        catchingUp = catchingUp.filter(\.value.subscription.isInProcess)
         return all.filter { !$0.subscription.isInProcess }
     }
 
+    /// The retained events after `revision`, found by binary search.
     func events(after revision: Revision) -> ArraySlice<FeedEvent> {
         var low = 0
         var high = recent.count
@@ -158,26 +161,26 @@ struct FeedState {
     /// Whether the feed is receiving the store's changes without a gap.
     var isFollowing = false
     var ticker: RepeatedTask?
-    private(set) var hubs: [String: ResourceHub] = [:]
-    private var byResource: [GroupVersionResource: ResourceHub] = [:]
+    private(set) var hubsByPrefix: [String: ResourceHub] = [:]
+    private var hubsByResource: [GroupVersionResource: ResourceHub] = [:]
 
     init(_ resources: [ResourceSchema]) { _ = serve(resources) }
 
     /// Keeps a hub for each of these resources; returns the hubs of resources that are no longer served.
     mutating func serve(_ resources: [ResourceSchema]) -> [ResourceHub] {
-        var known = byResource
-        byResource = [:]
-        for schema in resources where schema.verbs.contains("watch") && byResource[schema.resource.stored] == nil {
+        var oldHubs = hubsByResource
+        hubsByResource = [:]
+        for schema in resources where schema.verbs.contains("watch") && hubsByResource[schema.resource.stored] == nil {
             let name = schema.resource.stored
-            if let hub = known[name], hub.edition == schema.custom?.traits.edition {
-                byResource[name] = hub
-                known[name] = nil
+            if let hub = oldHubs[name], hub.edition == schema.custom?.traits.edition {
+                hubsByResource[name] = hub
+                oldHubs[name] = nil
             } else {
-                byResource[name] = newHub(schema)
+                hubsByResource[name] = newHub(schema)
             }
         }
-        hubs = Dictionary(byResource.values.map { ($0.prefix, $0) }, uniquingKeysWith: { first, _ in first })
-        return Array(known.values)
+        hubsByPrefix = Dictionary(hubsByResource.values.map { ($0.prefix, $0) }, uniquingKeysWith: { first, _ in first })
+        return Array(oldHubs.values)
     }
 
     /// Creates a hub whose history begins at the current revision.
@@ -190,22 +193,22 @@ struct FeedState {
     mutating func reset(at start: Revision) {
         revision = start
         isFollowing = follower != nil
-        for hub in hubs.values { hub.reset(at: start) }
+        for hub in hubsByPrefix.values { hub.reset(at: start) }
     }
 
-    func hub(_ resource: GroupVersionResource) -> ResourceHub? { byResource[resource] }
+    func hub(_ resource: GroupVersionResource) -> ResourceHub? { hubsByResource[resource] }
 
     /// The hub of `/registry/<group>/<plural>/...`.
     func hub(of key: Key) -> ResourceHub? {
         var slashes = 0
         for (i, byte) in key.bytes.enumerated() where byte == UInt8(ascii: "/") {
             slashes += 1
-            if slashes == 4 { return hubs[String(decoding: key.bytes[...i], as: UTF8.self)] }
+            if slashes == 4 { return hubsByPrefix[String(decoding: key.bytes[...i], as: UTF8.self)] }
         }
         return nil
     }
 
     func removeAllWatchers() -> [Watcher] {
-        hubs.values.flatMap { $0.removeWatchers() }
+        hubsByPrefix.values.flatMap { $0.removeWatchers() }
     }
 }

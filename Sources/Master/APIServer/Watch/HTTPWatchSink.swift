@@ -12,13 +12,13 @@ final class HTTPWatchSink: WatchSink {
     private let exchange: Exchange
     private let resource: ResourceSchema
     private let backlogBytesMax: Int
-    private let backlog: BacklogShare
+    private let backlog: BacklogCharge
     private let batch: ResponseBatch
     private let events: MetricTally
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
-    /// The form of this watch's events.
-    private let form: FeedEvent.EncodingKey
+    /// The cache key for this watch's encoding of an event. `deliver` fills in `type` and `includesColumns`.
+    private let encodingKey: FeedEvent.EncodingKey
     private let sentColumns = Atomic<Bool>(false)
     private let isEnded = Atomic<Bool>(false)
 
@@ -29,9 +29,9 @@ final class HTTPWatchSink: WatchSink {
         self.exchange = exchange
         self.resource = resource
         self.backlogBytesMax = backlogBytesMax
-        backlog = BacklogShare(exchange.answers, exchange.attributes.user)
+        backlog = BacklogCharge(exchange.responseBudget, exchange.attributes.user)
         isProtobuf = WatchFrame.isUsed(exchange.representation, resource, exchange.schema)
-        form = FeedEvent.EncodingKey(
+        encodingKey = FeedEvent.EncodingKey(
             type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
             rows: exchange.rows, includesColumns: false)
         self.batch = batch
@@ -51,31 +51,31 @@ final class HTTPWatchSink: WatchSink {
         let response = exchange.response
         var rest = objects
         while response.isWritable, let object = rest.popFirst() {
-            response.write(encode(.added, object, includesColumns: takesColumns(), revision: nil))
-            object.settle()
+            response.write(encode(.added, object, includesColumns: claimColumnDefinitions(), revision: nil))
+            object.dropCaches()
         }
         if rest.isEmpty { return done() }
-        let waiting = NIOLoopBound(rest, eventLoop: response.eventLoop)
+        let unsent = NIOLoopBound(rest, eventLoop: response.eventLoop)
         response.onWritable {
-            if !response.isFinished { self.sendInitial(waiting.value, then: done) }
+            if !response.isFinished { self.sendInitial(unsent.value, then: done) }
         }
     }
 
     /// Returns true for the first event of a Table watch, which must include the column definitions; false afterwards.
-    private func takesColumns() -> Bool {
+    private func claimColumnDefinitions() -> Bool {
         guard case .table = exchange.representation.form else { return false }
         return !sentColumns.exchange(true, ordering: .relaxed)
     }
 
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool {
         if isEnded.load(ordering: .relaxed) { return false }
-        guard exchange.response.pendingBytes <= backlogBytesMax, hasShare() else {
+        guard exchange.response.pendingBytes <= backlogBytesMax, chargeBacklog() else {
             end()
             exchange.response.reset()
             return false
         }
-        let columns = takesColumns()
-        var key = form
+        let columns = claimColumnDefinitions()
+        var key = encodingKey
         (key.type, key.includesColumns) = (type, columns)
         let bytes = event.bytes(key) { encode(type, object, includesColumns: columns, revision: event.revision) }
         exchange.response.write(bytes, batch: batch)
@@ -83,13 +83,13 @@ final class HTTPWatchSink: WatchSink {
         return true
     }
 
-    /// Whether the account's share allows the bytes that this client has not read.
-    private func hasShare() -> Bool {
+    /// Charges the bytes that this client has not read to its account. Returns false if the account's share is used up.
+    private func chargeBacklog() -> Bool {
         let response = exchange.response
-        switch backlog.take(response.pendingBytes) {
-        case .enough: return true
-        case .tooMuch: return false
-        case .more:
+        switch backlog.charge(response.pendingBytes) {
+        case .sufficient: return true
+        case .overBudget: return false
+        case .raised:
             response.onWritable { [backlog] in backlog.releaseAll() }
             // Releases the charge if the response ended meanwhile, since no later callback would release it.
             if response.isFinished { backlog.releaseAll() }
@@ -97,6 +97,8 @@ final class HTTPWatchSink: WatchSink {
         }
     }
 
+    /// Encodes one event. `revision`, if given, replaces the object's resourceVersion: a deleted object must show the
+    /// revision of its deletion.
     private func encode(
         _ type: WatchEventType, _ object: FeedObject, includesColumns: Bool, revision: Revision?
     )
@@ -106,9 +108,9 @@ final class HTTPWatchSink: WatchSink {
             if let body = StoredProtobuf(resource, in: exchange.schema)?.object(object.stored, revision: revision) {
                 return WatchFrame.bytes(type.rawValue, envelope: body)
             }
-            var tree = object.tree(resource)
-            if let revision { tree["metadata", "resourceVersion"] = .string("\(revision)") }
-            return WatchFrame.bytes(type.rawValue, tree, exchange.schema)
+            var json = object.tree(resource)
+            if let revision { json["metadata", "resourceVersion"] = .string("\(revision)") }
+            return WatchFrame.bytes(type.rawValue, json, exchange.schema)
         }
         var buffer = ByteBuffer()
         buffer.reserveCapacity(object.stored.textBytes + 256)
@@ -117,9 +119,9 @@ final class HTTPWatchSink: WatchSink {
         buffer.writeStaticString("\",\"object\":")
         switch exchange.representation.form {
         case .object where !resource.isServedAsStored(object.stored):
-            var tree = object.tree(resource)
-            if let revision { tree["metadata", "resourceVersion"] = .string("\(revision)") }
-            buffer.writeBytes(tree.serialized())
+            var json = object.tree(resource)
+            if let revision { json["metadata", "resourceVersion"] = .string("\(revision)") }
+            buffer.writeBytes(json.serialized())
         case .object: object.stored.writeObject(resource.kind, into: &buffer, revision: revision)
         case .metadata(let version), .metadataList(let version):
             buffer.writeKind("PartialObjectMetadata", "meta.k8s.io/\(version)")
@@ -127,10 +129,10 @@ final class HTTPWatchSink: WatchSink {
             object.stored.writeMetadata(into: &buffer, revision: revision)
             buffer.writeStaticString("}")
         case .table(let version):
-            var tree = object.tree(resource)
-            if let revision { tree["metadata", "resourceVersion"] = .string("\(revision)") }
+            var json = object.tree(resource)
+            if let revision { json["metadata", "resourceVersion"] = .string("\(revision)") }
             let table = exchange.renderer.table(
-                [tree], resource, version, ["resourceVersion": .string(tree.resourceVersion)], exchange.rows,
+                [json], resource, version, ["resourceVersion": .string(json.resourceVersion)], exchange.rows,
                 includesColumns: includesColumns)
             buffer.writeBytes(table.serialized())
         }
@@ -153,7 +155,7 @@ final class HTTPWatchSink: WatchSink {
         case .table(let version):
             object = exchange.renderer.table(
                 [object], resource, version, ["resourceVersion": .string("\(revision)")], exchange.rows,
-                includesColumns: takesColumns())
+                includesColumns: claimColumnDefinitions())
         }
         write("BOOKMARK", object)
     }

@@ -20,9 +20,9 @@ final class StreamWatchSink: WatchSink {
         case .added: return yield(.added(object.tree(resource)))
         case .modified: return yield(.modified(object.tree(resource)))
         case .deleted:
-            var tree = object.tree(resource)
-            tree["metadata", "resourceVersion"] = .string("\(event.revision)")
-            return yield(.deleted(tree))
+            var json = object.tree(resource)
+            json["metadata", "resourceVersion"] = .string("\(event.revision)")
+            return yield(.deleted(json))
         }
     }
 

@@ -10,7 +10,7 @@ final class WatchConversion {
     /// resourceVersion.
     static let waitingMax = 10_000
     /// The maximum number of events that are converted together.
-    static let partMax = 500
+    static let batchMax = 500
 
     private let resource: ResourceSchema
     private let filter: ObjectFilter
@@ -22,12 +22,12 @@ final class WatchConversion {
     private var isRunning = false
     private var isEnded = false
     /// Receives the converted events, and returns false when it accepts no more.
-    private let pass: (FeedEvent) -> Bool
+    private let deliver: (FeedEvent) -> Bool
     private let fail: (StatusError) -> Void
 
     init(
         _ subscription: WatchSubscription, _ objects: ResourceStore, _ eventLoop: any EventLoop,
-        pass: @escaping (FeedEvent) -> Bool, fail: @escaping (StatusError) -> Void
+        deliver: @escaping (FeedEvent) -> Bool, fail: @escaping (StatusError) -> Void
     ) {
         resource = subscription.resource
         filter = subscription.filter
@@ -35,7 +35,7 @@ final class WatchConversion {
         catalogue = objects.catalogue
         store = objects.store
         self.eventLoop = eventLoop
-        self.pass = pass
+        self.deliver = deliver
         self.fail = fail
     }
 
@@ -43,20 +43,20 @@ final class WatchConversion {
     var isIdle: Bool { waiting.isEmpty && !isRunning }
 
     /// Takes the next event; false when too many wait or the watch is over.
-    func take(_ event: FeedEvent) -> Bool {
+    func enqueue(_ event: FeedEvent) -> Bool {
         if isEnded || waiting.count >= Self.waitingMax { return false }
         waiting.append(event)
-        run()
+        convertNextBatch()
         return true
     }
 
-    private func run() {
+    private func convertNextBatch() {
         guard !isRunning, !isEnded, !waiting.isEmpty else { return }
-        let part = Array(waiting.prefix(Self.partMax))
-        waiting.removeFirst(part.count)
-        let items = part.flatMap(objects).map { StoredItem(key: key($0), stored: $0.stored) }
+        let batch = Array(waiting.prefix(Self.batchMax))
+        waiting.removeFirst(batch.count)
+        let items = batch.flatMap(objectsToConvert).map { StoredItem(key: key($0), stored: $0.stored) }
         isRunning = true
-        let state = NIOLoopBound((self, part), eventLoop: eventLoop)
+        let state = NIOLoopBound((conversion: self, batch: batch), eventLoop: eventLoop)
         let (converter, resource, schema, view) = (converter, resource, catalogue.current.schema, store.view())
         Task { [eventLoop] in
             let outcome: Result<[StoredObject], StatusError>
@@ -65,14 +65,14 @@ final class WatchConversion {
             } catch {
                 outcome = .failure(error)
             }
-            eventLoop.execute { state.value.0.finish(state.value.1, outcome) }
+            eventLoop.execute { state.value.conversion.finish(state.value.batch, outcome) }
         }
     }
 
     /// The objects of an event that need conversion. The previous object is needed only for a deletion, or if the
     /// filter depends on content.
-    private func objects(_ event: FeedEvent) -> [FeedObject] {
-        if filter.judgesContent { return [event.current, event.previous].compactMap { $0 } }
+    private func objectsToConvert(_ event: FeedEvent) -> [FeedObject] {
+        if filter.dependsOnContent { return [event.current, event.previous].compactMap { $0 } }
         return [event.current ?? event.previous].compactMap { $0 }
     }
 
@@ -81,7 +81,7 @@ final class WatchConversion {
             resource.resource, namespace: resource.isNamespaced ? object.namespace : nil, name: object.name)
     }
 
-    private func finish(_ part: [FeedEvent], _ outcome: Result<[StoredObject], StatusError>) {
+    private func finish(_ batch: [FeedEvent], _ outcome: Result<[StoredObject], StatusError>) {
         isRunning = false
         switch outcome {
         case .failure(let error):
@@ -89,23 +89,23 @@ final class WatchConversion {
             fail(error)
         case .success(let converted):
             var rest = converted[...]
-            for event in part {
-                let known = objects(event)
-                let shown = known.compactMap { object in
+            for event in batch {
+                let originals = objectsToConvert(event)
+                let convertedObjects = originals.compactMap { object in
                     rest.popFirst().map {
                         FeedObject(stored: $0, namespace: object.namespace, name: object.name)
                     }
                 }
+                let isPreviousConverted = event.previous != nil && (event.current == nil || originals.count > 1)
                 let change = FeedEvent(
-                    revision: event.revision, current: event.current == nil ? nil : shown.first,
-                    previous: event.previous == nil
-                        ? nil : event.current == nil || known.count > 1 ? shown.last : event.previous)
-                if !pass(change) {
+                    revision: event.revision, current: event.current == nil ? nil : convertedObjects.first,
+                    previous: isPreviousConverted ? convertedObjects.last : event.previous)
+                if !deliver(change) {
                     isEnded = true
                     return
                 }
             }
-            run()
+            convertNextBatch()
         }
     }
 }

@@ -58,9 +58,9 @@ final class WatchFeed: Sendable {
     /// Begins to follow the store.
     func start() {
         let follower = StoreFollower(store, prefix: "/registry/", on: eventLoop) { notification in
-            // `.began` already arrives on the event loop; other news comes from the replica's thread.
-            if case .began = notification { return self.take(notification) }
-            self.eventLoop.execute { self.take(notification) }
+            // `.began` already arrives on the event loop; other notifications come from the replica's thread.
+            if case .began = notification { return self.handle(notification) }
+            self.eventLoop.execute { self.handle(notification) }
         }
         eventLoop.execute {
             self.state.value.follower = follower
@@ -84,7 +84,7 @@ final class WatchFeed: Sendable {
     /// Ends the watches of clients, which resume them on another connection.
     func dismissClients() {
         eventLoop.execute {
-            for hub in self.state.value.hubs.values { self.end(hub.removeOutsideWatchers()) }
+            for hub in self.state.value.hubsByPrefix.values { self.end(hub.removeClientWatchers()) }
         }
     }
 
@@ -95,7 +95,7 @@ final class WatchFeed: Sendable {
         }
     }
 
-    private func take(_ notification: StoreFollower.Notification) {
+    private func handle(_ notification: StoreFollower.Notification) {
         switch notification {
         case .changed(let revision, let events):
             for event in events { publish(event) }
@@ -119,36 +119,35 @@ final class WatchFeed: Sendable {
 
     private func end(_ watchers: [Watcher]) {
         for watcher in watchers {
-            if let id = watcher.ownFeed { store.cancel(id) }
+            if let id = watcher.catchUpWatch { store.cancel(id) }
             watcher.sink.finish()
         }
     }
 
     private func publish(_ stored: KVEvent) {
-        guard let found = state.value.hub(of: stored.current.key) else { return }
-        let hub = found
+        guard let hub = state.value.hub(of: stored.current.key) else { return }
         let event = store.opened(stored)
         if event.isEncrypted {
             // The event cannot be decrypted, and must not be skipped silently. So all watches of the resource end. A
-            // client that resumes from before the event gets an error in `takeOwn`.
+            // client that resumes from before the event gets an error in `handleCatchUpDelivery`.
             hub.reset(at: event.current.modRevision)
             return end(hub.removeWatchers())
         }
         guard let change = FeedEvent(event, resourcePrefixCount: hub.prefix.utf8.count, isNamespaced: hub.isNamespaced)
         else { return }
-        hub.remember(change)
+        hub.record(change)
         for id in hub.watchers.publish(change) { remove(id, from: hub) }
-        change.settle()
+        change.dropCaches()
     }
 
     private func remove(_ id: WatcherID, from hub: ResourceHub) {
         guard let watcher = hub.watchers.remove(id) else { return }
-        if let feed = watcher.ownFeed { store.cancel(feed) }
+        if let watchID = watcher.catchUpWatch { store.cancel(watchID) }
     }
 
     /// Watches and watchers, for metrics.
     func counts() -> EventLoopFuture<[(resource: GroupVersionResource, watchers: Int)]> {
-        eventLoop.submit { self.state.value.hubs.values.map { ($0.resource, $0.watchers.all.count) } }
+        eventLoop.submit { self.state.value.hubsByPrefix.values.map { ($0.resource, $0.watchers.all.count) } }
     }
 }
 
@@ -157,19 +156,19 @@ extension WatchFeed {
     /// Adds a watcher, and returns the ID to pass to `leave`.
     func join(_ subscription: WatchSubscription, _ sink: any WatchSink) -> WatcherID {
         let id = WatcherID.next()
-        eventLoop.execute { self.admit(id, subscription, sink) }
+        eventLoop.execute { self.addWatcher(id, subscription, sink) }
         return id
     }
 
     func leave(_ id: WatcherID, _ resource: GroupVersionResource) {
         eventLoop.execute {
             guard let hub = self.state.value.hub(resource) else { return }
-            if let own = hub.ownFeeds.removeValue(forKey: id) { if let feed = own.ownFeed { self.store.cancel(feed) } }
+            if let watcher = hub.catchingUp.removeValue(forKey: id) { if let watchID = watcher.catchUpWatch { self.store.cancel(watchID) } }
             self.remove(id, from: hub)
         }
     }
 
-    private func admit(_ id: WatcherID, _ subscription: WatchSubscription, _ sink: any WatchSink) {
+    private func addWatcher(_ id: WatcherID, _ subscription: WatchSubscription, _ sink: any WatchSink) {
         guard state.value.isFollowing else { return sink.finish() }
         guard let hub = state.value.hub(subscription.resource.resource.stored) else {
             // The resource was removed while the request was on its way here; the client learns that when it watches
@@ -178,19 +177,19 @@ extension WatchFeed {
         }
         let watcher = Watcher(subscription, sink, now: NIODeadline.now())
         if let objects = subscription.converting, subscription.resource.custom?.traits.webhook != nil {
-            watcher.conversion = conversion(id, watcher, objects)
+            watcher.conversion = makeConversion(id, watcher, objects)
         }
-        guard subscription.after >= hub.floor else {
+        guard subscription.after >= hub.historyStart else {
             catchUp(id, watcher, hub)
             return
         }
         hub.add(id, watcher)
     }
 
-    private func conversion(_ id: WatcherID, _ watcher: Watcher, _ objects: ResourceStore) -> WatchConversion {
+    private func makeConversion(_ id: WatcherID, _ watcher: Watcher, _ objects: ResourceStore) -> WatchConversion {
         let resource = watcher.subscription.resource.resource.stored
         return WatchConversion(watcher.subscription, objects, eventLoop) { [weak watcher] event in
-            if watcher?.pass(event) == true { return true }
+            if watcher?.deliverIfMatching(event) == true { return true }
             self.leave(id, resource)
             return false
         } fail: { [weak watcher] error in
@@ -202,52 +201,52 @@ extension WatchFeed {
     /// Serves a watch that begins before the hub's retained events. The watcher gets its own subscription to the store
     /// until it has reached those events.
     private func catchUp(_ id: WatcherID, _ watcher: Watcher, _ hub: ResourceHub) {
-        hub.ownFeeds[id] = watcher
+        hub.catchingUp[id] = watcher
         let resource = hub.resource
         let subscription = watcher.subscription
         let prefix = StoreKey.prefix(resource, namespace: subscription.namespace)
         let name = subscription.namespace != nil || !hub.isNamespaced ? subscription.filter.onlyName : nil
         let range = name.map { KeyRange.only(Key(prefix + $0)) } ?? .prefix(Key(prefix))
-        watcher.ownFeed = store.watch(range, after: subscription.after) { delivery in
-            self.eventLoop.execute { self.takeOwn(id, resource, delivery) }
+        watcher.catchUpWatch = store.watch(range, after: subscription.after) { delivery in
+            self.eventLoop.execute { self.handleCatchUpDelivery(id, resource, delivery) }
         }
     }
 
-    private func takeOwn(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
-        guard let hub = state.value.hub(resource), let watcher = hub.ownFeeds[id] else { return }
+    private func handleCatchUpDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
+        guard let hub = state.value.hub(resource), let watcher = hub.catchingUp[id] else { return }
         switch delivery {
         case .events(let revision, let events):
             for event in events.map({ store.opened($0) }) {
                 if event.isEncrypted {
                     let record = event.previous.flatMap { $0.isEncrypted ? $0 : nil } ?? event.current
                     watcher.sink.fail(Refusals.unreadable(record, store.opener))
-                    return endOwn(id, hub)
+                    return endCatchUp(id, hub)
                 }
                 guard
                     let change = FeedEvent(
                         event, resourcePrefixCount: hub.prefix.utf8.count, isNamespaced: hub.isNamespaced)
                 else { continue }
-                if !watcher.take(change) { return endOwn(id, hub) }
+                if !watcher.receive(change) { return endCatchUp(id, hub) }
             }
-            watcher.seen = max(watcher.seen, revision)
-        case .progress(let revision): watcher.seen = max(watcher.seen, revision)
+            watcher.processedRevision = max(watcher.processedRevision, revision)
+        case .progress(let revision): watcher.processedRevision = max(watcher.processedRevision, revision)
         case .compacted(let oldest):
             watcher.sink.fail(Status.expired(requested: "\(watcher.subscription.after)", oldest: "\(oldest)"))
-            endOwn(id, hub)
+            endCatchUp(id, hub)
         case .tooMany, .reset, .ended:
             watcher.sink.finish()
-            endOwn(id, hub)
+            endCatchUp(id, hub)
         }
         // Moves the watcher to the shared hub as soon as it has caught up, because its own subscription duplicates the
         // work.
-        guard hub.ownFeeds[id] != nil, watcher.seen >= hub.floor else { return }
-        endOwn(id, hub)
-        watcher.ownFeed = nil
+        guard hub.catchingUp[id] != nil, watcher.processedRevision >= hub.historyStart else { return }
+        endCatchUp(id, hub)
+        watcher.catchUpWatch = nil
         hub.add(id, watcher)
     }
 
-    private func endOwn(_ id: WatcherID, _ hub: ResourceHub) {
-        if let feed = hub.ownFeeds.removeValue(forKey: id)?.ownFeed { store.cancel(feed) }
+    private func endCatchUp(_ id: WatcherID, _ hub: ResourceHub) {
+        if let watchID = hub.catchingUp.removeValue(forKey: id)?.catchUpWatch { store.cancel(watchID) }
     }
 }
 
@@ -265,36 +264,37 @@ extension WatchFeed {
         let revision = state.value.revision
         guard let requested = state.value.requestedBookmark, revision >= requested else { return }
         state.value.requestedBookmark = nil
-        for hub in state.value.hubs.values {
+        for hub in state.value.hubsByPrefix.values {
             for watcher in hub.watchers.all.values where watcher.subscription.isInProcess {
                 bookmark(watcher, revision)
             }
-            for watcher in hub.ownFeeds.values where watcher.subscription.isInProcess {
-                bookmark(watcher, watcher.seen)
+            for watcher in hub.catchingUp.values where watcher.subscription.isInProcess {
+                bookmark(watcher, watcher.processedRevision)
             }
         }
     }
 
     private func bookmark(_ watcher: Watcher, _ revision: Revision) {
         guard watcher.subscription.wantsBookmarks, watcher.conversion?.isIdle != false else { return }
-        watcher.sink.bookmark(max(revision, watcher.seen))
+        watcher.sink.bookmark(max(revision, watcher.processedRevision))
         watcher.nextBookmark = NIODeadline.now() + .seconds(Self.bookmarkSeconds)
     }
 
     private func tick() {
         let now = NIODeadline.now()
         let revision = state.value.revision
-        for hub in state.value.hubs.values {
-            for (id, watcher) in hub.watchers.all where !keepsOn(watcher, now, revision) { remove(id, from: hub) }
-            for (id, watcher) in hub.ownFeeds where !keepsOn(watcher, now, watcher.seen) { endOwn(id, hub) }
+        for hub in state.value.hubsByPrefix.values {
+            for (id, watcher) in hub.watchers.all where !tickWatcher(watcher, now, revision) { remove(id, from: hub) }
+            for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) { endCatchUp(id, hub) }
         }
     }
 
-    private func keepsOn(_ watcher: Watcher, _ now: NIODeadline, _ revision: Revision) -> Bool {
-        let ends = watcher.deadline.map { now >= $0 } ?? false
-        let isDue = ends || now >= watcher.nextBookmark
+    /// Sends a bookmark if one is due, and ends the watch at its deadline. Returns whether the watch continues.
+    private func tickWatcher(_ watcher: Watcher, _ now: NIODeadline, _ revision: Revision) -> Bool {
+        let hasTimedOut = watcher.deadline.map { now >= $0 } ?? false
+        let isDue = hasTimedOut || now >= watcher.nextBookmark
         if isDue { bookmark(watcher, revision) }
-        if ends { watcher.sink.finish() }
-        return !ends
+        if hasTimedOut { watcher.sink.finish() }
+        return !hasTimedOut
     }
 }

@@ -33,6 +33,7 @@ package enum WatchFrame {
     }
 
     private static func frame(_ type: String, _ object: UnsafeRawBufferPointer) -> ByteBuffer {
+        // `RawExtension.raw` is field 1; `WatchEvent` has `type` in field 1 and `object` in field 2.
         var raw = ProtobufWriter(capacity: object.count + 16)
         raw.byteArray(1, object)
         var event = ProtobufWriter(capacity: object.count + 48)

@@ -38,15 +38,15 @@ struct WatcherTable {
     /// Delivers a change to each watcher that may want it. Returns the watchers whose sinks accept no more.
     func publish(_ change: FeedEvent) -> [WatcherID] {
         guard let object = change.current ?? change.previous else { return [] }
-        var gone: [WatcherID] = []
-        func hand(to interest: Interest) {
-            for (id, watcher) in byInterest[interest] ?? [:] where !watcher.take(change) { gone.append(id) }
+        var closed: [WatcherID] = []
+        func deliver(to interest: Interest) {
+            for (id, watcher) in byInterest[interest] ?? [:] where !watcher.receive(change) { closed.append(id) }
         }
-        hand(to: .anything)
-        hand(to: .name(object.name))
-        guard nodeWatcherCount > 0 else { return gone }
-        hand(to: .node(object.nodeName))
-        if let before = change.previous?.nodeName, before != object.nodeName { hand(to: .node(before)) }
-        return gone
+        deliver(to: .anything)
+        deliver(to: .name(object.name))
+        guard nodeWatcherCount > 0 else { return closed }
+        deliver(to: .node(object.nodeName))
+        if let previousNode = change.previous?.nodeName, previousNode != object.nodeName { deliver(to: .node(previousNode)) }
+        return closed
     }
 }

@@ -6,16 +6,16 @@ import KVCore
 import NetHTTP
 import Synchronization
 
-final class LateServices: ServiceResolver {
-    private let found = Mutex<(any ServiceResolver)?>(nil)
+final class LateBoundServiceResolver: ServiceResolver {
+    private let resolver = Mutex<(any ServiceResolver)?>(nil)
 
     /// Sets the resolver. While it is nil, no Service can be reached.
-    func use(_ services: (any ServiceResolver)?) { found.withLock { $0 = services } }
+    func bind(to services: (any ServiceResolver)?) { resolver.withLock { $0 = services } }
 
     func endpoint(
         namespace: String, name: String, port: Int, view: KVView
     ) throws(StatusError) -> HTTPEndpoint {
-        guard let services = found.withLock({ $0 }) else {
+        guard let services = resolver.withLock({ $0 }) else {
             throw Status.serviceUnavailable("this server cannot reach Services now")
         }
         return try services.endpoint(namespace: namespace, name: name, port: port, view: view)

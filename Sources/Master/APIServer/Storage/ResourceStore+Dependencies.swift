@@ -7,9 +7,9 @@ import Objects
 
 extension ResourceStore {
     /// How long a create waits for the objects that it needs; as long as kube-apiserver waits for a ServiceAccount.
-    static let needsWaitedFor = Duration.seconds(2)
+    static let dependencyTimeout = Duration.seconds(2)
 
-    func waitForNeeds(_ call: WriteCall, _ object: JSON) async {
+    func waitForDependencies(_ call: WriteCall, _ object: JSON) async {
         let write = WriteRequest(
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: now())
@@ -21,11 +21,11 @@ extension ResourceStore {
         guard let key = policy.admission.awaited(write, reader: reader(view)),
             view.get(StoreKey.object(.namespaces, namespace: nil, name: call.attributes.namespace)) != nil
         else { return }
-        await change(of: key, after: view.revision, within: Self.needsWaitedFor)
+        await waitForChange(of: key, after: view.revision, within: Self.dependencyTimeout)
     }
 
     /// Returns with the first change of a key, when the store ends the watch, or after `limit`.
-    private func change(of key: Key, after revision: Revision, within limit: Duration) async {
+    private func waitForChange(of key: Key, after revision: Revision, within limit: Duration) async {
         let (changes, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let watch = store.watch(KeyRange(key), after: revision) { delivery in
             if case .progress = delivery { return }

@@ -2,12 +2,12 @@
 // have no description; custom resources have those of their CRD.
 import API
 
-enum FieldTexts {
+enum FieldDescriptions {
     static let apiVersion = "APIVersion defines the version of the schema that this object follows."
     static let kind = "Kind names the type of this object. It cannot be changed."
     static let metadata = "Standard object's metadata: name, labels, owners and what the server records."
 
-    static func text(_ definition: TypeSchema, _ field: String) -> String? {
+    static func description(_ definition: TypeSchema, _ field: String) -> String? {
         if definition.goName == "ObjectMeta" { return objectMeta[field] }
         switch field {
         case "apiVersion" where definition.field("metadata") != nil: return apiVersion

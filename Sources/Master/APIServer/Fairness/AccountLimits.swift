@@ -5,7 +5,7 @@ import API
 import NetHTTP
 import Objects
 
-package struct Shares: Sendable {
+package struct AccountLimits: Sendable {
     /// Slots for concurrent reads and writes. A request holds its slot until the client has read the response.
     let reads: FairBudget
     let writes: FairBudget
@@ -13,7 +13,7 @@ package struct Shares: Sendable {
     /// Bytes of large responses that clients have not read yet.
     let answers: FairBudget
     /// Denied requests that wait for a ReadIndex to confirm the denial, by client address.
-    package let doubtful: FairBudget
+    package let pendingDenials: FairBudget
 
     /// A response up to this size is not charged to `answers`.
     static let smallAnswerBytes = 64 << 10
@@ -23,10 +23,11 @@ package struct Shares: Sendable {
         self.writes = FairBudget(limit: writes)
         self.watchers = FairBudget(limit: watchers)
         answers = FairBudget(limit: answerBytes, alwaysOne: true)
-        doubtful = FairBudget(limit: reads)
+        pendingDenials = FairBudget(limit: reads)
     }
 
-    package static let refusal = Status.tooManyRequests(
+    /// The 429 response for a request that exceeds a limit.
+    package static let tooManyRequests = Status.tooManyRequests(
         "Too many requests, please try again later.", retryAfterSeconds: 1)
 }
 

@@ -3,7 +3,7 @@
 import NIOCore
 import Synchronization
 
-package final class RenewalGathering: Sendable {
+package final class LeaseRenewalBatcher: Sendable {
     /// The longest delay of a renewal.
     package static let interval = TimeAmount.milliseconds(50)
 
