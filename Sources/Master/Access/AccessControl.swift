@@ -1,5 +1,5 @@
 // The entry point for authentication, impersonation and authorization of requests. The checks are synchronous. If one
-// needs a webhook's response, `consulted` fetches it and repeats the check.
+// needs a webhook's response, `runWithWebhooks` fetches it and repeats the check.
 import API
 import Objects
 
@@ -14,28 +14,31 @@ package struct AccessControl: Sendable {
         impersonation = Impersonation(authorizer: authorizer)
     }
 
-    package var asksWebhooks: Bool { authorizer.chain?.asksWebhooks ?? false }
+    package var hasWebhooks: Bool { authorizer.chain?.hasWebhooks ?? false }
 
     package func identify(
         _ credentials: Credentials, reader: any ObjectReader
     ) throws(StatusError) -> Identification {
-        var owner = try authenticator.identify(credentials, reader: reader)
+        var identification = try authenticator.identify(credentials, reader: reader)
         // Take the user's UID from the certificate, unless a front proxy supplies the user in headers.
-        if let shown = credentials.certificate, !shown.userIDs.isEmpty, credentials.proxy == nil {
-            guard shown.userIDs.count == 1, !shown.userIDs[0].isEmpty else { throw Status.unauthorized() }
-            owner.user.uid = shown.userIDs[0]
+        if let certificate = credentials.certificate, !certificate.userIDs.isEmpty, credentials.proxy == nil {
+            guard certificate.userIDs.count == 1, !certificate.userIDs[0].isEmpty else { throw Status.unauthorized() }
+            identification.user.uid = certificate.userIDs[0]
         }
-        return owner
+        return identification
     }
 
+    /// The user that the `Impersonate-*` headers name, or `caller` if there are none. Throws if that is not permitted.
     package func impersonate(
         _ caller: UserInfo, _ credentials: Credentials, for request: RequestAttributes?, reader: any ObjectReader
     ) throws(StatusError) -> UserInfo {
         try impersonation.user(caller, credentials.impersonation, for: request, reader: reader)
     }
 
-    package func refresh(_ credentials: Credentials, _ done: @escaping @Sendable () -> Void) {
-        authenticator.refresh(credentials, done)
+    /// Fetches the OpenID Connect keys that the bearer token needs, if any. `done` is called when `identify` is worth
+    /// trying again.
+    package func refreshIssuerKeys(_ credentials: Credentials, _ done: @escaping @Sendable () -> Void) {
+        authenticator.refreshIssuerKeys(credentials, done)
     }
 
     package func authorize(_ attributes: RequestAttributes, reader: any ObjectReader) -> AuthorizationDecision {
@@ -51,27 +54,27 @@ package struct AccessControl: Sendable {
 extension AccessControl {
     /// Runs `work`, which makes authorization checks, and repeats it until all webhook responses that it needs are
     /// available.
-    package func consulted<Value: Sendable>(
-        by consultation: AccessConsultation, _ work: () throws(StatusError) -> Value
+    package func runWithWebhooks<Value: Sendable>(
+        using consultation: AccessConsultation, _ work: () throws(StatusError) -> Value
     ) async throws(StatusError) -> Value {
-        if !asksWebhooks { return try work() }
+        if !hasWebhooks { return try work() }
         while true {
             let result = consultation.during { Result { () throws(StatusError) in try work() } }
-            if await !consultation.settle() { return try result.get() }
+            if await !consultation.sendPendingQueries() { return try result.get() }
         }
     }
 
     /// Runs async `work`, and repeats it until the authorization webhooks that it needs have answered.
-    package func consulted<Value: Sendable>(
+    package func runWithWebhooks<Value: Sendable>(
         waiting work: () async throws(StatusError) -> Value
     ) async throws(StatusError) -> Value {
-        if !asksWebhooks { return try await work() }
+        if !hasWebhooks { return try await work() }
         let consultation = AccessConsultation()
         while true {
             let result: Result<Value, StatusError> = await AccessConsultation.$current.withValue(consultation) {
                 do throws(StatusError) { return .success(try await work()) } catch { return .failure(error) }
             }
-            if await !consultation.settle() { return try result.get() }
+            if await !consultation.sendPendingQueries() { return try result.get() }
         }
     }
 }

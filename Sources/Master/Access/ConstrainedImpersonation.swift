@@ -13,7 +13,7 @@ enum ImpersonationMode: String {
     case userInfo = "user-info"
 
     private static let nodePrefix = "system:node:"
-    private static let nodeExtra = "authentication.kubernetes.io/node-name"
+    private static let nodeNameExtraKey = "authentication.kubernetes.io/node-name"
 
     /// The node name in a user name `system:node:<name>`; nil for other users.
     static func node(_ user: String) -> String? {
@@ -28,10 +28,10 @@ enum ImpersonationMode: String {
         let hasOnlyName = wanted.uid.isEmpty && wanted.groups.isEmpty && wanted.extra.isEmpty
         if let node = node(wanted.name) {
             if !hasOnlyName { return [] }
-            let isOwn = Impersonation.account(caller.name) != nil && caller.extra[nodeExtra] == [node]
-            return isOwn ? [.associatedNode, .arbitraryNode] : [.arbitraryNode]
+            let isCallersNode = Impersonation.serviceAccount(caller.name) != nil && caller.extra[nodeNameExtraKey] == [node]
+            return isCallersNode ? [.associatedNode, .arbitraryNode] : [.arbitraryNode]
         }
-        if Impersonation.account(wanted.name) != nil { return hasOnlyName ? [.serviceAccount] : [] }
+        if Impersonation.serviceAccount(wanted.name) != nil { return hasOnlyName ? [.serviceAccount] : [] }
         return [.userInfo]
     }
 }
@@ -40,7 +40,7 @@ enum ImpersonationMode: String {
 struct ConstrainedImpersonation {
     private static let group = "authentication.k8s.io"
     /// With this many values or more, a single wildcard check is tried first.
-    private static let manyMin = 4
+    private static let wildcardThreshold = 4
 
     let mode: ImpersonationMode
     let caller: UserInfo
@@ -61,20 +61,20 @@ struct ConstrainedImpersonation {
 
     /// Checks that the caller may impersonate `wanted` for this request, and returns the resulting user.
     func user(_ wanted: UserInfo, for request: RequestAttributes) throws(StatusError) -> UserInfo {
-        var asked = request
-        asked.user = caller
-        asked.verb = "impersonate-on:\(mode.rawValue):\(request.verb)"
-        try allow(asked)
+        var attributes = request
+        attributes.user = caller
+        attributes.verb = "impersonate-on:\(mode.rawValue):\(request.verb)"
+        try requirePermission(attributes)
         var user = wanted
         if let node = ImpersonationMode.node(wanted.name) {
-            try allow("nodes", mode == .associatedNode ? "*" : node)
+            try requirePermission("nodes", mode == .associatedNode ? "*" : node)
             user.groups = ["system:nodes"]
-        } else if let (namespace, name) = Impersonation.account(wanted.name) {
-            try allow("serviceaccounts", name, namespace: namespace)
+        } else if let (namespace, name) = Impersonation.serviceAccount(wanted.name) {
+            try requirePermission("serviceaccounts", name, namespace: namespace)
         } else {
-            try allow("users", wanted.name)
+            try requirePermission("users", wanted.name)
         }
-        if !wanted.uid.isEmpty { try allow("uids", wanted.uid) }
+        if !wanted.uid.isEmpty { try requirePermission("uids", wanted.uid) }
         try checkGroups(wanted.groups)
         try checkExtra(wanted.extra)
         return user
@@ -83,27 +83,27 @@ struct ConstrainedImpersonation {
     private func checkGroups(_ groups: [String]) throws(StatusError) {
         if groups.contains("") {
             throw Status.forbidden(
-                about("groups", ""), reason: "impersonating the empty string group is not allowed")
+                identityAttributes("groups", ""), reason: "impersonating the empty string group is not allowed")
         }
         if groups.contains("system:masters") {
             throw Status.forbidden(
-                about("groups", "system:masters"), reason: "impersonating the system:masters group is not allowed")
+                identityAttributes("groups", "system:masters"), reason: "impersonating the system:masters group is not allowed")
         }
-        if groups.count >= Self.manyMin, isAllowed(about("groups", "*")) { return }
-        for group in groups { try allow("groups", group) }
+        if groups.count >= Self.wildcardThreshold, isAllowed(identityAttributes("groups", "*")) { return }
+        for group in groups { try requirePermission("groups", group) }
     }
 
     private func checkExtra(_ extra: [String: [String]]) throws(StatusError) {
         if extra.isEmpty { return }
-        if let fault = Self.fault(extra) { throw Status.forbidden(about("userextras", ""), reason: fault) }
+        if let problem = Self.problem(extra) { throw Status.forbidden(identityAttributes("userextras", ""), reason: problem) }
         let count = extra.values.reduce(0) { $0 + $1.count }
-        if count >= Self.manyMin, isAllowed(about("userextras", "*", subresource: "*")) { return }
+        if count >= Self.wildcardThreshold, isAllowed(identityAttributes("userextras", "*", subresource: "*")) { return }
         for (key, values) in extra.sorted(by: { $0.key < $1.key }) {
-            for value in values { try allow(about("userextras", value, subresource: key)) }
+            for value in values { try requirePermission(identityAttributes("userextras", value, subresource: key)) }
         }
     }
 
-    private static func fault(_ extra: [String: [String]]) -> String? {
+    private static func problem(_ extra: [String: [String]]) -> String? {
         for (key, values) in extra.sorted(by: { $0.key < $1.key }) {
             let parts = key.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[1].isEmpty, Names.dnsSubdomain(String(parts[0])).isEmpty else {
@@ -122,7 +122,7 @@ struct ConstrainedImpersonation {
 
 /// Checking single permissions.
 extension ConstrainedImpersonation {
-    private func about(
+    private func identityAttributes(
         _ resource: String, _ name: String, subresource: String = "", namespace: String = ""
     ) -> RequestAttributes {
         RequestAttributes(
@@ -130,16 +130,16 @@ extension ConstrainedImpersonation {
             version: "v1", resource: resource, subresource: subresource, namespace: namespace, name: name)
     }
 
-    private func allow(_ resource: String, _ name: String, namespace: String = "") throws(StatusError) {
-        try allow(about(resource, name, namespace: namespace))
+    private func requirePermission(_ resource: String, _ name: String, namespace: String = "") throws(StatusError) {
+        try requirePermission(identityAttributes(resource, name, namespace: namespace))
     }
 
-    private func allow(_ asked: RequestAttributes) throws(StatusError) {
-        let decision = authorizer.authorize(asked, reader: reader)
-        if decision.outcome != .allowed { throw Refusals.refused(asked, decision) }
+    private func requirePermission(_ attributes: RequestAttributes) throws(StatusError) {
+        let decision = authorizer.authorize(attributes, reader: reader)
+        if decision.outcome != .allowed { throw Refusals.refused(attributes, decision) }
     }
 
-    private func isAllowed(_ asked: RequestAttributes) -> Bool {
-        authorizer.authorize(asked, reader: reader).outcome == .allowed
+    private func isAllowed(_ attributes: RequestAttributes) -> Bool {
+        authorizer.authorize(attributes, reader: reader).outcome == .allowed
     }
 }

@@ -23,26 +23,28 @@ package struct Impersonation: Sendable {
             case "impersonate-uid": user.uid = value
             case "impersonate-group": user.groups.append(value)
             case _ where name.hasPrefix(Self.extraPrefix):
-                user.extra[HeaderKey.unescaped(String(name.dropFirst(Self.extraPrefix.count))), default: []].append(
-                    value)
+                let key = HeaderKey.unescaped(String(name.dropFirst(Self.extraPrefix.count)))
+                user.extra[key, default: []].append(value)
             default: break
             }
         }
-        if user.name.isEmpty { throw Status.badRequest(Self.withoutName(user)) }
+        if user.name.isEmpty { throw Status.badRequest(Self.missingNameMessage(user)) }
+        // Try the constrained modes, then the legacy verb. If all fail, the first error is reported.
         var refusal: StatusError?
         if let request {
             for mode in ImpersonationMode.all(for: user, caller: caller) {
                 let checks = ConstrainedImpersonation(mode, caller, authorizer, reader)
-                do throws(StatusError) { return completed(try checks.user(user, for: request)) } catch {
+                do throws(StatusError) { return withImplicitGroups(try checks.user(user, for: request)) } catch {
                     refusal = refusal ?? error
                 }
             }
         }
-        do throws(StatusError) { try check(caller, user, reader) } catch { throw refusal ?? error }
-        return completed(user)
+        do throws(StatusError) { try checkLegacyPermissions(caller, user, reader) } catch { throw refusal ?? error }
+        return withImplicitGroups(user)
     }
 
-    private static func withoutName(_ user: UserInfo) -> String {
+    /// Kubernetes' message, which prints the user as a Go value.
+    private static func missingNameMessage(_ user: UserInfo) -> String {
         let groups =
             user.groups.isEmpty
             ? "[]string(nil)" : "[]string{\(user.groups.map { Go.quote($0) }.joined(separator: ", "))}"
@@ -52,20 +54,21 @@ package struct Impersonation: Sendable {
             + "without impersonating a user name"
     }
 
-    private func check(_ caller: UserInfo, _ user: UserInfo, _ reader: any ObjectReader) throws(StatusError) {
-        if let (namespace, name) = Self.account(user.name) {
-            try allow(caller, "", "serviceaccounts", namespace: namespace, name: name, reader)
+    /// Requires the verb `impersonate` for the user name and for each group, UID and extra field.
+    private func checkLegacyPermissions(_ caller: UserInfo, _ user: UserInfo, _ reader: any ObjectReader) throws(StatusError) {
+        if let (namespace, name) = Self.serviceAccount(user.name) {
+            try requirePermission(caller, "", "serviceaccounts", namespace: namespace, name: name, reader)
         } else {
-            try allow(caller, "", "users", name: user.name, reader)
+            try requirePermission(caller, "", "users", name: user.name, reader)
         }
-        for group in user.groups { try allow(caller, "", "groups", name: group, reader) }
-        if !user.uid.isEmpty { try allow(caller, Self.group, "uids", name: user.uid, reader) }
+        for group in user.groups { try requirePermission(caller, "", "groups", name: group, reader) }
+        if !user.uid.isEmpty { try requirePermission(caller, Self.group, "uids", name: user.uid, reader) }
         for (key, values) in user.extra.sorted(by: { $0.key < $1.key }) {
-            for value in values { try allow(caller, Self.group, "userextras", subresource: key, name: value, reader) }
+            for value in values { try requirePermission(caller, Self.group, "userextras", subresource: key, name: value, reader) }
         }
     }
 
-    private func allow(
+    private func requirePermission(
         _ caller: UserInfo, _ group: String, _ resource: String, subresource: String = "", namespace: String = "",
         name: String,
         _ reader: any ObjectReader
@@ -79,20 +82,20 @@ package struct Impersonation: Sendable {
     }
 
     /// The namespace and name in the user name of a service account.
-    package static func account(_ user: String) -> (String, String)? {
+    package static func serviceAccount(_ user: String) -> (String, String)? {
         let parts = user.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 4, parts[0] == "system", parts[1] == "serviceaccount" else { return nil }
         return (String(parts[2]), String(parts[3]))
     }
 
     /// Adds the groups that the user has implicitly, such as `system:authenticated`.
-    private func completed(_ user: UserInfo) -> UserInfo {
+    private func withImplicitGroups(_ user: UserInfo) -> UserInfo {
         var user = user
         if user.name == "system:anonymous" {
             if !user.groups.contains("system:unauthenticated") { user.groups.append("system:unauthenticated") }
             return user
         }
-        if user.groups.isEmpty, let (namespace, _) = Self.account(user.name) {
+        if user.groups.isEmpty, let (namespace, _) = Self.serviceAccount(user.name) {
             user.groups = ["system:serviceaccounts", "system:serviceaccounts:\(namespace)"]
         }
         return Authenticator.authenticated(user)

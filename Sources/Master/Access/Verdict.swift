@@ -7,37 +7,39 @@ package struct Verdict: Sendable {
     package var attributes: RequestAttributes
     /// The user who authenticated; nil if the credentials were wrong.
     package var caller: UserInfo?
-    var credentialFacts: [String: String] = [:]
+    var credentialAnnotations: [String: String] = [:]
+    /// The Secret of a legacy token, if its last-used label needs an update.
     package var usedSecret: Identification.Secret?
     var decision: AuthorizationDecision?
     /// The error for the client; nil if the request is allowed.
     package var refusal: StatusError?
 
+    /// The audit annotations about the credentials and the authorization decision.
     package var annotations: [String: String] {
-        guard let decision else { return credentialFacts }
-        var all = credentialFacts
+        guard let decision else { return credentialAnnotations }
+        var all = credentialAnnotations
         all["authorization.k8s.io/decision"] = decision.outcome == .allowed ? "allow" : "forbid"
         all["authorization.k8s.io/reason"] = decision.reason
         return all
     }
 
     /// Rejects a request without authenticating or authorizing it.
-    package init(refused asked: RequestAttributes, _ error: StatusError) {
-        attributes = asked
+    package init(refused request: RequestAttributes, _ error: StatusError) {
+        attributes = request
         refusal = error
     }
 
     /// Authenticates and authorizes a request, using the objects in `reader`.
     package init(
-        _ asked: RequestAttributes, _ credentials: Credentials, _ access: AccessControl, _ reader: any ObjectReader
+        _ request: RequestAttributes, _ credentials: Credentials, _ access: AccessControl, _ reader: any ObjectReader
     ) {
-        attributes = asked
+        attributes = request
         do throws(StatusError) {
-            let owner = try access.identify(credentials, reader: reader)
-            caller = owner.user
-            credentialFacts = owner.annotations
-            usedSecret = owner.usedSecret
-            attributes.user = try access.impersonate(owner.user, credentials, for: asked, reader: reader)
+            let identification = try access.identify(credentials, reader: reader)
+            caller = identification.user
+            credentialAnnotations = identification.annotations
+            usedSecret = identification.usedSecret
+            attributes.user = try access.impersonate(identification.user, credentials, for: request, reader: reader)
         } catch {
             refusal = error
             return

@@ -40,15 +40,15 @@ package struct AuthenticationSettings: Sendable {
         FileShape.authentication.check(file, at: .root, refusesUnknown: true, &issues)
         let entries = file[list: "jwt"]
         if entries.count > Self.issuersMax { issues.tooMany("jwt", count: entries.count, max: Self.issuersMax) }
-        for (place, entry) in entries.prefix(Self.issuersMax).enumerated() {
-            let path = FieldPath("jwt")[place]
+        for (index, entry) in entries.prefix(Self.issuersMax).enumerated() {
+            let path = FieldPath("jwt")[index]
             let rules = IssuerRules(
                 entry, algorithms: Set(SignatureAlgorithm.allCases), disallowed: disallowed, at: path, &issues)
             guard let rules else { continue }
-            let here = path["issuer"]
-            if issuers.contains(where: { $0.url == rules.url }) { issues.duplicate(here["url"], .string(rules.url)) }
+            let issuerPath = path["issuer"]
+            if issuers.contains(where: { $0.url == rules.url }) { issues.duplicate(issuerPath["url"], .string(rules.url)) }
             if !rules.discoveryURL.isEmpty, issuers.contains(where: { $0.discoveryURL == rules.discoveryURL }) {
-                issues.duplicate(here["discoveryURL"], .string(rules.discoveryURL))
+                issues.duplicate(issuerPath["discoveryURL"], .string(rules.discoveryURL))
             }
             issuers.append(rules)
         }
@@ -56,14 +56,14 @@ package struct AuthenticationSettings: Sendable {
         if !issues.isEmpty { throw Problem(issues) }
     }
 
-    private mutating func readAnonymous(_ tree: JSON?, _ issues: inout Issues) {
-        guard let tree, !tree.isNull else { return }
-        let paths = tree[list: "conditions"].compactMap { $0["path"]?.string }
-        if tree["enabled"] != true {
+    private mutating func readAnonymous(_ json: JSON?, _ issues: inout Issues) {
+        guard let json, !json.isNull else { return }
+        let paths = json[list: "conditions"].compactMap { $0["path"]?.string }
+        if json["enabled"] != true {
             anonymous = .nowhere
             if !paths.isEmpty {
                 issues.invalid(
-                    "anonymous.conditions", tree["conditions"],
+                    "anonymous.conditions", json["conditions"],
                     "enabled should be set to true when conditions are defined")
             }
         } else {
@@ -97,19 +97,19 @@ extension AuthenticationSettings {
         }
         var algorithms: Set<SignatureAlgorithm> = []
         for name in flags.algorithms.isEmpty ? ["RS256"] : flags.algorithms {
-            guard let known = SignatureAlgorithm(rawValue: name) else {
+            guard let algorithm = SignatureAlgorithm(rawValue: name) else {
                 throw Problem("--oidc-signing-algs: unsupported signing alg: \(Go.quote(name))")
             }
-            algorithms.insert(known)
+            algorithms.insert(algorithm)
         }
         var rules: [JSON] = []
         for claim in flags.requiredClaims {
-            guard let sign = claim.firstIndex(of: "="), sign != claim.startIndex else {
+            guard let equalsSign = claim.firstIndex(of: "="), equalsSign != claim.startIndex else {
                 throw Problem("--oidc-required-claim: \(Go.quote(claim)) is not key=value")
             }
             rules.append([
-                "claim": .string(String(claim[..<sign])),
-                "requiredValue": .string(String(claim[claim.index(after: sign)...]))
+                "claim": .string(String(claim[..<equalsSign])),
+                "requiredValue": .string(String(claim[claim.index(after: equalsSign)...]))
             ])
         }
         var prefix = flags.usernamePrefix == "-" ? "" : flags.usernamePrefix
@@ -118,7 +118,7 @@ extension AuthenticationSettings {
         if !flags.groupsClaim.isEmpty {
             mappings["groups"] = ["claim": .string(flags.groupsClaim), "prefix": .string(flags.groupsPrefix)]
         }
-        let tree: JSON = [
+        let json: JSON = [
             "issuer": [
                 "url": .string(flags.issuerURL), "audiences": [.string(flags.clientID)],
                 "certificateAuthority": .string(flags.authority)
@@ -126,8 +126,8 @@ extension AuthenticationSettings {
             "claimValidationRules": .array(rules), "claimMappings": mappings
         ]
         var issues = Issues()
-        let made = IssuerRules(tree, algorithms: algorithms, disallowed: disallowed, at: "oidc", &issues)
-        guard let made else { throw Problem(issues) }
-        issuers = [made]
+        let issuer = IssuerRules(json, algorithms: algorithms, disallowed: disallowed, at: "oidc", &issues)
+        guard let issuer else { throw Problem(issues) }
+        issuers = [issuer]
     }
 }

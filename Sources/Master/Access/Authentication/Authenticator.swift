@@ -16,17 +16,17 @@ package struct Authenticator: Sendable {
 
     private let tokens: TokenIssuer
     private let staticTokens: [String: UserInfo]
-    private let outside: OpenIDTokens?
+    private let openIDTokens: OpenIDTokens?
     private let frontProxy: FrontProxySettings
     private let anonymous: AnonymousAccess
 
     package init(
-        tokens: TokenIssuer, staticTokens: [String: UserInfo] = [:], outside: OpenIDTokens? = nil,
+        tokens: TokenIssuer, staticTokens: [String: UserInfo] = [:], openIDTokens: OpenIDTokens? = nil,
         frontProxy: FrontProxySettings = FrontProxySettings(), anonymous: AnonymousAccess = .everywhere
     ) {
         self.tokens = tokens
         self.staticTokens = staticTokens
-        self.outside = outside
+        self.openIDTokens = openIDTokens
         self.frontProxy = frontProxy
         self.anonymous = anonymous
     }
@@ -39,11 +39,10 @@ package struct Authenticator: Sendable {
             return Identification(user: Self.authenticated(Self.user(certificate)))
         }
         if let token = credentials.bearerToken {
-            guard
-                case .user(let owner, _) = token.isEmpty
-                    ? .refused([]) : authenticate(token: token, audiences: [], now: credentials.now, reader: reader)
-            else { throw Status.unauthorized() }
-            return owner
+            if token.isEmpty { throw Status.unauthorized() }
+            let result = authenticate(token: token, audiences: [], now: credentials.now, reader: reader)
+            guard case .user(let identification, _) = result else { throw Status.unauthorized() }
+            return identification
         }
         guard credentials.certificate == nil, credentials.proxy == nil, anonymous.allows(credentials.path) else {
             throw Status.unauthorized()
@@ -60,52 +59,53 @@ package struct Authenticator: Sendable {
         return UserInfo(name: certificate.commonName, groups: groups)
     }
 
-    func refresh(_ credentials: Credentials, _ done: @escaping @Sendable () -> Void) {
-        guard let outside, let token = credentials.bearerToken else { return done() }
-        outside.refresh(token, now: credentials.now, done)
+    /// Fetches the issuer's keys if the bearer token is an OpenID Connect token that needs them, then calls `done`.
+    func refreshIssuerKeys(_ credentials: Credentials, _ done: @escaping @Sendable () -> Void) {
+        guard let openIDTokens, let token = credentials.bearerToken else { return done() }
+        openIDTokens.refresh(token, now: credentials.now, done)
     }
 
-    /// Fetches the keys for the token of a review, if they are missing.
-    package func prepare(token: String, now: Double) async {
-        guard let outside else { return }
+    /// Fetches the issuer's keys for the token of a TokenReview, if they are missing.
+    package func refreshIssuerKeys(token: String, now: Double) async {
+        guard let openIDTokens else { return }
         await withCheckedContinuation { continuation in
-            outside.refresh(token, now: now) { continuation.resume() }
+            openIDTokens.refresh(token, now: now) { continuation.resume() }
         }
     }
 
     /// Authenticates a token. Without `audiences` it must be valid for this API server.
     package func authenticate(token: String, audiences: [String], now: Double, reader: any ObjectReader) -> TokenResult
     {
-        let accepted = audiences.isEmpty ? tokens.audiences : audiences
+        let acceptedAudiences = audiences.isEmpty ? tokens.audiences : audiences
         if let user = staticTokens[token] {
-            let shared = tokens.audiences.filter(accepted.contains)
-            return shared.isEmpty
+            let sharedAudiences = tokens.audiences.filter(acceptedAudiences.contains)
+            return sharedAudiences.isEmpty
                 ? .refused(["invalid bearer token"])
-                : .user(Identification(user: Self.authenticated(user)), audiences: shared)
+                : .user(Identification(user: Self.authenticated(user)), audiences: sharedAudiences)
         }
-        if let outside, !outside.isEmpty, !tokens.knows(token), let outcome = outside.judge(token, now: now) {
-            return result(outcome, accepted)
+        if let openIDTokens, !openIDTokens.isEmpty, !tokens.hasVerified(token), let outcome = openIDTokens.verify(token, now: now) {
+            return tokenResult(outcome, acceptedAudiences)
         }
-        switch tokens.authenticate(token, audiences: accepted, now: now, reader: reader) {
-        case .user(var owner, let matched):
-            owner.user = Self.authenticated(owner.user)
-            return .user(owner, audiences: matched)
-        case .refused(let texts):
+        switch tokens.authenticate(token, audiences: acceptedAudiences, now: now, reader: reader) {
+        case .user(var identification, let matched):
+            identification.user = Self.authenticated(identification.user)
+            return .user(identification, audiences: matched)
+        case .refused(let reasons):
             if let user = BootstrapToken.authenticate(token, now: now, reader: reader) {
-                let owner = Identification(user: Self.authenticated(user))
-                return .user(owner, audiences: tokens.audiences.filter(accepted.contains))
+                let identification = Identification(user: Self.authenticated(user))
+                return .user(identification, audiences: tokens.audiences.filter(acceptedAudiences.contains))
             }
-            return .refused(["invalid bearer token"] + texts)
+            return .refused(["invalid bearer token"] + reasons)
         }
     }
 
     /// A token of an external issuer is valid for this API server only, whatever audiences it contains.
-    private func result(_ outcome: OpenIDIssuer.Outcome, _ accepted: [String]) -> TokenResult {
+    private func tokenResult(_ outcome: OpenIDIssuer.Outcome, _ acceptedAudiences: [String]) -> TokenResult {
         switch outcome {
         case .user(let user, _):
-            let shared = tokens.audiences.filter(accepted.contains)
-            if shared.isEmpty { return .refused(["invalid bearer token"]) }
-            return .user(Identification(user: Self.authenticated(user)), audiences: shared)
+            let sharedAudiences = tokens.audiences.filter(acceptedAudiences.contains)
+            if sharedAudiences.isEmpty { return .refused(["invalid bearer token"]) }
+            return .user(Identification(user: Self.authenticated(user)), audiences: sharedAudiences)
         case .refused(let text): return .refused(["invalid bearer token", text])
         case .unknownKey:
             let text = "oidc: verify token: failed to verify signature: the issuer has no such key"
@@ -113,6 +113,7 @@ package struct Authenticator: Sendable {
         }
     }
 
+    /// Adds the group `system:authenticated`, unless the user is anonymous.
     static func authenticated(_ user: UserInfo) -> UserInfo {
         var user = user
         if user.name == "system:anonymous" || user.groups.contains("system:unauthenticated") { return user }
@@ -125,32 +126,33 @@ package struct Authenticator: Sendable {
 /// `bootstrap.kubernetes.io/token`.
 enum BootstrapToken {
     static func authenticate(_ token: String, now: Double, reader: any ObjectReader) -> UserInfo? {
+        // A token is `<id>.<secret>`, with 6 and 16 characters.
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 2, parts[0].utf8.count == 6, parts[1].utf8.count == 16 else { return nil }
         let id = String(parts[0])
         guard let secret = reader.get(.secrets, namespace: "kube-system", name: "bootstrap-token-\(id)"),
             !secret.isBeingDeleted,
-            secret["type"]?.string == "bootstrap.kubernetes.io/token", value(secret, "token-id") == id,
-            isSame(Array(value(secret, "token-secret").utf8), Array(parts[1].utf8)),
-            value(secret, "usage-bootstrap-authentication") == "true"
+            secret["type"]?.string == "bootstrap.kubernetes.io/token", decodedValue(secret, "token-id") == id,
+            constantTimeEquals(Array(decodedValue(secret, "token-secret").utf8), Array(parts[1].utf8)),
+            decodedValue(secret, "usage-bootstrap-authentication") == "true"
         else { return nil }
-        let expiration = value(secret, "expiration")
+        let expiration = decodedValue(secret, "expiration")
         if !expiration.isEmpty {
-            guard let end = Timestamp.parseSeconds(expiration), now < end else { return nil }
+            guard let expiresAt = Timestamp.parseSeconds(expiration), now < expiresAt else { return nil }
         }
-        let extra = value(secret, "auth-extra-groups").split(separator: ",").map { String($0) }.filter {
+        let extraGroups = decodedValue(secret, "auth-extra-groups").split(separator: ",").map { String($0) }.filter {
             $0.hasPrefix("system:bootstrappers:")
         }
-        return UserInfo(name: "system:bootstrap:\(id)", groups: ["system:bootstrappers"] + extra)
+        return UserInfo(name: "system:bootstrap:\(id)", groups: ["system:bootstrappers"] + extraGroups)
     }
 
-    private static func value(_ secret: JSON, _ key: String) -> String {
+    private static func decodedValue(_ secret: JSON, _ key: String) -> String {
         guard let text = secret["data", key]?.string, let bytes = Base64.bytes(text) else { return "" }
         return String(decoding: bytes, as: UTF8.self)
     }
 
     /// Compares in constant time.
-    static func isSame(_ left: [UInt8], _ right: [UInt8]) -> Bool {
+    static func constantTimeEquals(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         guard left.count == right.count, !left.isEmpty else { return false }
         return zip(left, right).reduce(UInt8(0)) { $0 | ($1.0 ^ $1.1) } == 0
     }

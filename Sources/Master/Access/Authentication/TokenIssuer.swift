@@ -25,6 +25,7 @@ package struct TokenIssuer: Sendable {
     /// `extendsTokens` is set, and using it after this time causes a warning.
     package static let kubeletSeconds: Int64 = 3607
     package static let extendedSeconds: Int64 = 365 * 24 * 3600
+    /// The tolerance for a token's `nbf` (not before) time, and the grace period after a bound object's deletion time.
     static let leewaySeconds: Double = 60
 
     package init(
@@ -39,64 +40,66 @@ package struct TokenIssuer: Sendable {
         self.jwksURI = jwksURI ?? "\(issuer)/openid/v1/jwks"
     }
 
+    /// Verifies a service-account token. A refusal without reasons means that the token is not from this cluster.
     package func authenticate(
         _ token: String, audiences accepted: [String], now: Double, reader: any ObjectReader
     )
         -> Authenticator.TokenResult
     {
         guard let claims = claims(token) else { return .refused([]) }
-        let isHeldBySecret = claims["iss"]?.string == SecretToken.issuer
-        guard isHeldBySecret || claims["iss"]?.string.map(issuers.contains) == true else { return .refused([]) }
-        let given = isHeldBySecret ? self.audiences : Self.audiences(claims)
-        let matched = given.filter(accepted.contains)
+        let isLegacyToken = claims["iss"]?.string == SecretToken.issuer
+        guard isLegacyToken || claims["iss"]?.string.map(issuers.contains) == true else { return .refused([]) }
+        let tokenAudiences = isLegacyToken ? self.audiences : Self.audiences(claims)
+        let matched = tokenAudiences.filter(accepted.contains)
         if matched.isEmpty {
             return .refused([
-                "token audiences \(Self.quoted(given)) is invalid for the target audiences \(Self.quoted(accepted))"
+                "token audiences \(Self.quoted(tokenAudiences)) is invalid for the target audiences "
+                    + Self.quoted(accepted)
             ])
         }
-        if let end = claims["exp"]?.double, now > end { return .refused(["service account token has expired"]) }
-        if let start = claims["nbf"]?.double, now + Self.leewaySeconds < start {
+        if let expiresAt = claims["exp"]?.double, now > expiresAt { return .refused(["service account token has expired"]) }
+        if let notBefore = claims["nbf"]?.double, now + Self.leewaySeconds < notBefore {
             return .refused(["service account token is not valid yet"])
         }
         do {
-            let owner =
-                isHeldBySecret
-                ? try SecretToken(token, claims).owner(now: now, reader: reader)
+            let identification =
+                isLegacyToken
+                ? try SecretToken(token, claims).identify(now: now, reader: reader)
                 : Identification(
                     user: try BoundToken(claims).user(now: now, reader: reader),
-                    annotations: Self.staleness(claims, now: now))
-            return .user(owner, audiences: matched)
+                    annotations: Self.staleTokenAnnotations(claims, now: now))
+            return .user(identification, audiences: matched)
         } catch {
             return .refused([error.text])
         }
     }
 
     /// Whether this token was already verified.
-    func knows(_ token: String) -> Bool { verified.claims(token) != nil }
+    func hasVerified(_ token: String) -> Bool { verified.claims(token) != nil }
 
     /// The warning for a token that the kubelet has already replaced, which means that the client does not reread the
     /// token file.
-    private static func staleness(_ claims: JSON, now: Double) -> [String: String] {
-        guard let limit = claims["kubernetes.io", "warnafter"]?.double, now > limit else { return [:] }
+    private static func staleTokenAnnotations(_ claims: JSON, now: Double) -> [String: String] {
+        guard let warnAfter = claims["kubernetes.io", "warnafter"]?.double, now > warnAfter else { return [:] }
         let subject = claims["sub"]?.string ?? ""
-        let text = "subject: \(subject), seconds after warning threshold: \(Int64(now - limit))"
+        let text = "subject: \(subject), seconds after warning threshold: \(Int64(now - warnAfter))"
         return ["authentication.k8s.io/stale-token": text]
     }
 
     private static func quoted(_ list: [String]) -> String { "[\(list.map { Go.quote($0) }.joined(separator: " "))]" }
 
     private static func audiences(_ claims: JSON) -> [String] {
-        if let one = claims["aud"]?.string { return [one] }
+        if let single = claims["aud"]?.string { return [single] }
         return claims["aud"]?.elements.compactMap(\.string) ?? []
     }
 
     /// The claims of a token with a valid signature.
     private func claims(_ token: String) -> JSON? {
-        if let known = verified.claims(token) { return known }
+        if let cached = verified.claims(token) { return cached }
         for key in verificationKeys {
             do {
                 let claims = try JSON.parse(try key.verify(token))
-                verified.keep(token, claims)
+                verified.store(token, claims)
                 return claims
             } catch { continue }
         }
@@ -130,13 +133,13 @@ package struct TokenIssuer: Sendable {
 /// A cache of the claims of verified tokens, with a size limit.
 final class VerifiedTokens: Sendable {
     static let tokensMax = 4096
-    private let known = Mutex<[String: JSON]>([:])
+    private let cached = Mutex<[String: JSON]>([:])
 
-    func claims(_ token: String) -> JSON? { known.withLock { $0[token] } }
-    func keep(_ token: String, _ claims: JSON) {
-        known.withLock { known in
-            if known.count >= Self.tokensMax { known.removeAll(keepingCapacity: true) }
-            known[token] = claims
+    func claims(_ token: String) -> JSON? { cached.withLock { $0[token] } }
+    func store(_ token: String, _ claims: JSON) {
+        cached.withLock { cached in
+            if cached.count >= Self.tokensMax { cached.removeAll(keepingCapacity: true) }
+            cached[token] = claims
         }
     }
 }
@@ -148,15 +151,15 @@ struct BoundToken {
 
     init(_ claims: JSON) { self.claims = claims }
 
-    func user(now: Double, reader: any ObjectReader) throws(TokenRefusal) -> UserInfo {
+    func user(now: Double, reader: any ObjectReader) throws(TokenRejection) -> UserInfo {
         let namespace = bound["namespace"]?.string ?? ""
         let name = bound["serviceaccount", "name"]?.string ?? ""
         let uid = bound["serviceaccount", "uid"]?.string ?? ""
         guard !namespace.isEmpty, !name.isEmpty, claims["sub"]?.string == "system:serviceaccount:\(namespace):\(name)"
         else {
-            throw TokenRefusal(text: "service account claims are malformed")
+            throw TokenRejection(text: "service account claims are malformed")
         }
-        try check(.serviceAccounts, namespace, name: name, uid: uid, now: now, reader: reader)
+        try requireLiveObject(.serviceAccounts, namespace, name: name, uid: uid, now: now, reader: reader)
         var user = UserInfo(
             name: "system:serviceaccount:\(namespace):\(name)", uid: uid,
             groups: ["system:serviceaccounts", "system:serviceaccounts:\(namespace)"])
@@ -169,7 +172,7 @@ struct BoundToken {
             }
             // A pod's token names the node only for information: it stays valid when the node is deleted.
             if member != "node" || bound["pod"] == nil {
-                try check(resource, isNamespaced ? namespace : nil, name: name, uid: uid, now: now, reader: reader)
+                try requireLiveObject(resource, isNamespaced ? namespace : nil, name: name, uid: uid, now: now, reader: reader)
             }
             if member != "secret" {
                 user.extra["authentication.kubernetes.io/\(member)-name"] = [name]
@@ -179,18 +182,19 @@ struct BoundToken {
         return user
     }
 
-    private func check(
+    /// Throws unless the object exists with this UID, and its deletion time, if any, passed at most the leeway ago.
+    private func requireLiveObject(
         _ resource: GroupVersionResource, _ namespace: String?, name: String, uid: String, now: Double,
         reader: any ObjectReader
-    ) throws(TokenRefusal) {
+    ) throws(TokenRejection) {
         guard let object = reader.get(resource, namespace: namespace, name: name) else {
-            throw TokenRefusal(text: "\(resource.groupResource) \(Go.quote(name)) not found")
+            throw TokenRejection(text: "\(resource.groupResource) \(Go.quote(name)) not found")
         }
-        if object.uid != uid { throw TokenRefusal(text: "service account token has been invalidated") }
-        if let end = object["metadata", "deletionTimestamp"]?.string.flatMap(Timestamp.parseSeconds),
-            now > end + TokenIssuer.leewaySeconds
+        if object.uid != uid { throw TokenRejection(text: "service account token has been invalidated") }
+        if let deletionTime = object["metadata", "deletionTimestamp"]?.string.flatMap(Timestamp.parseSeconds),
+            now > deletionTime + TokenIssuer.leewaySeconds
         {
-            throw TokenRefusal(text: "service account token has been invalidated")
+            throw TokenRejection(text: "service account token has been invalidated")
         }
     }
 }

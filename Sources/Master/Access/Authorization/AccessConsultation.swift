@@ -6,12 +6,12 @@ import Objects
 import Synchronization
 
 /// A query to one authorization webhook.
-struct AccessQuestion: Hashable {
+struct AuthorizationQuery: Hashable {
     let webhook: AuthorizationWebhook
     /// The `spec` of the SubjectAccessReview.
     let review: JSON
 
-    static func == (left: AccessQuestion, right: AccessQuestion) -> Bool {
+    static func == (left: AuthorizationQuery, right: AuthorizationQuery) -> Bool {
         left.webhook === right.webhook && left.review == right.review
     }
 
@@ -31,40 +31,40 @@ package final class AccessConsultation: Sendable {
     private static let timeMax = Duration.seconds(34)
 
     private struct State {
-        var answers: [AccessQuestion: AuthorizationDecision] = [:]
-        var open: Set<AccessQuestion> = []
+        var decisions: [AuthorizationQuery: AuthorizationDecision] = [:]
+        var pending: Set<AuthorizationQuery> = []
         var rounds = 0
     }
     private let state = Mutex(State())
-    private let began = ContinuousClock.now
+    private let startedAt = ContinuousClock.now
 
     package init() {}
 
     /// Runs `work` with this consultation as the task-local `current`, so that its queries are recorded here.
     func during<Value>(_ work: () -> Value) -> Value { Self.$current.withValue(self, operation: work) }
 
-    /// The webhook's known decision. If there is none yet, records the question and returns nil.
-    func answer(to question: AccessQuestion) -> AuthorizationDecision? {
+    /// The webhook's known decision. If there is none yet, records the query and returns nil.
+    func answer(to query: AuthorizationQuery) -> AuthorizationDecision? {
         state.withLock { state in
-            if let known = state.answers[question] { return known }
-            state.open.insert(question)
+            if let decision = state.decisions[query] { return decision }
+            state.pending.insert(query)
             return nil
         }
     }
 
     /// Sends the recorded queries. Returns false if there is no reason to repeat the checks.
-    func settle() async -> Bool {
-        let open = state.withLock { state in
-            defer { state.open = [] }
+    func sendPendingQueries() async -> Bool {
+        let pending = state.withLock { state in
+            defer { state.pending = [] }
             state.rounds += 1
-            return state.rounds > Self.roundsMax ? [] : state.open
+            return state.rounds > Self.roundsMax ? [] : state.pending
         }
-        if open.isEmpty || .now - began > Self.timeMax || Task.isCancelled { return false }
+        if pending.isEmpty || .now - startedAt > Self.timeMax || Task.isCancelled { return false }
         await withTaskGroup(of: Void.self) { group in
-            for question in open {
+            for query in pending {
                 group.addTask {
-                    let answer = await question.webhook.ask(question.review)
-                    self.state.withLock { $0.answers[question] = answer }
+                    let answer = await query.webhook.send(query.review)
+                    self.state.withLock { $0.decisions[query] = answer }
                 }
             }
         }

@@ -4,7 +4,7 @@ import NetHTTP
 struct AuthorizationMetrics: Sendable {
     private let calls: MetricFamily
     private let durations: MetricFamily
-    private let passed: MetricFamily
+    private let failOpens: MetricFamily
 
     init(_ registry: MetricsRegistry) {
         calls = registry.counter(
@@ -13,18 +13,18 @@ struct AuthorizationMetrics: Sendable {
         durations = registry.histogram(
             "apiserver_authorization_webhook_duration_seconds", help: "Seconds that authorization webhooks took.",
             labels: ["name", "result"], buckets: [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10, 25])
-        passed = registry.counter(
+        failOpens = registry.counter(
             "apiserver_authorization_webhook_evaluations_fail_open_total",
             help: "Failures of authorization webhooks after which the next authorizer decided.",
             labels: ["name", "result"])
     }
 
     /// Records a webhook call. `result` is success, canceled, timeout or error.
-    func note(_ webhook: String, _ result: String, seconds: Double) {
+    func recordCall(_ webhook: String, _ result: String, seconds: Double) {
         calls.add(1, [webhook, result])
         durations.observe(seconds, [webhook, result])
     }
 
     /// Records a webhook failure after which the next authorizer decided (fail-open).
-    func passOver(_ webhook: String, _ result: String) { passed.add(1, [webhook, result]) }
+    func recordFailOpen(_ webhook: String, _ result: String) { failOpens.add(1, [webhook, result]) }
 }

@@ -8,7 +8,7 @@ package struct AuthorizationSettings: Sendable {
     package enum Step: Sendable {
         case node, roles
         /// `AlwaysAllow` and `AlwaysDeny`.
-        case everybody, nobody
+        case alwaysAllow, alwaysDeny
         case webhook(WebhookAuthorizerRules)
     }
 
@@ -27,16 +27,16 @@ package struct AuthorizationSettings: Sendable {
     }
 
     /// Whether these are the default settings: only Node and RBAC.
-    package var isPlain: Bool {
+    package var isDefault: Bool {
         guard !isFromFile, steps.count == 2, case .node = steps[0], case .roles = steps[1] else { return false }
         return true
     }
 
-    private static let known: [String: Step] = [
-        "Node": .node, "RBAC": .roles, "AlwaysAllow": .everybody, "AlwaysDeny": .nobody
+    private static let stepsByMode: [String: Step] = [
+        "Node": .node, "RBAC": .roles, "AlwaysAllow": .alwaysAllow, "AlwaysDeny": .alwaysDeny
     ]
     /// The authorization modes, as kube-apiserver's messages name them.
-    private static let names = ["ABAC", "AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"]
+    private static let modeNames = ["ABAC", "AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook"]
 }
 
 /// Settings from `--authorization-mode` and the related flags.
@@ -58,7 +58,7 @@ extension AuthorizationSettings {
     }
 
     private static func step(_ mode: String, _ webhook: WebhookAuthorizerRules?) throws(Problem) -> Step {
-        if let step = known[mode] { return step }
+        if let step = stepsByMode[mode] { return step }
         if mode == "ABAC" { throw Problem("authorization-mode ABAC is not supported: use RBAC or Webhook") }
         guard mode == "Webhook" else { throw Problem("authorization-mode \(Go.quote(mode)) is not a valid mode") }
         guard let webhook else { throw Problem("authorization-mode Webhook's authorization config file not passed") }
@@ -83,8 +83,8 @@ extension AuthorizationSettings {
         if entries.isEmpty { issues.required("authorizers", "at least one authorization mode must be defined") }
         if entries.count > Self.stepsMax { issues.tooMany("authorizers", count: entries.count, max: Self.stepsMax) }
         var seen: Set<String> = []
-        for (place, entry) in entries.prefix(Self.stepsMax).enumerated() {
-            read(entry, at: FieldPath("authorizers")[place], &seen, &issues)
+        for (index, entry) in entries.prefix(Self.stepsMax).enumerated() {
+            read(entry, at: FieldPath("authorizers")[index], &seen, &issues)
         }
         if !issues.isEmpty { throw Problem(issues) }
     }
@@ -93,16 +93,16 @@ extension AuthorizationSettings {
     private mutating func read(_ entry: JSON, at path: FieldPath, _ seen: inout Set<String>, _ issues: inout Issues) {
         let (type, name) = (entry[text: "type"], entry[text: "name"])
         if type.isEmpty { return issues.required(path["type"]) }
-        guard Self.names.contains(type) else { return issues.unsupported(path["type"], .string(type), Self.names) }
+        guard Self.modeNames.contains(type) else { return issues.unsupported(path["type"], .string(type), Self.modeNames) }
         if type == "ABAC" {
             return issues.invalid(path["type"], .string(type), "is not supported: use RBAC or Webhook")
         }
         if type != "Webhook", !seen.insert("type \(type)").inserted {
             return issues.duplicate(path["type"], .string(type))
         }
-        checkName(name, of: type, at: path["name"], &seen, &issues)
+        validateName(name, of: type, at: path["name"], &seen, &issues)
         let webhook = entry["webhook"].flatMap { $0.isNull ? nil : $0 }
-        if let step = Self.known[type] {
+        if let step = Self.stepsByMode[type] {
             if webhook != nil {
                 issues.invalid(path["webhook"], "non-null", "may only be specified when type=Webhook")
             }
@@ -114,15 +114,15 @@ extension AuthorizationSettings {
         }
     }
 
-    private func checkName(
+    private func validateName(
         _ name: String, of type: String, at path: FieldPath, _ seen: inout Set<String>, _ issues: inout Issues
     ) {
         if name.isEmpty { return issues.required(path) }
         if !seen.insert("name \(name)").inserted { return issues.duplicate(path, .string(name)) }
         if type == "Webhook" {
-            let faults = Names.dnsSubdomain(name)
-            if !faults.isEmpty {
-                issues.invalid(path, .string(name), "authorizer name is invalid: \(faults.joined(separator: ", "))")
+            let problems = Names.dnsSubdomain(name)
+            if !problems.isEmpty {
+                issues.invalid(path, .string(name), "authorizer name is invalid: \(problems.joined(separator: ", "))")
             }
         } else if name != type.lowercased() {
             issues.invalid(path, .string(name), "must be \(type.lowercased()) for type \(type)")

@@ -27,14 +27,14 @@ package struct AuthorizationServer: Sendable {
 }
 
 package final class AuthorizationWebhook: Sendable {
-    private struct Kept {
+    private struct CacheEntry {
         var decision: AuthorizationDecision
-        var until: ContinuousClock.Instant
+        var expiresAt: ContinuousClock.Instant
     }
-    private static let keptMax = 8192
+    private static let cacheSizeMax = 8192
     /// Larger queries are not cached, because clients control their contents.
-    private static let keptBytesMax = 10_000
-    private static let answerBytesMax = 1 << 20
+    private static let cachedQueryBytesMax = 10_000
+    private static let responseBytesMax = 1 << 20
     private static let attemptsMax = 5
     private static let group = "authorization.k8s.io"
 
@@ -43,7 +43,7 @@ package final class AuthorizationWebhook: Sendable {
     private let metrics: AuthorizationMetrics
     private let http: HTTPClient
     private let logger: Logger
-    private let kept = Mutex<[JSON: Kept]>([:])
+    private let cache = Mutex<[JSON: CacheEntry]>([:])
 
     init(
         _ rules: WebhookAuthorizerRules, _ server: AuthorizationServer, _ metrics: AuthorizationMetrics,
@@ -62,20 +62,20 @@ package final class AuthorizationWebhook: Sendable {
     /// Returns the cached decision. On a cache miss it records the query in the current `AccessConsultation`, and the
     /// request counts as denied for now.
     func authorize(_ request: RequestAttributes) -> AuthorizationDecision {
-        let review = AccessReviewText.specification(request)
+        let review = AccessReviewEncoding.specification(request)
         switch rules.match(review) {
         case .yes: break
         case .no: return AuthorizationDecision(.noOpinion)
-        case .failed(let why): return failed("match conditions: \(why)")
+        case .failed(let reason): return failed("match conditions: \(reason)")
         }
-        if let known = kept.withLock({ $0[review] }), known.until > .now { return known.decision }
-        let question = AccessQuestion(webhook: self, review: review)
-        if let answer = AccessConsultation.current?.answer(to: question) { return answer }
+        if let entry = cache.withLock({ $0[review] }), entry.expiresAt > .now { return entry.decision }
+        let query = AuthorizationQuery(webhook: self, review: review)
+        if let answer = AccessConsultation.current?.answer(to: query) { return answer }
         return AuthorizationDecision(.denied, failure: "the webhook \(rules.name) was not asked")
     }
 
-    private func failed(_ why: String) -> AuthorizationDecision {
-        AuthorizationDecision(rules.deniesOnFailure ? .denied : .noOpinion, failure: "webhook \(rules.name): \(why)")
+    private func failed(_ reason: String) -> AuthorizationDecision {
+        AuthorizationDecision(rules.deniesOnFailure ? .denied : .noOpinion, failure: "webhook \(rules.name): \(reason)")
     }
 }
 
@@ -84,75 +84,79 @@ extension AuthorizationWebhook {
     private struct Failure: Error {
         var text: String
         /// Whether the failure may be temporary, so that the call is retried.
-        var mayPass = false
+        var isRetryable = false
+        /// The value of the metrics label `result`.
         var result = "error"
     }
 
-    func ask(_ review: JSON) async -> AuthorizationDecision {
-        let end = ContinuousClock.now + rules.timeout
-        var pause = Duration.milliseconds(500)
+    /// Calls the webhook and caches its decision. Temporary failures are retried with backoff until the timeout.
+    func send(_ review: JSON) async -> AuthorizationDecision {
+        let deadline = ContinuousClock.now + rules.timeout
+        var backoff = Duration.milliseconds(500)
         for attempt in 1... {
-            let began = ContinuousClock.now
+            let startedAt = ContinuousClock.now
             do throws(Failure) {
-                let decision = try await post(review, within: end - began)
-                metrics.note(rules.name, "success", seconds: (.now - began) / .seconds(1))
-                keep(decision, review)
+                let decision = try await post(review, within: deadline - startedAt)
+                metrics.recordCall(rules.name, "success", seconds: (.now - startedAt) / .seconds(1))
+                storeInCache(decision, review)
                 return decision
             } catch {
-                metrics.note(rules.name, error.result, seconds: (.now - began) / .seconds(1))
-                if !error.mayPass || attempt == Self.attemptsMax || .now + pause >= end || Task.isCancelled {
-                    logger.error("an authorization webhook fails", metadata: ["error": "\(error.text)"])
-                    if !rules.deniesOnFailure { metrics.passOver(rules.name, error.result) }
+                metrics.recordCall(rules.name, error.result, seconds: (.now - startedAt) / .seconds(1))
+                if !error.isRetryable || attempt == Self.attemptsMax || .now + backoff >= deadline || Task.isCancelled {
+                    logger.error("authorization webhook call failed", metadata: ["error": "\(error.text)"])
+                    if !rules.deniesOnFailure { metrics.recordFailOpen(rules.name, error.result) }
                     return failed(error.text)
                 }
             }
-            do { try await Task.sleep(for: pause) } catch { return failed("the request has ended") }
-            pause = pause * 3 / 2
+            do { try await Task.sleep(for: backoff) } catch { return failed("the request was canceled") }
+            backoff = backoff * 3 / 2
         }
         return failed("no answer")
     }
 
-    private func keep(_ decision: AuthorizationDecision, _ review: JSON) {
-        let limit = decision.outcome == .allowed ? rules.authorizedTTL : rules.unauthorizedTTL
-        guard let limit, AccessReviewText.chosenBytes(review) < Self.keptBytesMax else { return }
+    private func storeInCache(_ decision: AuthorizationDecision, _ review: JSON) {
+        let ttl = decision.outcome == .allowed ? rules.authorizedTTL : rules.unauthorizedTTL
+        guard let ttl, AccessReviewEncoding.clientControlledBytes(review) < Self.cachedQueryBytesMax else { return }
         let now = ContinuousClock.now
-        kept.withLock { kept in
-            if kept.count >= Self.keptMax { kept = kept.filter { $0.value.until > now } }
-            if kept.count >= Self.keptMax { kept = [:] }
-            kept[review] = Kept(decision: decision, until: now + limit)
+        cache.withLock { cache in
+            if cache.count >= Self.cacheSizeMax { cache = cache.filter { $0.value.expiresAt > now } }
+            if cache.count >= Self.cacheSizeMax { cache = [:] }
+            cache[review] = CacheEntry(decision: decision, expiresAt: now + ttl)
         }
     }
 
     private func post(_ review: JSON, within time: Duration) async throws(Failure) -> AuthorizationDecision {
-        let body = AccessReviewText.object(review, version: rules.version)
+        let body = AccessReviewEncoding.object(review, version: rules.version)
         var request = HTTPClientRequest(
             method: "POST", endpoint: server.endpoint, target: server.target,
             headers: [("content-type", "application/json"), ("accept", "application/json, */*")],
             body: ByteBuffer(bytes: body.serialized()), timeout: max(.milliseconds(1), TimeAmount(time)))
-        request.responseBytesMax = Self.answerBytesMax
-        let answer: HTTPClientResponse
-        do throws(HTTPClientError) { answer = try await http.send(request) } catch {
+        request.responseBytesMax = Self.responseBytesMax
+        let response: HTTPClientResponse
+        do throws(HTTPClientError) { response = try await http.send(request) } catch {
             // As in Kubernetes, an unreachable server is not retried, because every request would wait for it.
             switch error {
-            case .closed: throw Failure(text: "\(error)", mayPass: true)
+            case .closed: throw Failure(text: "\(error)", isRetryable: true)
             case .timeout: throw Failure(text: "\(error)", result: "timeout")
             default: throw Failure(text: "\(error)")
             }
         }
-        guard (200..<300).contains(answer.status) else {
-            throw Failure(text: "it answers \(answer.status)", mayPass: [429, 500, 503, 504].contains(answer.status))
+        guard (200..<300).contains(response.status) else {
+            // Too Many Requests, Internal Server Error, Service Unavailable, Gateway Timeout.
+            let isRetryable = [429, 500, 503, 504].contains(response.status)
+            throw Failure(text: "unexpected HTTP status \(response.status)", isRetryable: isRetryable)
         }
-        let tree: JSON
-        do throws(JSONError) { tree = try JSON.parse(Array(answer.body.readableBytesView)) } catch {
-            throw Failure(text: "its answer is no JSON: \(error.message)")
+        let json: JSON
+        do throws(JSONError) { json = try JSON.parse(Array(response.body.readableBytesView)) } catch {
+            throw Failure(text: "the response is not JSON: \(error.message)")
         }
-        return try decision(tree)
+        return try decision(json)
     }
 
-    private func decision(_ answer: JSON) throws(Failure) -> AuthorizationDecision {
-        guard answer.kind == "SubjectAccessReview", answer.apiVersion == "\(Self.group)/\(rules.version)",
-            let status = answer["status"], status.object != nil
-        else { throw Failure(text: "its answer is no SubjectAccessReview of \(Self.group)/\(rules.version)") }
+    private func decision(_ response: JSON) throws(Failure) -> AuthorizationDecision {
+        guard response.kind == "SubjectAccessReview", response.apiVersion == "\(Self.group)/\(rules.version)",
+            let status = response["status"], status.object != nil
+        else { throw Failure(text: "the response is not a SubjectAccessReview of \(Self.group)/\(rules.version)") }
         let reason = status[text: "reason"]
         switch (status["allowed"] == true, status["denied"] == true) {
         case (true, true):

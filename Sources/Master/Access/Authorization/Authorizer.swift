@@ -21,11 +21,11 @@ package struct Authorizer: Sendable {
     package func authorize(_ request: RequestAttributes, reader: any ObjectReader) -> AuthorizationDecision {
         if request.user.groups.contains("system:masters") { return AuthorizationDecision(.allowed) }
         if let chain { return authorize(request, chain.current, reader) }
-        let node = nodes.authorize(request, reader: reader)
-        if node.outcome == .allowed { return node }
-        let role = roles.authorize(request, reader: reader)
-        if role.outcome == .allowed { return role }
-        let reasons = [node.reason, role.reason].filter { !$0.isEmpty }
+        let nodeDecision = nodes.authorize(request, reader: reader)
+        if nodeDecision.outcome == .allowed { return nodeDecision }
+        let roleDecision = roles.authorize(request, reader: reader)
+        if roleDecision.outcome == .allowed { return roleDecision }
+        let reasons = [nodeDecision.reason, roleDecision.reason].filter { !$0.isEmpty }
         return AuthorizationDecision(.noOpinion, reason: reasons.joined(separator: "\n"))
     }
 }
@@ -33,16 +33,16 @@ package struct Authorizer: Sendable {
 extension Status {
     /// 403 for a request that no authorizer allowed, worded as in Kubernetes.
     package static func forbidden(_ request: RequestAttributes, reason: String = "") -> StatusError {
-        let (user, tail) = (request.user.name, reason.isEmpty ? "" : ": \(reason)")
+        let (user, suffix) = (request.user.name, reason.isEmpty ? "" : ": \(reason)")
         guard request.isResourceRequest else {
-            return forbidden(path: request.path, verb: request.verb, user: user, why: tail)
+            return forbidden(path: request.path, verb: request.verb, user: user, why: suffix)
         }
         let target = request.subresource.isEmpty ? request.resource : "\(request.resource)/\(request.subresource)"
         let scope =
             request.namespace.isEmpty ? "at the cluster scope" : "in the namespace \(Go.quote(request.namespace))"
         let text =
             "User \(Go.quote(user)) cannot \(request.verb) resource \(Go.quote(target)) in API group "
-            + "\(Go.quote(request.group)) \(scope)\(tail)"
+            + "\(Go.quote(request.group)) \(scope)\(suffix)"
         return forbidden(GroupVersionResource(request.group, request.version, request.resource), request.name, text)
     }
 }

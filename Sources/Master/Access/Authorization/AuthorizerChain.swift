@@ -9,7 +9,7 @@ import Synchronization
 
 package final class AuthorizerChain: Sendable {
     package enum Step: Sendable {
-        case node, roles, everybody, nobody
+        case node, roles, alwaysAllow, alwaysDeny
         case webhook(AuthorizationWebhook)
     }
 
@@ -31,25 +31,25 @@ package final class AuthorizerChain: Sendable {
 
     /// Replaces the authorizers. Cached answers of the former webhooks are dropped.
     package func replace(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
-        let made = settings.steps.map { step -> Step in
+        let newSteps = settings.steps.map { step -> Step in
             switch step {
             case .node: return .node
             case .roles: return .roles
-            case .everybody: return .everybody
-            case .nobody: return .nobody
+            case .alwaysAllow: return .alwaysAllow
+            case .alwaysDeny: return .alwaysDeny
             case .webhook(let rules):
                 // This cannot happen, because the kubeconfigs were validated when they were loaded. Allow nothing if it
                 // does.
-                guard let server = servers[rules.kubeconfig] else { return .nobody }
+                guard let server = servers[rules.kubeconfig] else { return .alwaysDeny }
                 return .webhook(AuthorizationWebhook(rules, server, metrics, group: group, logger: logger))
             }
         }
-        steps.withLock { $0 = made }
+        steps.withLock { $0 = newSteps }
     }
 
     var current: [Step] { steps.withLock { $0 } }
 
-    var asksWebhooks: Bool {
+    var hasWebhooks: Bool {
         current.contains { if case .webhook = $0 { true } else { false } }
     }
 }
@@ -62,7 +62,7 @@ extension Authorizer {
         var reasons: [String] = []
         var failures: [String] = []
         for step in steps {
-            var decision = judge(request, step, reader)
+            var decision = decide(request, step, reader)
             if !decision.failure.isEmpty { failures.append(decision.failure) }
             if decision.outcome != .noOpinion {
                 decision.failure = failures.joined(separator: ", ")
@@ -74,14 +74,14 @@ extension Authorizer {
             .noOpinion, reason: reasons.joined(separator: "\n"), failure: failures.joined(separator: ", "))
     }
 
-    private func judge(
+    private func decide(
         _ request: RequestAttributes, _ step: AuthorizerChain.Step, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
         switch step {
         case .node: nodes.authorize(request, reader: reader)
         case .roles: roles.authorize(request, reader: reader)
-        case .everybody: AuthorizationDecision(.allowed)
-        case .nobody: AuthorizationDecision(.noOpinion, reason: "Everything is forbidden.")
+        case .alwaysAllow: AuthorizationDecision(.allowed)
+        case .alwaysDeny: AuthorizationDecision(.noOpinion, reason: "Everything is forbidden.")
         case .webhook(let webhook): webhook.authorize(request)
         }
     }
@@ -91,21 +91,21 @@ extension Authorizer {
         for user: UserInfo, namespace: String, reader: any ObjectReader
     ) -> (rules: [PolicyRule], errors: [String]) {
         guard let chain else { return roles.rules(for: user, namespace: namespace, reader: reader) }
-        var (all, errors): ([PolicyRule], [String]) = ([], [])
+        var (allRules, errors): ([PolicyRule], [String]) = ([], [])
         for step in chain.current {
             switch step {
-            case .node where NodeAuthorizer.node(user) == nil, .nobody: break
+            case .node where NodeAuthorizer.node(user) == nil, .alwaysDeny: break
             case .node: errors.append("node authorizer does not support user rule resolution")
             case .roles:
-                let found = roles.rules(for: user, namespace: namespace, reader: reader)
-                all += found.rules
-                errors += found.errors
-            case .everybody:
-                all.append(PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]))
-                all.append(PolicyRule(verbs: ["*"], urls: ["*"]))
+                let granted = roles.rules(for: user, namespace: namespace, reader: reader)
+                allRules += granted.rules
+                errors += granted.errors
+            case .alwaysAllow:
+                allRules.append(PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]))
+                allRules.append(PolicyRule(verbs: ["*"], urls: ["*"]))
             case .webhook: errors.append("webhook authorizer does not support user rule resolution")
             }
         }
-        return (all, errors)
+        return (allRules, errors)
     }
 }

@@ -17,25 +17,25 @@ package struct Escalation: Sendable {
         else { return }
         if request.user.groups.contains("system:masters") { return }
         switch request.resource {
-        case "roles", "clusterroles": try role(write, reader)
-        case "rolebindings", "clusterrolebindings": try binding(write, reader)
+        case "roles", "clusterroles": try checkRole(write, reader)
+        case "rolebindings", "clusterrolebindings": try checkBinding(write, reader)
         default: return
         }
     }
 
     /// All permissions, because a role with an aggregation rule may come to hold any.
-    private static let everything = [
+    private static let allPermissions = [
         PolicyRule(verbs: ["*"], groups: ["*"], resources: ["*"]), PolicyRule(verbs: ["*"], urls: ["*"])
     ]
 
     /// Checks every change of a role, even of labels alone, because labels make other roles aggregate its rules.
-    private func role(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkRole(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let request = write.attributes
         if isAllowed(write, verb: "escalate", resource: request.resource, name: request.name, reader) { return }
-        if Self.isForCollectorOnly(write) { return }
-        try hold(RoleIndex.rules(write.object), write, reader)
+        if Self.changesOnlyGarbageCollectorFields(write) { return }
+        try requireAuthorHolds(RoleIndex.rules(write.object), write, reader)
         guard Self.isAggregated(write.object) || write.old.map(Self.isAggregated) == true else { return }
-        if missing(Self.everything, write, reader).rules.isEmpty { return }
+        if missingPermissions(Self.allPermissions, write, reader).rules.isEmpty { return }
         throw write.forbidden("must have cluster-admin privileges to use the aggregationRule")
     }
 
@@ -44,7 +44,7 @@ package struct Escalation: Sendable {
     }
 
     /// Whether an update changes only the fields that the garbage collector writes.
-    private static func isForCollectorOnly(_ write: WriteRequest) -> Bool {
+    private static func changesOnlyGarbageCollectorFields(_ write: WriteRequest) -> Bool {
         guard let old = write.old else { return false }
         return comparable(old) == comparable(write.object)
     }
@@ -54,19 +54,19 @@ package struct Escalation: Sendable {
         let ignored: Set<String> = [
             "ownerReferences", "finalizers", "selfLink", "managedFields", "resourceVersion", "generation"
         ]
-        func kept(_ tree: JSON?, without names: Set<String>) -> JSON {
-            let members = (tree?.object?.members ?? []).filter {
+        func filtered(_ json: JSON?, without names: Set<String>) -> JSON {
+            let members = (json?.object?.members ?? []).filter {
                 !names.contains($0.key) && $0.value != .null && $0.value != [:] && $0.value != []
             }
             return .object(JSONObject(uniqueMembers: members))
         }
-        var rest = kept(object, without: ["kind", "apiVersion"])
-        rest["metadata"] = kept(object["metadata"], without: ignored)
+        var rest = filtered(object, without: ["kind", "apiVersion"])
+        rest["metadata"] = filtered(object["metadata"], without: ignored)
         return rest
     }
 
-    private func binding(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
-        if Self.isForCollectorOnly(write) { return }
+    private func checkBinding(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+        if Self.changesOnlyGarbageCollectorFields(write) { return }
         let reference = write.object["roleRef"] ?? [:]
         let name = reference["name"]?.string ?? ""
         let resource: GroupVersionResource = reference.kind == "Role" ? .roles : .clusterRoles
@@ -77,9 +77,10 @@ package struct Escalation: Sendable {
         else {
             throw Status.notFound(resource, name)
         }
-        try hold(RoleIndex.rules(role), write, reader)
+        try requireAuthorHolds(RoleIndex.rules(role), write, reader)
     }
 
+    /// Whether the author of the write has `verb` (`escalate` or `bind`) on the named role.
     private func isAllowed(
         _ write: WriteRequest, verb: String, resource: String, name: String, _ reader: any ObjectReader
     ) -> Bool {
@@ -87,11 +88,12 @@ package struct Escalation: Sendable {
         request.verb = verb
         request.resource = resource
         request.name = name
+        // For a ClusterRole, a permission in a namespace counts only when a RoleBinding there refers to the role.
         if resource == "clusterroles" && write.attributes.resource != "rolebindings" { request.namespace = "" }
         return authorizer.authorize(request, reader: reader).outcome == .allowed
     }
 
-    private func missing(
+    private func missingPermissions(
         _ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader
     ) -> (rules: [PolicyRule], errors: [String]) {
         let (owned, errors) = authorizer.roles.rules(
@@ -100,18 +102,18 @@ package struct Escalation: Sendable {
     }
 
     /// Throws Forbidden unless the author of the write already holds all the `wanted` permissions.
-    private func hold(_ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func requireAuthorHolds(_ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let user = write.attributes.user
-        let lacking = missing(wanted, write, reader)
-        if lacking.rules.isEmpty { return }
-        let lines = Set(PolicyRule.compact(lacking.rules).map(\.description)).sorted()
+        let notHeld = missingPermissions(wanted, write, reader)
+        if notHeld.rules.isEmpty { return }
+        let lines = Set(PolicyRule.compact(notHeld.rules).map(\.description)).sorted()
         let groups = user.groups.map { Go.quote($0) }.joined(separator: " ")
         var text =
             "user \(Go.quote(user.name)) (groups=[\(groups)]) is attempting to grant "
             + "RBAC permissions not currently held:\n"
             + lines.joined(separator: "\n")
-        if !lacking.errors.isEmpty {
-            text += "; resolution errors: [\(lacking.errors.map { Go.quote($0) }.joined(separator: " "))]"
+        if !notHeld.errors.isEmpty {
+            text += "; resolution errors: [\(notHeld.errors.map { Go.quote($0) }.joined(separator: " "))]"
         }
         throw write.forbidden(text)
     }

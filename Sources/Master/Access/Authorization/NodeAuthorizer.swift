@@ -8,7 +8,7 @@ package struct NodeAuthorizer: Sendable {
     /// The permissions of every node that do not depend on its pods.
     private let rules: [PolicyRule]
     private static let claims = GroupVersionResource("", "v1", "persistentvolumeclaims")
-    private static let attachments = GroupVersionResource("storage.k8s.io", "v1", "volumeattachments")
+    private static let volumeAttachments = GroupVersionResource("storage.k8s.io", "v1", "volumeattachments")
 
     package init(rules: [PolicyRule]) {
         self.rules = rules
@@ -23,37 +23,37 @@ package struct NodeAuthorizer: Sendable {
 
     package func authorize(_ request: RequestAttributes, reader: any ObjectReader) -> AuthorizationDecision {
         guard let node = Self.node(request.user) else { return AuthorizationDecision(.noOpinion) }
-        guard request.isResourceRequest else { return byRules(request) }
+        guard request.isResourceRequest else { return authorizeByStaticRules(request) }
         switch (request.group, request.resource) {
-        case ("", "secrets"), ("", "configmaps"): return readNamespaced(request, node, reader)
+        case ("", "secrets"), ("", "configmaps"): return authorizeNamespacedRead(request, node, reader)
         case ("", "persistentvolumeclaims") where request.subresource == "status":
             guard ["update", "patch"].contains(request.verb) else {
-                return refuse("can only get/update/patch this type")
+                return noOpinion("can only get/update/patch this type")
             }
-            return related(request, node, reader)
+            return authorizeIfUsedByNode(request, node, reader)
         case ("", "persistentvolumeclaims"), ("", "persistentvolumes"), ("storage.k8s.io", "volumeattachments"):
-            return get(request, node, reader)
-        case ("resource.k8s.io", "resourceclaims"): return get(request, node, reader)
-        case ("resource.k8s.io", "resourceslices"): return ownSlices(request, node)
-        case ("", "serviceaccounts"): return account(request, node, reader)
-        case ("coordination.k8s.io", "leases"): return lease(request, node)
-        case ("storage.k8s.io", "csinodes"): return ownCSINode(request, node)
-        case ("certificates.k8s.io", "podcertificaterequests"): return podCertificate(request, node, reader)
-        case ("", "nodes"): return ownNode(request, node)
-        case ("", "pods"): return ownPods(request, node, reader)
-        default: return byRules(request)
+            return authorizeGet(request, node, reader)
+        case ("resource.k8s.io", "resourceclaims"): return authorizeGet(request, node, reader)
+        case ("resource.k8s.io", "resourceslices"): return authorizeResourceSlice(request, node)
+        case ("", "serviceaccounts"): return authorizeServiceAccount(request, node, reader)
+        case ("coordination.k8s.io", "leases"): return authorizeLease(request, node)
+        case ("storage.k8s.io", "csinodes"): return authorizeCSINode(request, node)
+        case ("certificates.k8s.io", "podcertificaterequests"): return authorizePodCertificateRequest(request, node, reader)
+        case ("", "nodes"): return authorizeNode(request, node)
+        case ("", "pods"): return authorizePod(request, node, reader)
+        default: return authorizeByStaticRules(request)
         }
     }
 
-    private func byRules(_ request: RequestAttributes) -> AuthorizationDecision {
+    private func authorizeByStaticRules(_ request: RequestAttributes) -> AuthorizationDecision {
         AuthorizationDecision(rules.contains { $0.allows(request) } ? .allowed : .noOpinion)
     }
 
-    private func refuse(_ reason: String) -> AuthorizationDecision { AuthorizationDecision(.noOpinion, reason: reason) }
+    private func noOpinion(_ reason: String) -> AuthorizationDecision { AuthorizationDecision(.noOpinion, reason: reason) }
 
     /// The value that the request's field selector requires for `field`, if any. The selector is parsed exactly as the
     /// list request will parse it.
-    private static func field(_ field: String, _ request: RequestAttributes) -> String? {
+    private static func selectedValue(_ field: String, _ request: RequestAttributes) -> String? {
         if request.fieldSelector.isEmpty { return nil }
         do { return try FieldSelector(request.fieldSelector, for: nil).required(field) } catch { return nil }
     }
@@ -61,46 +61,48 @@ package struct NodeAuthorizer: Sendable {
 
 /// Objects that pods on the node use.
 extension NodeAuthorizer {
-    private func readNamespaced(
+    private func authorizeNamespacedRead(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
         guard ["get", "list", "watch"].contains(request.verb) else {
-            return refuse("can only read resources of this type")
+            return noOpinion("can only read resources of this type")
         }
-        if !request.subresource.isEmpty { return refuse("cannot read subresource") }
-        if request.namespace.isEmpty { return refuse("can only read namespaced object of this type") }
-        return related(request, node, reader)
+        if !request.subresource.isEmpty { return noOpinion("cannot read subresource") }
+        if request.namespace.isEmpty { return noOpinion("can only read namespaced object of this type") }
+        return authorizeIfUsedByNode(request, node, reader)
     }
 
-    private func get(
+    private func authorizeGet(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
-        if request.verb != "get" { return refuse("can only get individual resources of this type") }
-        if !request.subresource.isEmpty { return refuse("cannot get subresource") }
-        return related(request, node, reader)
+        if request.verb != "get" { return noOpinion("can only get individual resources of this type") }
+        if !request.subresource.isEmpty { return noOpinion("cannot get subresource") }
+        return authorizeIfUsedByNode(request, node, reader)
     }
 
-    private func account(
+    private func authorizeServiceAccount(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
-        if request.verb == "get" && request.subresource.isEmpty { return readNamespaced(request, node, reader) }
+        if request.verb == "get" && request.subresource.isEmpty { return authorizeNamespacedRead(request, node, reader) }
         if request.verb != "create" || request.name.isEmpty {
-            return refuse("can only create tokens for individual service accounts")
+            return noOpinion("can only create tokens for individual service accounts")
         }
-        if request.subresource != "token" { return refuse("can only create token subresource of serviceaccount") }
-        return related(request, node, reader)
+        if request.subresource != "token" { return noOpinion("can only create token subresource of serviceaccount") }
+        return authorizeIfUsedByNode(request, node, reader)
     }
 
-    private func related(
+    private func authorizeIfUsedByNode(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
-        if request.name.isEmpty { return refuse("No Object name found") }
-        if isUsed(request, node, reader) { return AuthorizationDecision(.allowed) }
-        return refuse("no relationship found between node '\(node)' and this object")
+        if request.name.isEmpty { return noOpinion("No Object name found") }
+        if isUsedByNode(request, node, reader) { return AuthorizationDecision(.allowed) }
+        return noOpinion("no relationship found between node '\(node)' and this object")
     }
 
-    private func isUsed(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
+    /// Whether the requested object is assigned to the node, or a pod on the node refers to it.
+    private func isUsedByNode(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
         let name = request.name
+        // A node may read the ConfigMap that `PodFirewall` names after it.
         if request.resource == "configmaps", request.namespace == PodFirewall.namespace {
             if name == PodFirewall.name(of: node) { return true }
         }
@@ -108,13 +110,13 @@ extension NodeAuthorizer {
         case "pods":
             return reader.get(.pods, namespace: request.namespace, name: name)?["spec", "nodeName"]?.string == node
         case "volumeattachments":
-            return reader.get(Self.attachments, namespace: nil, name: name)?["spec", "nodeName"]?.string == node
+            return reader.get(Self.volumeAttachments, namespace: nil, name: name)?["spec", "nodeName"]?.string == node
         case "podcertificaterequests":
-            let found = reader.get(.podCertificateRequests, namespace: request.namespace, name: name)
-            return found?["spec", "nodeName"]?.string == node
-        case "resourceclaims" where isMadeForPod(request, node, reader): return true
+            let certificateRequest = reader.get(.podCertificateRequests, namespace: request.namespace, name: name)
+            return certificateRequest?["spec", "nodeName"]?.string == node
+        case "resourceclaims" where isGeneratedForPodOnNode(request, node, reader): return true
         case "persistentvolumes":
-            return uses(node, nil, reader).contains { use in
+            return podReferences(node, nil, reader).contains { use in
                 use.references.claims.contains { claim in
                     reader.get(Self.claims, namespace: use.namespace, name: claim)?["spec", "volumeName"]?.string
                         == name
@@ -122,7 +124,7 @@ extension NodeAuthorizer {
             }
         default: break
         }
-        let isNamed = uses(node, request.namespace, reader).contains { use in
+        let isReferenced = podReferences(node, request.namespace, reader).contains { use in
             guard use.namespace == request.namespace else { return false }
             return switch request.resource {
             case "secrets": use.references.secrets.contains(name)
@@ -132,12 +134,12 @@ extension NodeAuthorizer {
             default: use.references.claims.contains(name)
             }
         }
-        return isNamed || (request.resource == "secrets" && isOfVolume(request, node, reader))
+        return isReferenced || (request.resource == "secrets" && isCSISecretOfUsedVolume(request, node, reader))
     }
 
     /// Whether a claim was generated from a template for a pod on this node. The pod's spec does not name such claims;
     /// they refer to the pod.
-    private func isMadeForPod(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
+    private func isGeneratedForPodOnNode(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
         let claim = reader.get(.resourceClaims, namespace: request.namespace, name: request.name)
         guard let owner = claim?.controllerReference, owner.kind == "Pod", let name = owner["name"]?.string,
             let pod = reader.get(.pods, namespace: request.namespace, name: name)
@@ -147,11 +149,11 @@ extension NodeAuthorizer {
 
     /// Whether the requested Secret is a CSI Secret of a PersistentVolume that a pod on the node uses. The kubelet
     /// passes such Secrets to the driver.
-    private func isOfVolume(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
-        uses(node, nil, reader).contains { use in
+    private func isCSISecretOfUsedVolume(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
+        podReferences(node, nil, reader).contains { use in
             use.references.claims.contains { claim in
-                let bound = reader.get(Self.claims, namespace: use.namespace, name: claim)
-                guard let name = bound?["spec", "volumeName"]?.string,
+                let claimObject = reader.get(Self.claims, namespace: use.namespace, name: claim)
+                guard let name = claimObject?["spec", "volumeName"]?.string,
                     let volume = reader.get(.persistentVolumes, namespace: nil, name: name),
                     let source = volume["spec", "csi"],
                     // A claim can name any volume, so the volume's own claim reference decides.
@@ -168,8 +170,8 @@ extension NodeAuthorizer {
 
     /// The objects that the node's pods refer to. They come from the `PodIndex` or, while that is not ready, from a
     /// scan of the pods.
-    private func uses(_ node: String, _ namespace: String?, _ reader: any ObjectReader) -> [PodIndex.Use] {
-        if let known = reader.uses(on: node) { return known }
+    private func podReferences(_ node: String, _ namespace: String?, _ reader: any ObjectReader) -> [PodIndex.Use] {
+        if let indexed = reader.uses(on: node) { return indexed }
         return reader.list(.pods, namespace: namespace).filter {
             $0["spec", "nodeName"]?.string == node && $0.annotations[ComponentPod.mirror] == nil
         }.map { ($0.namespace, PodReferences($0)) }
@@ -178,80 +180,80 @@ extension NodeAuthorizer {
 
 /// Objects that belong to the node itself.
 extension NodeAuthorizer {
-    private func lease(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
+    private func authorizeLease(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         guard ["get", "create", "update", "patch", "delete"].contains(request.verb) else {
-            return refuse("can only get, create, update, patch, or delete a node lease")
+            return noOpinion("can only get, create, update, patch, or delete a node lease")
         }
         guard request.namespace == "kube-node-lease" else {
-            return refuse("can only access leases in the \"kube-node-lease\" system namespace")
+            return noOpinion("can only access leases in the \"kube-node-lease\" system namespace")
         }
         if request.verb != "create" && request.name != node {
-            return refuse("can only access node lease with the same name as the requesting node")
+            return noOpinion("can only access node lease with the same name as the requesting node")
         }
         return AuthorizationDecision(.allowed)
     }
 
-    private func ownCSINode(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
+    private func authorizeCSINode(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         guard ["get", "create", "update", "patch", "delete"].contains(request.verb) else {
-            return refuse("can only get, create, update, patch, or delete a CSINode")
+            return noOpinion("can only get, create, update, patch, or delete a CSINode")
         }
-        if !request.subresource.isEmpty { return refuse("cannot authorize CSINode subresources") }
+        if !request.subresource.isEmpty { return noOpinion("cannot authorize CSINode subresources") }
         if request.verb != "create" && request.name != node {
-            return refuse("can only access CSINode with the same name as the requesting node")
+            return noOpinion("can only access CSINode with the same name as the requesting node")
         }
         return AuthorizationDecision(.allowed)
     }
 
     /// Authorizes a node's access to its own ResourceSlices. A kubelet deletes the slices of drivers that have left its
     /// node.
-    private func ownSlices(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
-        let isOwn = Self.field("spec.nodeName", request) == node
+    private func authorizeResourceSlice(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
+        let isOwn = Self.selectedValue("spec.nodeName", request) == node
         if isOwn && ["list", "watch", "deletecollection"].contains(request.verb) {
             return AuthorizationDecision(.allowed)
         }
-        return refuse("can only list/watch/deletecollection resourceslices with nodeName field selector")
+        return noOpinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
     }
 
     /// Authorizes a node's access to PodCertificateRequests. NodeRestriction checks their content.
-    private func podCertificate(
+    private func authorizePodCertificateRequest(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
         guard request.subresource.isEmpty else {
-            return refuse("nodes may not access the status subresource of PodCertificateRequests")
+            return noOpinion("nodes may not access the status subresource of PodCertificateRequests")
         }
         switch request.verb {
         case "create": return AuthorizationDecision(.allowed)
-        case "get": return related(request, node, reader)
+        case "get": return authorizeIfUsedByNode(request, node, reader)
         case "list", "watch":
-            if Self.field("spec.nodeName", request) == node { return AuthorizationDecision(.allowed) }
-            return refuse("can only list/watch podcertificaterequests with nodeName field selector")
-        default: return refuse("nodes may not \(request.verb) podcertificaterequests")
+            if Self.selectedValue("spec.nodeName", request) == node { return AuthorizationDecision(.allowed) }
+            return noOpinion("can only list/watch podcertificaterequests with nodeName field selector")
+        default: return noOpinion("nodes may not \(request.verb) podcertificaterequests")
         }
     }
 
     /// Authorizes a node's access to Nodes. NodeRestriction checks that a kubelet writes only its own.
-    private func ownNode(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
+    private func authorizeNode(_ request: RequestAttributes, _ node: String) -> AuthorizationDecision {
         switch (request.subresource, request.verb) {
         case ("", "create"), ("", "update"), ("", "patch"), ("status", "update"), ("status", "patch"):
             return AuthorizationDecision(.allowed)
         case ("", "get"), ("", "list"), ("", "watch"):
             if request.name == node { return AuthorizationDecision(.allowed) }
-            let what = request.name.isEmpty ? "all nodes" : "'\(request.name)'"
-            return refuse("node '\(node)' cannot read \(what), only its own Node object")
+            let target = request.name.isEmpty ? "all nodes" : "'\(request.name)'"
+            return noOpinion("node '\(node)' cannot read \(target), only its own Node object")
         default: return AuthorizationDecision(.noOpinion)
         }
     }
 
     /// Authorizes a node's access to pods. NodeRestriction checks that a kubelet writes only pods on its own node.
-    private func ownPods(
+    private func authorizePod(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
         switch (request.subresource, request.verb) {
-        case ("", "get"): return related(request, node, reader)
+        case ("", "get"): return authorizeIfUsedByNode(request, node, reader)
         case ("", "list"), ("", "watch"):
-            if Self.field("spec.nodeName", request) == node { return AuthorizationDecision(.allowed) }
-            if !request.name.isEmpty { return related(request, node, reader) }
-            return refuse("can only list/watch pods with spec.nodeName field selector")
+            if Self.selectedValue("spec.nodeName", request) == node { return AuthorizationDecision(.allowed) }
+            if !request.name.isEmpty { return authorizeIfUsedByNode(request, node, reader) }
+            return noOpinion("can only list/watch pods with spec.nodeName field selector")
         case ("", "create"), ("", "delete"), ("status", "update"), ("status", "patch"), ("eviction", "create"):
             return AuthorizationDecision(.allowed)
         default: return AuthorizationDecision(.noOpinion)

@@ -39,13 +39,13 @@ package struct PolicyRule: Sendable, Hashable {
     }
 
     package func allows(_ request: RequestAttributes) -> Bool {
-        guard Self.has(verbs, request.verb) else { return false }
+        guard Self.includes(verbs, request.verb) else { return false }
         if !request.isResourceRequest { return urls.contains { Self.matches(url: request.path, rule: $0) } }
-        return Self.has(groups, request.group) && matches(request.resource, request.subresource)
+        return Self.includes(groups, request.group) && matches(request.resource, request.subresource)
             && (names.isEmpty || names.contains(request.name))
     }
 
-    private static func has(_ list: [String], _ value: String) -> Bool { list.contains("*") || list.contains(value) }
+    private static func includes(_ list: [String], _ value: String) -> Bool { list.contains("*") || list.contains(value) }
 
     private func matches(_ resource: String, _ subresource: String) -> Bool {
         let full = subresource.isEmpty ? resource : "\(resource)/\(subresource)"
@@ -67,14 +67,15 @@ extension PolicyRule {
     /// The maximum number of single permissions into which a rule is split; a rule with more is compared as a whole.
     static let atomsMax = 10_000
 
-    private var isHuge: Bool {
+    private var isTooLargeToSplit: Bool {
         let counts = [max(groups.count, urls.count), max(resources.count, 1), verbs.count, max(names.count, 1)]
+        // Each factor is capped, so that the product cannot overflow.
         return counts.reduce(1) { min($0, Self.atomsMax + 1) * min($1, Self.atomsMax + 1) } > Self.atomsMax
     }
 
     /// The rule split into single permissions, each with one verb and one resource or URL.
     private var atoms: [PolicyRule] {
-        if isHuge { return [self] }
+        if isTooLargeToSplit { return [self] }
         var atoms: [PolicyRule] = []
         for group in groups {
             for resource in resources {
@@ -92,17 +93,18 @@ extension PolicyRule {
         return atoms
     }
 
+    /// Whether this rule grants everything that `atom` grants.
     private func covers(_ atom: PolicyRule) -> Bool {
-        guard atom.verbs.allSatisfy({ Self.has(verbs, $0) }) else { return false }
+        guard atom.verbs.allSatisfy({ Self.includes(verbs, $0) }) else { return false }
         if !atom.urls.isEmpty {
             return atom.urls.allSatisfy { url in
                 urls.contains { $0 == url || ($0.hasSuffix("*") && url.hasPrefix($0.dropLast())) }
             }
         }
-        guard atom.groups.allSatisfy({ Self.has(groups, $0) }) else { return false }
+        guard atom.groups.allSatisfy({ Self.includes(groups, $0) }) else { return false }
         let isCovered = atom.resources.allSatisfy { wanted in
-            guard let slash = wanted.firstIndex(of: "/") else { return Self.has(resources, wanted) }
-            return Self.has(resources, wanted) || resources.contains("*" + wanted[slash...])
+            guard let slash = wanted.firstIndex(of: "/") else { return Self.includes(resources, wanted) }
+            return Self.includes(resources, wanted) || resources.contains("*" + wanted[slash...])
         }
         return isCovered && (names.isEmpty || (!atom.names.isEmpty && atom.names.allSatisfy(names.contains)))
     }
@@ -110,18 +112,18 @@ extension PolicyRule {
     /// Merges single permissions on the same resource back into one rule.
     static func compact(_ atoms: [PolicyRule]) -> [PolicyRule] {
         var compacted: [PolicyRule] = []
-        var places: [[String]: Int] = [:]
+        var indexByResource: [[String]: Int] = [:]
         for atom in atoms {
             guard atom.names.isEmpty, atom.urls.isEmpty else {
                 compacted.append(atom)
                 continue
             }
-            if let place = places[atom.groups + ["/"] + atom.resources] {
-                for verb in atom.verbs where !compacted[place].verbs.contains(verb) {
-                    compacted[place].verbs.append(verb)
+            if let index = indexByResource[atom.groups + ["/"] + atom.resources] {
+                for verb in atom.verbs where !compacted[index].verbs.contains(verb) {
+                    compacted[index].verbs.append(verb)
                 }
             } else {
-                places[atom.groups + ["/"] + atom.resources] = compacted.count
+                indexByResource[atom.groups + ["/"] + atom.resources] = compacted.count
                 compacted.append(atom)
             }
         }
@@ -130,13 +132,13 @@ extension PolicyRule {
 
     /// The rule as Kubernetes' messages show it: `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`.
     var description: String {
-        let parts = [
+        let parts: [(title: String, values: [String])] = [
             ("APIGroups", groups), ("Resources", resources), ("NonResourceURLs", urls), ("ResourceNames", names),
             ("Verbs", verbs)
         ]
-        let shown = parts.filter { !$0.1.isEmpty }.map {
-            "\($0.0):[\($0.1.map { Go.quote($0) }.joined(separator: " "))]"
+        let formatted = parts.filter { !$0.values.isEmpty }.map { part in
+            "\(part.title):[\(part.values.map { Go.quote($0) }.joined(separator: " "))]"
         }
-        return "{\(shown.joined(separator: ", "))}"
+        return "{\(formatted.joined(separator: ", "))}"
     }
 }

@@ -12,14 +12,14 @@ package struct RoleAuthorizer: Sendable {
         var errors: [String] = []
         for (binding, subject) in index.bindings(for: request.user, namespace: request.namespace) {
             guard let rules = index.rules(of: binding) else {
-                errors.append(RoleIndex.missing(binding))
+                errors.append(RoleIndex.roleNotFoundMessage(binding))
                 continue
             }
             if rules.contains(where: { $0.allows(request) }) {
                 return AuthorizationDecision(.allowed, reason: Self.reason(binding, subject))
             }
         }
-        return AuthorizationDecision(.noOpinion, reason: errors.isEmpty ? "" : "RBAC: \(Self.aggregate(errors))")
+        return AuthorizationDecision(.noOpinion, reason: errors.isEmpty ? "" : "RBAC: \(Self.aggregateMessage(errors))")
     }
 
     private static func reason(_ binding: RoleIndex.Binding, _ subject: String) -> String {
@@ -30,7 +30,8 @@ package struct RoleAuthorizer: Sendable {
             + "\(Go.quote(binding.roleName)) to \(subject)"
     }
 
-    package static func aggregate(_ errors: [String]) -> String {
+    /// Joins errors as Kubernetes does: a single one as it is, several as `[a, b]`.
+    package static func aggregateMessage(_ errors: [String]) -> String {
         errors.count == 1 ? errors[0] : "[\(errors.joined(separator: ", "))]"
     }
 

@@ -11,12 +11,14 @@ struct RoleIndex: Sendable {
         var namespace: String
         var roleKind: String
         var roleName: String
-        /// The display name of each subject, by index key.
+        /// The display name of each subject, by subject key.
         var subjects: [String: String]
     }
 
     private var bindings: [Binding] = []
+    /// Indices into `bindings`, by subject key: `u:<user name>` or `g:<group name>`.
     private var bySubject: [String: [Int]] = [:]
+    /// The rules of each role, by `<namespace>/<name>`. The namespace of a ClusterRole is empty.
     private var roles: [String: [PolicyRule]] = [:]
 
     init() {}
@@ -40,8 +42,8 @@ struct RoleIndex: Sendable {
             case "User": binding.subjects["u:\(name)"] = "User \(Go.quote(name))"
             case "Group": binding.subjects["g:\(name)"] = "Group \(Go.quote(name))"
             case "ServiceAccount":
-                let given = subject["namespace"]?.string ?? ""
-                let namespace = given.isEmpty ? object.namespace : given
+                let subjectNamespace = subject["namespace"]?.string ?? ""
+                let namespace = subjectNamespace.isEmpty ? object.namespace : subjectNamespace
                 binding.subjects["u:system:serviceaccount:\(namespace):\(name)"] =
                     "ServiceAccount \(Go.quote("\(name)/\(namespace)"))"
             default: break
@@ -59,32 +61,32 @@ struct RoleIndex: Sendable {
     /// The bindings that apply to a user: ClusterRoleBindings, and the RoleBindings of `namespace` unless it is empty.
     /// Each comes with a description of the subject that matched.
     func bindings(for user: UserInfo, namespace: String) -> [(binding: Binding, subject: String)] {
-        var found: [Int: String] = [:]
+        var subjectByIndex: [Int: String] = [:]
         for key in ["u:\(user.name)"] + user.groups.map({ "g:\($0)" }) {
-            for place in bySubject[key] ?? [] where found[place] == nil {
-                found[place] = bindings[place].subjects[key] ?? ""
+            for index in bySubject[key] ?? [] where subjectByIndex[index] == nil {
+                subjectByIndex[index] = bindings[index].subjects[key] ?? ""
             }
         }
-        return found.keys.sorted().compactMap { place in
-            let binding = bindings[place]
+        return subjectByIndex.keys.sorted().compactMap { index in
+            let binding = bindings[index]
             guard binding.namespace.isEmpty || (!namespace.isEmpty && binding.namespace == namespace) else {
                 return nil
             }
-            return (binding, found[place] ?? "")
+            return (binding, subjectByIndex[index] ?? "")
         }
     }
 
     /// All rules of a user, and an error message for each missing role.
     func rules(for user: UserInfo, namespace: String) -> (rules: [PolicyRule], errors: [String]) {
-        var all: [PolicyRule] = []
+        var allRules: [PolicyRule] = []
         var errors: [String] = []
         for (binding, _) in bindings(for: user, namespace: namespace) {
-            if let rules = rules(of: binding) { all += rules } else { errors.append(Self.missing(binding)) }
+            if let rules = rules(of: binding) { allRules += rules } else { errors.append(Self.roleNotFoundMessage(binding)) }
         }
-        return (all, errors)
+        return (allRules, errors)
     }
 
-    static func missing(_ binding: Binding) -> String {
+    static func roleNotFoundMessage(_ binding: Binding) -> String {
         "\(binding.roleKind.lowercased()).rbac.authorization.k8s.io \(Go.quote(binding.roleName)) not found"
     }
 }
@@ -92,7 +94,9 @@ struct RoleIndex: Sendable {
 /// Caches the `RoleIndex` until a role or binding changes.
 final class RoleIndexCache: Sendable {
     private struct State {
+        /// The reader's change stamp when the index was last known to be current. Comparing it is the fast check.
         var stamp: Int64?
+        /// The UIDs and resource versions of all roles and bindings, compared when the stamp differs or is missing.
         var signature: [String] = []
         var index = RoleIndex()
     }
@@ -108,12 +112,12 @@ final class RoleIndexCache: Sendable {
         let signature = Self.resources.flatMap { resource in
             [resource.resource] + reader.list(resource, namespace: nil).map { "\($0.uid)/\($0.resourceVersion)" }
         }
-        let kept = state.withLock { state -> RoleIndex? in
+        let unchanged = state.withLock { state -> RoleIndex? in
             guard state.signature == signature else { return nil }
             state.stamp = stamp
             return state.index
         }
-        if let kept { return kept }
+        if let unchanged { return unchanged }
         let index = RoleIndex(reader: reader)
         state.withLock { $0 = State(stamp: stamp, signature: signature, index: index) }
         return index

@@ -37,48 +37,48 @@ package struct WebhookAuthorizerRules: Sendable {
 
 /// Reading the configuration file.
 extension WebhookAuthorizerRules {
-    init(_ tree: JSON, name: String, at path: FieldPath, _ issues: inout Issues) {
+    init(_ json: JSON, name: String, at path: FieldPath, _ issues: inout Issues) {
         self.name = name
-        kubeconfig = tree["connectionInfo", "kubeConfigFile"]?.string ?? ""
-        version = tree[text: "subjectAccessReviewVersion"]
+        kubeconfig = json["connectionInfo", "kubeConfigFile"]?.string ?? ""
+        version = json[text: "subjectAccessReviewVersion"]
         if version.isEmpty {
             issues.required(path["subjectAccessReviewVersion"])
         } else if !["v1", "v1beta1"].contains(version) {
             issues.unsupported(path["subjectAccessReviewVersion"], .string(version), ["v1", "v1beta1"])
         }
-        readTimes(tree, path, &issues)
-        switch tree[text: "failurePolicy"] {
+        readDurations(json, path, &issues)
+        switch json[text: "failurePolicy"] {
         case "Deny": deniesOnFailure = true
         case "NoOpinion": deniesOnFailure = false
         case "": issues.required(path["failurePolicy"])
         case let other: issues.unsupported(path["failurePolicy"], .string(other), ["NoOpinion", "Deny"])
         }
-        checkConnection(tree["connectionInfo"] ?? .null, path["connectionInfo"], &issues)
-        readConditions(tree, path, &issues)
+        validateConnection(json["connectionInfo"] ?? .null, path["connectionInfo"], &issues)
+        readConditions(json, path, &issues)
     }
 
-    private mutating func readTimes(_ tree: JSON, _ path: FieldPath, _ issues: inout Issues) {
-        func time(_ member: String, _ standard: Duration?) -> Duration? {
-            let text = tree[text: member]
-            guard let read = text.isEmpty ? .zero : Self.time(text) else {
+    private mutating func readDurations(_ json: JSON, _ path: FieldPath, _ issues: inout Issues) {
+        // An absent or zero duration gives `defaultValue`. Without a default, the field is required.
+        func duration(_ member: String, _ defaultValue: Duration?) -> Duration? {
+            let text = json[text: member]
+            guard let parsed = text.isEmpty ? .zero : Self.time(text) else {
                 issues.invalid(path[member], .string(text), "must be a duration such as 3s")
-                return standard
+                return defaultValue
             }
-            if read == .zero && standard == nil { issues.required(path[member]) }
-            if read < .zero { issues.invalid(path[member], .string(text), "must be > 0s") }
-            return read == .zero ? standard : read
+            if parsed == .zero && defaultValue == nil { issues.required(path[member]) }
+            if parsed < .zero { issues.invalid(path[member], .string(text), "must be > 0s") }
+            return parsed == .zero ? defaultValue : parsed
         }
-        let limit = time("timeout", nil) ?? Self.timeoutMax
-        if limit > Self.timeoutMax { issues.invalid(path["timeout"], tree["timeout"], "must be > 0s and <= 30s") }
-        timeout = min(limit, Self.timeoutMax)
-        let (authorized, unauthorized) = (
-            time("authorizedTTL", authorizedTTL), time("unauthorizedTTL", unauthorizedTTL)
-        )
-        authorizedTTL = tree["cacheAuthorizedRequests"] == false ? nil : authorized
-        unauthorizedTTL = tree["cacheUnauthorizedRequests"] == false ? nil : unauthorized
+        let requestedTimeout = duration("timeout", nil) ?? Self.timeoutMax
+        if requestedTimeout > Self.timeoutMax { issues.invalid(path["timeout"], json["timeout"], "must be > 0s and <= 30s") }
+        timeout = min(requestedTimeout, Self.timeoutMax)
+        let authorized = duration("authorizedTTL", authorizedTTL)
+        let unauthorized = duration("unauthorizedTTL", unauthorizedTTL)
+        authorizedTTL = json["cacheAuthorizedRequests"] == false ? nil : authorized
+        unauthorizedTTL = json["cacheUnauthorizedRequests"] == false ? nil : unauthorized
     }
 
-    private func checkConnection(_ connection: JSON, _ path: FieldPath, _ issues: inout Issues) {
+    private func validateConnection(_ connection: JSON, _ path: FieldPath, _ issues: inout Issues) {
         switch connection[text: "type"] {
         case "": issues.required(path["type"])
         case "KubeConfigFile":
@@ -98,28 +98,28 @@ extension WebhookAuthorizerRules {
 extension WebhookAuthorizerRules {
     private static let environment = CELEnvironment.kubernetes.declaring("request", .accessReview)
 
-    private mutating func readConditions(_ tree: JSON, _ path: FieldPath, _ issues: inout Issues) {
-        let given = tree[list: "matchConditions"]
-        let version = tree[text: "matchConditionSubjectAccessReviewVersion"]
-        let here = path["matchConditionSubjectAccessReviewVersion"]
+    private mutating func readConditions(_ json: JSON, _ path: FieldPath, _ issues: inout Issues) {
+        let entries = json[list: "matchConditions"]
+        let version = json[text: "matchConditionSubjectAccessReviewVersion"]
+        let fieldPath = path["matchConditionSubjectAccessReviewVersion"]
         if version.isEmpty {
-            if !given.isEmpty { issues.required(here, "required if match conditions are specified") }
+            if !entries.isEmpty { issues.required(fieldPath, "required if match conditions are specified") }
         } else if version != "v1" {
-            issues.unsupported(here, .string(version), ["v1"])
+            issues.unsupported(fieldPath, .string(version), ["v1"])
         }
-        if given.count > Self.conditionsMax {
-            return issues.tooMany(path["matchConditions"], count: given.count, max: Self.conditionsMax)
+        if entries.count > Self.conditionsMax {
+            return issues.tooMany(path["matchConditions"], count: entries.count, max: Self.conditionsMax)
         }
         var seen: Set<String> = []
-        for (place, condition) in given.enumerated() {
-            let (text, here) = (condition[text: "expression"], path["matchConditions"][place]["expression"])
+        for (index, condition) in entries.enumerated() {
+            let (text, fieldPath) = (condition[text: "expression"], path["matchConditions"][index]["expression"])
             if text.allSatisfy(\.isWhitespace) {
-                issues.required(here)
+                issues.required(fieldPath)
             } else if !seen.insert(text).inserted {
-                issues.duplicate(here, .string(text))
+                issues.duplicate(fieldPath, .string(text))
             } else {
                 do { conditions.append(try Self.environment.compile(text, returning: [.bool])) } catch {
-                    issues.invalid(here, .string(text), error.detail)
+                    issues.invalid(fieldPath, .string(text), error.detail)
                 }
             }
         }
@@ -148,26 +148,26 @@ extension WebhookAuthorizerRules {
 extension CELSchema {
     /// The schema of `request` in match conditions of authorizers: the `spec` of a SubjectAccessReview.
     fileprivate static let accessReview: CELSchema = {
-        func texts(_ names: [String]) -> [Property] { names.map { Property(name: $0, schema: .string) } }
+        func stringProperties(_ names: [String]) -> [Property] { names.map { Property(name: $0, schema: .string) } }
         let requirement = object(
             "kubernetes.SelectorRequirement",
-            texts(["key", "operator"]) + [Property(name: "values", schema: .list(.string))])
+            stringProperties(["key", "operator"]) + [Property(name: "values", schema: .list(.string))])
         func selector(_ name: String) -> CELSchema {
-            object(name, texts(["rawSelector"]) + [Property(name: "requirements", schema: .list(requirement))])
+            object(name, stringProperties(["rawSelector"]) + [Property(name: "requirements", schema: .list(requirement))])
         }
         let resource = object(
             "kubernetes.ResourceAttributes",
-            texts(["namespace", "verb", "group", "version", "resource", "subresource", "name"]) + [
+            stringProperties(["namespace", "verb", "group", "version", "resource", "subresource", "name"]) + [
                 Property(name: "fieldSelector", schema: selector("kubernetes.FieldSelectorAttributes")),
                 Property(name: "labelSelector", schema: selector("kubernetes.LabelSelectorAttributes"))
             ])
         return object(
             "kubernetes.SubjectAccessReviewSpec",
-            texts(["user", "uid"]) + [
+            stringProperties(["user", "uid"]) + [
                 Property(name: "resourceAttributes", schema: resource),
                 Property(
                     name: "nonResourceAttributes",
-                    schema: object("kubernetes.NonResourceAttributes", texts(["path", "verb"]))),
+                    schema: object("kubernetes.NonResourceAttributes", stringProperties(["path", "verb"]))),
                 Property(name: "groups", schema: .list(.string)),
                 Property(name: "extra", schema: .map(.list(.string)))
             ])

@@ -18,12 +18,12 @@ package enum Administrators {
 
 extension Bootstrap {
     /// Creates the administrators' binding, only once in a cluster's lifetime: deleting it is a deliberate revocation.
-    package func administrators() async throws(StatusError) {
-        let system = try await client.get(.namespaces, namespace: nil, name: "kube-system")
-        guard system.annotations[Administrators.annotation] == nil else { return }
+    package func bindAdministratorsOnce() async throws(StatusError) {
+        let kubeSystem = try await client.get(.namespaces, namespace: nil, name: "kube-system")
+        guard kubeSystem.annotations[Administrators.annotation] == nil else { return }
         try await create(.clusterRoleBindings, Administrators.binding)
-        let mark: JSON = ["metadata": ["annotations": [Administrators.annotation: "bound"]]]
+        let patch: JSON = ["metadata": ["annotations": [Administrators.annotation: "bound"]]]
         _ = try await client.patch(
-            .namespaces, namespace: nil, name: "kube-system", subresource: nil, type: .merge, mark)
+            .namespaces, namespace: nil, name: "kube-system", subresource: nil, type: .merge, patch)
     }
 }

@@ -37,16 +37,16 @@ package struct Bootstrap: Sendable {
 
     /// Creates the default objects that do not depend on which masters are alive.
     package func run() async throws(StatusError) {
-        try await namespaces()
-        try await roles()
-        try await priorityClasses()
-        try await services()
-        try await platform()
-        if configuration.dnsAddresses.count > 1 { try await widenDNS() }
+        try await ensureNamespaces()
+        try await reconcileDefaultRoles()
+        try await ensurePriorityClasses()
+        try await ensureServices()
+        try await ensurePlatformObjects()
+        if configuration.dnsAddresses.count > 1 { try await makeDNSDualStack() }
     }
 
     /// Creates the namespaces `default`, `kube-system`, `kube-public` and `kube-node-lease`.
-    package func namespaces() async throws(StatusError) {
+    package func ensureNamespaces() async throws(StatusError) {
         try await createMissing(
             .namespaces,
             ["default", "kube-system", "kube-public", "kube-node-lease"].map { name in
@@ -54,8 +54,8 @@ package struct Bootstrap: Sendable {
             })
     }
 
-    package func priorityClasses() async throws(StatusError) {
-        let texts = [
+    package func ensurePriorityClasses() async throws(StatusError) {
+        let descriptions = [
             "system-node-critical": "Used for system critical pods that must not be moved from their current node.",
             "system-cluster-critical":
                 "Used for system critical pods that must run in the cluster, "
@@ -67,12 +67,12 @@ package struct Bootstrap: Sendable {
                 [
                     "kind": "PriorityClass", "apiVersion": "scheduling.k8s.io/v1", "metadata": ["name": .string(name)],
                     "value": .int(value),
-                    "preemptionPolicy": "PreemptLowerPriority", "description": .string(texts[name] ?? "")
+                    "preemptionPolicy": "PreemptLowerPriority", "description": .string(descriptions[name] ?? "")
                 ]
             })
     }
 
-    package func services() async throws(StatusError) {
+    package func ensureServices() async throws(StatusError) {
         try await createMissing(
             .services,
             [
@@ -82,20 +82,20 @@ package struct Bootstrap: Sendable {
     }
 
     /// Adds the second address to `kube-dns` after the cluster has become dual-stack.
-    private func widenDNS() async throws(StatusError) {
+    private func makeDNSDualStack() async throws(StatusError) {
         let wanted = MasterService.dns(addresses: configuration.dnsAddresses)
-        var found = try await client.get(.services, namespace: wanted.namespace, name: wanted.name)
-        let present = found["spec", "clusterIPs"]?.elements ?? []
+        var stored = try await client.get(.services, namespace: wanted.namespace, name: wanted.name)
+        let present = stored["spec", "clusterIPs"]?.elements ?? []
         guard present.count == 1, present[0] == wanted["spec", "clusterIPs"]?[0] else { return }
-        for member in ["clusterIPs", "ipFamilies", "ipFamilyPolicy"] { found["spec", member] = wanted["spec", member] }
-        do { _ = try await client.update(.services, namespace: found.namespace, name: found.name, found) } catch {
+        for member in ["clusterIPs", "ipFamilies", "ipFamilyPolicy"] { stored["spec", member] = wanted["spec", member] }
+        do { _ = try await client.update(.services, namespace: stored.namespace, name: stored.name, stored) } catch {
             if !error.isConflict { throw error }
         }
     }
 
     /// Creates the missing default roles and bindings, and adds missing rules and subjects to existing ones. An object
     /// whose `autoupdate` annotation is `false` is left alone.
-    package func roles() async throws(StatusError) {
+    package func reconcileDefaultRoles() async throws(StatusError) {
         let wanted = DefaultRoles.objects()
         for (kind, resource) in [
             ("ClusterRole", GroupVersionResource.clusterRoles), ("ClusterRoleBinding", .clusterRoleBindings),
@@ -103,14 +103,14 @@ package struct Bootstrap: Sendable {
             ("RoleBinding", .roleBindings)
         ] {
             let objects = wanted.filter { $0.kind == kind }
-            let present = try await present(resource)
+            let present = try await storedObjects(resource)
             try await writeAll(objects) { object throws(StatusError) in
-                try await settle(resource, object, present[Self.key(object)])
+                try await reconcile(resource, object, present[Self.key(object)])
             }
         }
     }
 
-    private func settle(_ resource: GroupVersionResource, _ wanted: JSON, _ present: JSON?) async throws(StatusError) {
+    private func reconcile(_ resource: GroupVersionResource, _ wanted: JSON, _ present: JSON?) async throws(StatusError) {
         guard let present else { return try await create(resource, wanted) }
         guard let merged = RoleReconciliation.merged(present, wanted) else { return }
         let namespace = wanted.namespace.isEmpty ? nil : wanted.namespace
@@ -130,6 +130,8 @@ package struct Bootstrap: Sendable {
         }
     }
 
+    /// Creates the object, or replaces the stored one if the part that `content` extracts differs. A conflict with
+    /// another writer is ignored.
     func apply(
         _ resource: GroupVersionResource, _ wanted: JSON, _ content: @Sendable (JSON) -> JSON?
     ) async throws(StatusError) {
@@ -150,13 +152,14 @@ package struct Bootstrap: Sendable {
 extension Bootstrap {
     private static func key(_ object: JSON) -> String { "\(object.namespace)/\(object.name)" }
 
-    func present(_ resource: GroupVersionResource) async throws(StatusError) -> [String: JSON] {
+    /// All objects of a resource, by `<namespace>/<name>`.
+    func storedObjects(_ resource: GroupVersionResource) async throws(StatusError) -> [String: JSON] {
         let items = try await client.list(resource, namespace: nil, ListOptions()).items
         return Dictionary(items.map { (Self.key($0), $0) }, uniquingKeysWith: { $1 })
     }
 
     func createMissing(_ resource: GroupVersionResource, _ objects: [JSON]) async throws(StatusError) {
-        let present = try await present(resource)
+        let present = try await storedObjects(resource)
         try await writeAll(objects.filter { present[Self.key($0)] == nil }) { object throws(StatusError) in
             try await create(resource, object)
         }
@@ -177,7 +180,7 @@ extension Bootstrap {
         let failure = await withTaskGroup(of: StatusError?.self, returning: StatusError?.self) { group in
             var next = 0
             var failure: StatusError?
-            func start() {
+            func startNextWrite() {
                 guard next < objects.count else { return }
                 let object = objects[next]
                 next += 1
@@ -188,10 +191,10 @@ extension Bootstrap {
                     } catch { return error }
                 }
             }
-            for _ in 0..<Self.writesMax { start() }
+            for _ in 0..<Self.writesMax { startNextWrite() }
             while let result = await group.next() {
                 if let result { failure = failure ?? result }
-                if failure == nil { start() }
+                if failure == nil { startNextWrite() }
             }
             return failure
         }

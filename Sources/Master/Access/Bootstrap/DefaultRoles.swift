@@ -23,7 +23,7 @@ package enum DefaultRoles {
             objects(of: usersText) + objects(of: systemText) + objects(of: controllersText) + objects(of: bindingsText)
         all += all.filter { $0.kind == "ClusterRole" && $0.name.hasPrefix("system:controller:") }.map(controllerBinding)
         all += objects(of: clusterText)
-        for i in all.indices { label(&all[i]) }
+        for i in all.indices { addDefaultMetadata(&all[i]) }
         // `edit` aggregates `view`, and `admin` aggregates `edit`, so three rounds are enough.
         for _ in 0..<3 { aggregate(&all) }
         return all
@@ -80,14 +80,14 @@ extension DefaultRoles {
         for line in text.split(separator: "\n") {
             if line.hasPrefix("  ") {
                 if let last = objects.indices.last { add(line.drop { $0 == " " }, to: &objects[last]) }
-            } else if let object = heading(line) {
+            } else if let object = parseHeading(line) {
                 objects.append(object)
             }
         }
         return objects
     }
 
-    private static func heading(_ line: Substring) -> JSON? {
+    private static func parseHeading(_ line: Substring) -> JSON? {
         let words = line.split(separator: " ")
         guard words.count == 2 else { return nil }
         let kind = String(words[0])
@@ -99,7 +99,7 @@ extension DefaultRoles {
         if isNamespaced, parts.count == 2 { object["metadata", "namespace"] = .string(String(parts[0])) }
         if kind.hasSuffix("Binding") {
             object["roleRef"] = [
-                "apiGroup": .string(group), "kind": .string(String(kind.dropLast(7))), "name": .string(name)
+                "apiGroup": .string(group), "kind": .string(String(kind.dropLast("Binding".count))), "name": .string(name)
             ]
         }
         return object
@@ -107,13 +107,13 @@ extension DefaultRoles {
 
     private static func add(_ line: Substring, to object: inout JSON) {
         if line.hasPrefix("aggregate ") {
-            let parts = line.dropFirst(10).split(separator: ":", maxSplits: 1)
+            let parts = line.dropFirst("aggregate ".count).split(separator: ":", maxSplits: 1)
             guard parts.count == 2 else { return }
             object["aggregationRule"] = [
                 "clusterRoleSelectors": [["matchLabels": JSON([String(parts[0]): String(parts[1])])]]
             ]
         } else if line.hasPrefix("role ") {
-            let parts = line.dropFirst(5).split(separator: "/", maxSplits: 1)
+            let parts = line.dropFirst("role ".count).split(separator: "/", maxSplits: 1)
             guard parts.count == 2 else { return }
             object["roleRef", "kind"] = .string(String(parts[0]))
             object["roleRef", "name"] = .string(String(parts[1]))
@@ -124,6 +124,7 @@ extension DefaultRoles {
         }
     }
 
+    /// Splits a comma-separated list. The word `core` stands for the core API group, whose name is empty.
     private static func list(_ text: Substring) -> [String] {
         text.split(separator: ",").map { part in
             let word = part.filter { $0 != " " }
@@ -168,7 +169,8 @@ extension DefaultRoles {
         ]
     }
 
-    private static func label(_ object: inout JSON) {
+    /// Adds Kubernetes' bootstrap label and annotation, and the label that aggregates a role into another.
+    private static func addDefaultMetadata(_ object: inout JSON) {
         object["metadata", "annotations", autoupdate] = "true"
         object["metadata", "labels", "kubernetes.io/bootstrapping"] = "rbac-defaults"
         let targets = [

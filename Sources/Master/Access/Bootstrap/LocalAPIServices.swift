@@ -3,6 +3,8 @@
 import API
 
 package enum LocalAPIServices {
+    /// Its value is `onstart` for built-in groups, which are only created, and `true` for custom resources, which are
+    /// also kept up to date.
     static let label = "kube-aggregator.kubernetes.io/automanaged"
     /// The `groupPriorityMinimum` and `versionPriority` of custom resources.
     package static let customPriority: (group: Int64, version: Int64) = (1000, 100)
@@ -14,7 +16,7 @@ package enum LocalAPIServices {
     }
 
     /// Groups in Kubernetes' order, best first, with their priorities.
-    private static let groups: [String: Int64] = [
+    private static let groupPriorities: [String: Int64] = [
         "": 18000, "apps": 17800, "events.k8s.io": 17750, "authentication.k8s.io": 17700,
         "authorization.k8s.io": 17600, "autoscaling": 17500, "batch": 17400, "certificates.k8s.io": 17300,
         "networking.k8s.io": 17200, "policy": 17100, "rbac.authorization.k8s.io": 17000, "storage.k8s.io": 16800,
@@ -23,6 +25,9 @@ package enum LocalAPIServices {
         "flowcontrol.apiserver.k8s.io": 16100
     ]
 
+    private static let otherGroupPriority: Int64 = 16000
+
+    /// The priority of a version within its group; higher is preferred. The numbers are kube-apiserver's.
     private static func versionPriority(_ group: String, _ version: String) -> Int64 {
         switch (group, version) {
         case ("", _): 1
@@ -43,7 +48,7 @@ package enum LocalAPIServices {
             let name = "\(resource.version).\(resource.group)"
             guard seen.insert(name).inserted else { continue }
             let isCustom = resource.custom != nil
-            let group = isCustom ? customPriority.group : groups[resource.group] ?? 16000
+            let group = isCustom ? customPriority.group : groupPriorities[resource.group] ?? otherGroupPriority
             let version =
                 isCustom ? customPriority.version : versionPriority(resource.group, resource.version)
             wanted.append([
@@ -61,18 +66,18 @@ package enum LocalAPIServices {
     /// The changes from the current objects to the wanted ones. Objects without the label belong to users.
     package static func changes(_ served: [ResourceSchema], present: [JSON]) -> [Change] {
         let wanted = wanted(served)
-        let known = Dictionary(present.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
+        let presentByName = Dictionary(present.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
         var changes: [Change] = []
         for object in wanted {
-            guard let old = known[object.name] else {
+            guard let old = presentByName[object.name] else {
                 changes.append(.create(object))
                 continue
             }
             let names = ["group", "version", "groupPriorityMinimum", "versionPriority", "service"]
             if old.labels[label] == "true", names.contains(where: { old["spec", $0] != object["spec", $0] }) {
-                var next = old
-                next["spec"] = object["spec"]
-                changes.append(.update(next))
+                var updated = old
+                updated["spec"] = object["spec"]
+                changes.append(.update(updated))
             }
         }
         let names = Set(wanted.map(\.name))
@@ -85,7 +90,7 @@ package enum LocalAPIServices {
 
 extension Bootstrap {
     /// Maintains an APIService for each group and version that the masters serve themselves.
-    package func localAPIServices(_ served: [ResourceSchema]) async throws(StatusError) {
+    package func reconcileLocalAPIServices(_ served: [ResourceSchema]) async throws(StatusError) {
         let present = try await client.list(.apiServices, namespace: nil, ListOptions()).items
         for change in LocalAPIServices.changes(served, present: present) {
             do throws(StatusError) {
@@ -102,7 +107,7 @@ extension Bootstrap {
 
     /// Maintains `kube-system/extension-apiserver-authentication`, which contains the CAs that aggregated servers
     /// trust.
-    package func authentication() async throws(StatusError) {
+    package func reconcileAuthenticationConfigMap() async throws(StatusError) {
         guard !configuration.clientAuthority.isEmpty else { return }
         let name = "extension-apiserver-authentication"
         let data: JSON = [

@@ -37,8 +37,8 @@ package enum RoleReconciliation {
         func key(_ subject: JSON) -> [String] {
             [subject.kind, subject["namespace"]?.string ?? "", subject["name"]?.string ?? ""]
         }
-        let has = Set((present["subjects"]?.elements ?? []).map(key))
-        let missing = (wanted["subjects"]?.elements ?? []).filter { !has.contains(key($0)) }
+        let presentKeys = Set((present["subjects"]?.elements ?? []).map(key))
+        let missing = (wanted["subjects"]?.elements ?? []).filter { !presentKeys.contains(key($0)) }
         return missing.isEmpty ? present["subjects"] : .array((present["subjects"]?.elements ?? []) + missing)
     }
 }

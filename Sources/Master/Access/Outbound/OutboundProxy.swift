@@ -7,7 +7,7 @@ import NetHTTP
 package struct OutboundProxy: Sendable {
     private var relay: HTTPRelay?
     /// The entries of `NO_PROXY`, in lower case.
-    private var exceptions: [String] = []
+    private var noProxyEntries: [String] = []
     /// Why `HTTPS_PROXY` is not used although it is set.
     package private(set) var problem: String?
 
@@ -22,14 +22,14 @@ package struct OutboundProxy: Sendable {
         guard let url = value("HTTPS_PROXY") else { return }
         relay = Self.relay(url)
         if relay == nil { problem = "HTTPS_PROXY is not used: its form must be http://[USER:PASSWORD@]HOST[:PORT]" }
-        exceptions = (value("NO_PROXY") ?? "").lowercased().split { $0 == "," || $0.isWhitespace }.map(String.init)
+        noProxyEntries = (value("NO_PROXY") ?? "").lowercased().split { $0 == "," || $0.isWhitespace }.map(String.init)
     }
 
     /// Returns the endpoint routed through the proxy, or unchanged if it is to be called directly.
     package func route(_ endpoint: HTTPEndpoint) -> HTTPEndpoint {
         let host = endpoint.host.lowercased()
         guard let relay, endpoint.isSecure, host != "localhost", IPAddress(host)?.isLoopback != true,
-            !exceptions.contains(where: { Self.matches($0, host: host, port: endpoint.port) })
+            !noProxyEntries.contains(where: { Self.matches($0, host: host, port: endpoint.port) })
         else { return endpoint }
         var routed = endpoint
         routed.via = HTTPRoute(host: endpoint.host, port: endpoint.port, relay: relay)
@@ -55,8 +55,8 @@ package struct OutboundProxy: Sendable {
         if entry == "*" { return true }
         let address = IPAddress(host)
         if entry.contains("/") { return address.flatMap { CIDR(entry)?.contains($0) } ?? false }
-        if let named = IPAddress(entry) { return named == address }
-        guard let (name, only) = splitAuthority(entry), only == nil || only == port else { return false }
+        if let entryAddress = IPAddress(entry) { return entryAddress == address }
+        guard let (name, entryPort) = splitAuthority(entry), entryPort == nil || entryPort == port else { return false }
         if let address { return IPAddress(name) == address }
         let domain = name.hasPrefix("*.") ? String(name.dropFirst()) : name
         return domain.hasPrefix(".") ? host.hasSuffix(domain) : host == domain || host.hasSuffix(".\(domain)")

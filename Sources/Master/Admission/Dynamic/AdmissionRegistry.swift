@@ -10,7 +10,7 @@ import Synchronization
 package final class AdmissionRegistry: Sendable {
     /// The webhooks and policies whose rules match a kind of request. Names, labels and conditions are checked for each
     /// request.
-    package struct Choice: Sendable {
+    package struct Candidates: Sendable {
         var mutatingWebhooks: [Webhook] = []
         var validatingWebhooks: [Webhook] = []
         var mutatingPolicies: [MutatingPolicy] = []
@@ -31,9 +31,9 @@ package final class AdmissionRegistry: Sendable {
         case validatingBinding(PolicyBinding)
     }
 
-    private struct Known {
+    private struct MatchCache {
         var schema: SchemaTable?
-        var choices: [RequestShape: Choice] = [:]
+        var byShape: [RequestShape: Candidates] = [:]
     }
 
     private static let kinds = [
@@ -44,50 +44,50 @@ package final class AdmissionRegistry: Sendable {
     /// The revision up to which the store was read.
     let revision: Revision
     private let objects: [Key: (revision: Revision, compiled: Compiled)]
-    private let all: Choice
-    private let known = Mutex(Known())
+    private let all: Candidates
+    private let cache = Mutex(MatchCache())
 
     /// Reuses the compiled form of objects that have not changed since `previous`.
     init(_ view: KVView, _ schema: SchemaTable, after previous: AdmissionRegistry?) {
         var objects: [Key: (revision: Revision, compiled: Compiled)] = [:]
-        var order: [Compiled] = []
+        var ordered: [Compiled] = []
         for kind in Self.kinds.map({ GroupVersionKind(KindTable.admissionGroup, "v1", $0) }) {
             guard let resource = schema.resource(kind: kind)?.resource else { continue }
             view.forEach(.prefix(Key(StoreKey.prefix(resource)))) { kv in
-                if let same = previous?.objects[kv.key], same.revision == kv.modRevision {
-                    objects[kv.key] = same
-                } else if let tree = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind) {
-                    objects[kv.key] = (kv.modRevision, Compiled(tree))
+                if let unchanged = previous?.objects[kv.key], unchanged.revision == kv.modRevision {
+                    objects[kv.key] = unchanged
+                } else if let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind) {
+                    objects[kv.key] = (kv.modRevision, Compiled(json))
                 }
-                if let one = objects[kv.key] { order.append(one.compiled) }
+                if let entry = objects[kv.key] { ordered.append(entry.compiled) }
                 return true
             }
         }
         revision = view.revision
         self.objects = objects
-        all = Self.joined(order)
+        all = Self.combined(ordered)
     }
 
     /// Combines the compiled webhooks and policies, sorted by name. Policies without a binding are left out.
-    private static func joined(_ objects: [Compiled]) -> Choice {
-        var all = Choice()
-        var mutating: [String: [PolicyBinding]] = [:]
-        var validating: [String: [PolicyBinding]] = [:]
+    private static func combined(_ objects: [Compiled]) -> Candidates {
+        var all = Candidates()
+        var mutatingBindings: [String: [PolicyBinding]] = [:]
+        var validatingBindings: [String: [PolicyBinding]] = [:]
         for object in objects {
             switch object {
             case .mutatingWebhooks(let webhooks): all.mutatingWebhooks += webhooks
             case .validatingWebhooks(let webhooks): all.validatingWebhooks += webhooks
             case .mutatingPolicy(let policy): all.mutatingPolicies.append(policy)
             case .validatingPolicy(let policy): all.validatingPolicies.append(policy)
-            case .mutatingBinding(let binding): mutating[binding.policy, default: []].append(binding)
-            case .validatingBinding(let binding): validating[binding.policy, default: []].append(binding)
+            case .mutatingBinding(let binding): mutatingBindings[binding.policy, default: []].append(binding)
+            case .validatingBinding(let binding): validatingBindings[binding.policy, default: []].append(binding)
             }
         }
         for i in all.mutatingPolicies.indices {
-            all.mutatingPolicies[i].bindings = mutating[all.mutatingPolicies[i].head.name] ?? []
+            all.mutatingPolicies[i].bindings = mutatingBindings[all.mutatingPolicies[i].common.name] ?? []
         }
         for i in all.validatingPolicies.indices {
-            all.validatingPolicies[i].bindings = validating[all.validatingPolicies[i].head.name] ?? []
+            all.validatingPolicies[i].bindings = validatingBindings[all.validatingPolicies[i].common.name] ?? []
         }
         all.mutatingPolicies.removeAll { $0.bindings.isEmpty }
         all.validatingPolicies.removeAll { $0.bindings.isEmpty }
@@ -95,44 +95,45 @@ package final class AdmissionRegistry: Sendable {
     }
 
     /// The webhooks and policies that can match the request; nil if there are none.
-    package func choice(_ request: RequestShape, _ schema: SchemaTable) -> Choice? {
+    package func candidates(_ request: RequestShape, _ schema: SchemaTable) -> Candidates? {
         if all.isEmpty || request.resource.group == KindTable.admissionGroup { return nil }
-        let choice = known.withLock { known -> Choice in
-            if known.schema !== schema { known = Known(schema: schema) }
-            if let found = known.choices[request] { return found }
-            let made = choose(request, schema)
-            known.choices[request] = made
-            return made
+        let candidates = cache.withLock { cache -> Candidates in
+            if cache.schema !== schema { cache = MatchCache(schema: schema) }
+            if let cached = cache.byShape[request] { return cached }
+            let computed = computeCandidates(request, schema)
+            cache.byShape[request] = computed
+            return computed
         }
-        return choice.isEmpty ? nil : choice
+        return candidates.isEmpty ? nil : candidates
     }
 
-    private func choose(_ request: RequestShape, _ schema: SchemaTable) -> Choice {
-        func fits(_ criteria: MatchCriteria) -> Bool { criteria.match(request, name: nil, schema) != nil }
-        return Choice(
-            mutatingWebhooks: all.mutatingWebhooks.filter { fits($0.criteria) },
-            validatingWebhooks: all.validatingWebhooks.filter { fits($0.criteria) },
+    private func computeCandidates(_ request: RequestShape, _ schema: SchemaTable) -> Candidates {
+        func canMatch(_ criteria: MatchCriteria) -> Bool { criteria.match(request, name: nil, schema) != nil }
+        return Candidates(
+            mutatingWebhooks: all.mutatingWebhooks.filter { canMatch($0.criteria) },
+            validatingWebhooks: all.validatingWebhooks.filter { canMatch($0.criteria) },
             mutatingPolicies: request.operation == .delete
-                ? [] : all.mutatingPolicies.filter { fits($0.head.criteria) },
-            validatingPolicies: all.validatingPolicies.filter { fits($0.head.criteria) })
+                ? [] : all.mutatingPolicies.filter { canMatch($0.common.criteria) },
+            validatingPolicies: all.validatingPolicies.filter { canMatch($0.common.criteria) })
     }
 }
 
 extension AdmissionRegistry.Compiled {
-    init(_ tree: JSON) {
-        switch tree.kind {
-        case "MutatingWebhookConfiguration": self = .mutatingWebhooks(Webhook.all(tree))
-        case "ValidatingWebhookConfiguration": self = .validatingWebhooks(Webhook.all(tree))
-        case "MutatingAdmissionPolicy": self = .mutatingPolicy(MutatingPolicy(tree))
-        case "ValidatingAdmissionPolicy": self = .validatingPolicy(ValidatingPolicy(tree))
-        case "MutatingAdmissionPolicyBinding": self = .mutatingBinding(PolicyBinding(tree))
-        default: self = .validatingBinding(PolicyBinding(tree))
+    init(_ json: JSON) {
+        switch json.kind {
+        case "MutatingWebhookConfiguration": self = .mutatingWebhooks(Webhook.all(json))
+        case "ValidatingWebhookConfiguration": self = .validatingWebhooks(Webhook.all(json))
+        case "MutatingAdmissionPolicy": self = .mutatingPolicy(MutatingPolicy(json))
+        case "ValidatingAdmissionPolicy": self = .validatingPolicy(ValidatingPolicy(json))
+        case "MutatingAdmissionPolicyBinding": self = .mutatingBinding(PolicyBinding(json))
+        default: self = .validatingBinding(PolicyBinding(json))
         }
     }
 }
 
 /// The current registry, rebuilt by the first request after a change.
 package final class LiveAdmissionRegistry: Sendable {
+    /// Tracks the revision of the last change to any admission configuration.
     package let changes = ChangeStamp(prefix: "/registry/\(KindTable.admissionGroup)/")
     private let registry = Mutex<AdmissionRegistry?>(nil)
 
@@ -140,13 +141,13 @@ package final class LiveAdmissionRegistry: Sendable {
 
     /// Returns a registry that is at least as new as the view.
     package func current(_ view: KVView, _ schema: SchemaTable) -> AdmissionRegistry {
-        let changed = changes.stamp
+        let lastChange = changes.stamp
         return registry.withLock { registry in
             if let registry, registry.revision >= view.revision { return registry }
-            if let registry, let changed, registry.revision.rawValue >= changed { return registry }
-            let made = AdmissionRegistry(view, schema, after: registry)
-            registry = made
-            return made
+            if let registry, let lastChange, registry.revision.rawValue >= lastChange { return registry }
+            let rebuilt = AdmissionRegistry(view, schema, after: registry)
+            registry = rebuilt
+            return rebuilt
         }
     }
 }

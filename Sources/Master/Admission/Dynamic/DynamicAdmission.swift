@@ -4,32 +4,33 @@ import API
 import Kinds
 
 package struct DynamicAdmission: Sendable {
-    let choice: AdmissionRegistry.Choice
+    let candidates: AdmissionRegistry.Candidates
     let context: AdmissionContext
     package var notes = AdmissionNotes()
     private var policies = Reinvocation()
     private var webhooks = Reinvocation()
 
-    package init(_ choice: AdmissionRegistry.Choice, _ context: AdmissionContext) {
-        self.choice = choice
+    package init(_ candidates: AdmissionRegistry.Candidates, _ context: AdmissionContext) {
+        self.candidates = candidates
         self.context = context
     }
 
-    /// Runs the mutating policies and then the mutating webhooks, and returns whether the object changed. `isAgain`
-    /// marks the second pass after such a change, which runs only those with `reinvocationPolicy: IfNeeded`.
-    package mutating func mutate(_ subject: inout AdmissionSubject, isAgain: Bool = false) throws(StatusError) -> Bool {
+    /// Runs the mutating policies and then the mutating webhooks, and returns whether the object changed.
+    /// `isSecondPass` marks the second pass after such a change, which runs only those with `reinvocationPolicy:
+    /// IfNeeded`.
+    package mutating func mutate(_ subject: inout AdmissionSubject, isSecondPass: Bool = false) throws(StatusError) -> Bool {
         let before = subject.object
-        if !choice.mutatingPolicies.isEmpty {
-            policies.begin(subject.object, isAgain: isAgain)
-            try applyPolicies(&subject, isAgain: isAgain)
-            policies.output = subject.object
+        if !candidates.mutatingPolicies.isEmpty {
+            policies.begin(subject.object, isSecondPass: isSecondPass)
+            try applyPolicies(&subject, isSecondPass: isSecondPass)
+            policies.lastOutput = subject.object
         }
-        if !choice.mutatingWebhooks.isEmpty {
-            webhooks.begin(subject.object, isAgain: isAgain)
-            for (index, webhook) in choice.mutatingWebhooks.enumerated() {
-                try call(webhook, index, &subject, isAgain: isAgain)
+        if !candidates.mutatingWebhooks.isEmpty {
+            webhooks.begin(subject.object, isSecondPass: isSecondPass)
+            for (index, webhook) in candidates.mutatingWebhooks.enumerated() {
+                try call(webhook, index, &subject, isSecondPass: isSecondPass)
             }
-            webhooks.output = subject.object
+            webhooks.lastOutput = subject.object
         }
         return subject.object != before
     }
@@ -43,52 +44,53 @@ package struct DynamicAdmission: Sendable {
 /// Decides which mutating webhooks or policies run a second time.
 private struct Reinvocation: Sendable {
     /// The object as the last webhook or policy of the previous pass left it.
-    var output: JSON?
+    var lastOutput: JSON?
     /// The webhooks or policies that run again if another one changes the object.
-    private var candidates: Set<String> = []
+    private var reinvocable: Set<String> = []
     /// The webhooks or policies that run in the second pass.
-    private var due: Set<String> = []
+    private var scheduled: Set<String> = []
 
-    mutating func begin(_ object: JSON, isAgain: Bool) {
-        if isAgain && object != output { noteChange() }
+    mutating func begin(_ object: JSON, isSecondPass: Bool) {
+        if isSecondPass && object != lastOutput { recordChange() }
     }
 
-    func skips(_ id: String, isAgain: Bool) -> Bool { isAgain && !due.contains(id) }
+    func shouldSkip(_ id: String, isSecondPass: Bool) -> Bool { isSecondPass && !scheduled.contains(id) }
 
-    mutating func noteChange() {
-        due.formUnion(candidates)
-        candidates = []
+    mutating func recordChange() {
+        scheduled.formUnion(reinvocable)
+        reinvocable = []
     }
 
-    mutating func noteCall(_ id: String, hasChanged: Bool, isReinvoked: Bool) {
-        if hasChanged { noteChange() }
-        if isReinvoked { candidates.insert(id) }
+    mutating func recordCall(_ id: String, hasChanged: Bool, allowsReinvocation: Bool) {
+        if hasChanged { recordChange() }
+        if allowsReinvocation { reinvocable.insert(id) }
     }
 }
 
 // Mutating admission.
 extension DynamicAdmission {
+    /// Applies one mutating webhook's response. `index` is the webhook's position, for the audit annotation.
     private mutating func call(
-        _ webhook: Webhook, _ index: Int, _ subject: inout AdmissionSubject, isAgain: Bool
+        _ webhook: Webhook, _ index: Int, _ subject: inout AdmissionSubject, isSecondPass: Bool
     ) throws(StatusError) {
         guard let match = try webhook.match(subject, context) else { return }
         let id = webhook.target.identity
-        if webhooks.skips(id, isAgain: isAgain) { return }
-        guard let answer = try webhook.ask(subject, match, context, isMutating: true) else {
-            throw Consultation.pause
+        if webhooks.shouldSkip(id, isSecondPass: isSecondPass) { return }
+        guard let response = try webhook.response(subject, match, context, isMutating: true) else {
+            throw Consultation.responsePending
         }
         let before = subject.object
-        switch answer {
+        switch response {
         case .success(let verdict):
             notes.add(verdict, by: webhook)
             if !verdict.isAllowed { throw verdict.refusal(by: webhook.name) }
             if let patch = verdict.patch { try apply(patch, by: webhook, match, &subject) }
         case .failure(let failure):
             guard webhook.ignoresFailures else { throw webhook.refusal(failure) }
-            let key = "failed-open.mutation.webhook.admission.k8s.io/round_\(isAgain ? 1 : 0)_index_\(index)"
+            let key = "failed-open.mutation.webhook.admission.k8s.io/round_\(isSecondPass ? 1 : 0)_index_\(index)"
             notes.annotations.append((key, webhook.name))
         }
-        webhooks.noteCall(id, hasChanged: subject.object != before, isReinvoked: webhook.isReinvoked)
+        webhooks.recordCall(id, hasChanged: subject.object != before, allowsReinvocation: webhook.allowsReinvocation)
     }
 
     private func apply(
@@ -99,9 +101,9 @@ extension DynamicAdmission {
                 "admission webhook \(Go.quote(webhook.name)) attempted to modify the object, which is not supported "
                     + "for this operation")
         }
-        let seen = KindConversion.converted(subject.object, to: match.kind, context.schema)
+        let converted = KindConversion.converted(subject.object, to: match.kind, context.schema)
         do throws(EvaluationError) {
-            guard let patched = try MutatedObject.patched(seen, patch) else {
+            guard let patched = try MutatedObject.patched(converted, patch) else {
                 throw EvaluationError("testing value of a patch operation failed")
             }
             let decoded = try MutatedObject.decoded(patched, match.kind, context.schema)
@@ -117,46 +119,46 @@ extension DynamicAdmission {
         var match: MatchedKind
         var params: JSON?
 
-        var id: String { "\(policy.head.name)/\(binding.name)/\(params?.namespace ?? "")/\(params?.name ?? "")" }
+        var id: String { "\(policy.common.name)/\(binding.name)/\(params?.namespace ?? "")/\(params?.name ?? "")" }
     }
 
     /// Lists the matching combinations of policy, binding and parameters. Matching is finished before any policy
     /// changes the object.
     private func invocations(_ subject: AdmissionSubject, _ errors: inout PolicyErrors) -> [Invocation] {
-        var found: [Invocation] = []
-        for policy in choice.mutatingPolicies {
+        var matching: [Invocation] = []
+        for policy in candidates.mutatingPolicies {
             let match: MatchedKind?
-            do throws(StatusError) { match = try policy.head.match(subject, context) } catch {
-                errors.add(policy.head, nil, "failed to configure policy: \(error.message)")
+            do throws(StatusError) { match = try policy.common.match(subject, context) } catch {
+                errors.add(policy.common, nil, "failed to configure policy: \(error.message)")
                 continue
             }
             guard let match else { continue }
             for binding in policy.bindings {
-                found += errors.parameters(policy.head, binding, subject, context).map {
+                matching += errors.parameters(policy.common, binding, subject, context).map {
                     Invocation(policy: policy, binding: binding, match: match, params: $0)
                 }
             }
         }
-        return found
+        return matching
     }
 
-    private mutating func applyPolicies(_ subject: inout AdmissionSubject, isAgain: Bool) throws(StatusError) {
+    private mutating func applyPolicies(_ subject: inout AdmissionSubject, isSecondPass: Bool) throws(StatusError) {
         var errors = PolicyErrors()
         let invocations = invocations(subject, &errors)
         let namespace = invocations.isEmpty ? nil : try context.namespace(of: subject)
-        for one in invocations where !subject.object.isNull {
-            let head = one.policy.head
-            if !errors.conditionsHold(head, one.binding, subject, one.match, one.params, context)
-                || policies.skips(one.id, isAgain: isAgain)
+        for invocation in invocations where !subject.object.isNull {
+            let common = invocation.policy.common
+            if !errors.conditionsHold(common, invocation.binding, subject, invocation.match, invocation.params, context)
+                || policies.shouldSkip(invocation.id, isSecondPass: isSecondPass)
             {
                 continue
             }
-            let made = one.policy.mutated(subject, one.match, params: one.params, namespace: namespace, context)
-            for error in made.errors { errors.add(head, one.binding, error, reason: "Invalid") }
-            let changed = KindConversion.converted(made.object, to: subject.kind, context.schema)
+            let result = invocation.policy.mutated(subject, invocation.match, params: invocation.params, namespace: namespace, context)
+            for error in result.errors { errors.add(common, invocation.binding, error, reason: "Invalid") }
+            let changed = KindConversion.converted(result.object, to: subject.kind, context.schema)
             let hasChanged = changed != subject.object
             subject.object = changed
-            policies.noteCall(one.id, hasChanged: hasChanged, isReinvoked: one.policy.isReinvoked)
+            policies.recordCall(invocation.id, hasChanged: hasChanged, allowsReinvocation: invocation.policy.allowsReinvocation)
         }
         if let refusal = errors.refusal(subject) { throw refusal }
     }
@@ -167,27 +169,30 @@ extension DynamicAdmission {
     /// Runs the validating webhooks. All missing responses are requested in one round, so that the calls are
     /// concurrent.
     private mutating func validateByWebhooks(_ subject: AdmissionSubject) throws(StatusError) {
-        var answers: [(webhook: Webhook, answer: Result<WebhookVerdict, WebhookFailure>)] = []
-        var isComplete = true
-        for webhook in choice.validatingWebhooks {
+        var responses: [(webhook: Webhook, response: Result<WebhookVerdict, WebhookFailure>)] = []
+        var hasAllResponses = true
+        for webhook in candidates.validatingWebhooks {
             guard let match = try webhook.match(subject, context) else { continue }
-            if let answer = try webhook.ask(subject, match, context, isMutating: false) {
-                answers.append((webhook, answer))
+            if let response = try webhook.response(subject, match, context, isMutating: false) {
+                responses.append((webhook, response))
             } else {
-                isComplete = false
+                hasAllResponses = false
             }
         }
-        if !isComplete { throw Consultation.pause }
+        if !hasAllResponses { throw Consultation.responsePending }
         var refusal: StatusError?
-        for (index, (webhook, answer)) in answers.enumerated() {
-            switch answer {
+        for (index, (webhook, response)) in responses.enumerated() {
+            switch response {
             case .success(let verdict):
                 notes.add(verdict, by: webhook)
                 if !verdict.isAllowed { refusal = refusal ?? verdict.refusal(by: webhook.name) }
             case .failure(let failure):
-                if !webhook.ignoresFailures { refusal = refusal ?? webhook.refusal(failure) }
-                let key = "failed-open.validating.webhook.admission.k8s.io/round_0_index_\(index)"
-                if webhook.ignoresFailures { notes.annotations.append((key, webhook.name)) }
+                if webhook.ignoresFailures {
+                    let key = "failed-open.validating.webhook.admission.k8s.io/round_0_index_\(index)"
+                    notes.annotations.append((key, webhook.name))
+                } else {
+                    refusal = refusal ?? webhook.refusal(failure)
+                }
             }
         }
         if let refusal { throw refusal }
@@ -195,10 +200,10 @@ extension DynamicAdmission {
 
     private mutating func validateByPolicies(_ subject: AdmissionSubject) throws(StatusError) {
         var denials = PolicyDenials()
-        for policy in choice.validatingPolicies {
+        for policy in candidates.validatingPolicies {
             let match: MatchedKind?
-            do throws(StatusError) { match = try policy.head.match(subject, context) } catch {
-                denials.misconfigured(policy.head, nil, error.message)
+            do throws(StatusError) { match = try policy.common.match(subject, context) } catch {
+                denials.addConfigurationError(policy.common, nil, error.message)
                 continue
             }
             guard let match else { continue }
@@ -206,20 +211,20 @@ extension DynamicAdmission {
             for binding in policy.bindings {
                 let parameters: [JSON?]
                 do throws(EvaluationError) {
-                    parameters = try binding.effective(policy.head, subject, context)
+                    parameters = try binding.applicableParameters(policy.common, subject, context)
                 } catch {
-                    denials.misconfigured(policy.head, binding, error.message)
+                    denials.addConfigurationError(policy.common, binding, error.message)
                     continue
                 }
                 if parameters.isEmpty { continue }
                 let namespace = try context.namespace(of: subject)
                 for params in parameters {
                     let result = policy.evaluate(subject, match, params: params, namespace: namespace, context)
-                    denials.add(result, policy.head, binding, &notes)
+                    denials.add(result, policy.common, binding, &notes)
                     for annotation in result.annotations { annotations.add(annotation) }
                 }
             }
-            notes.annotations += annotations.all(policy.head.name)
+            notes.annotations += annotations.all(policy.common.name)
         }
         if let refusal = denials.refusal(subject) { throw refusal }
     }

@@ -29,35 +29,36 @@ package struct WriteAdmission {
     /// preparation step must run again.
     package mutating func admit(_ write: inout WriteRequest) throws(StatusError) -> Bool {
         try plugins.admit(&write, reader: reader)
-        guard dynamic != nil, try mutate(&write, isAgain: false) else { return false }
+        guard dynamic != nil, try mutate(&write, isSecondPass: false) else { return false }
+        // As in Kubernetes, a change causes one more pass of all mutating admission.
         try plugins.admit(&write, reader: reader)
-        _ = try mutate(&write, isAgain: true)
+        _ = try mutate(&write, isSecondPass: true)
         return true
     }
 
-    private mutating func mutate(_ write: inout WriteRequest, isAgain: Bool) throws(StatusError) -> Bool {
-        var subject = subject(write, isNew: true)
+    private mutating func mutate(_ write: inout WriteRequest, isSecondPass: Bool) throws(StatusError) -> Bool {
+        var subject = subject(write, isMutating: true)
         do throws(StatusError) {
-            guard try dynamic?.mutate(&subject, isAgain: isAgain) == true else { return false }
+            guard try dynamic?.mutate(&subject, isSecondPass: isSecondPass) == true else { return false }
         } catch {
-            throw refused(error, write)
+            throw withWarnings(error, write)
         }
-        try take(subject, into: &write)
+        try copyBack(subject, into: &write)
         return true
     }
 
     package mutating func validate(_ write: inout WriteRequest) throws(StatusError) {
         try plugins.validate(write, reader: reader)
         guard dynamic != nil else { return }
-        let subject = subject(write, isNew: false)
+        let subject = subject(write, isMutating: false)
         do throws(StatusError) { try dynamic?.validate(subject) } catch {
-            throw refused(error, write)
+            throw withWarnings(error, write)
         }
         write.warnings += dynamic?.notes.warnings ?? []
     }
 
     /// Adds the write's warnings to an error, so that the client gets them too.
-    private func refused(_ error: StatusError, _ write: WriteRequest) -> StatusError {
+    private func withWarnings(_ error: StatusError, _ write: WriteRequest) -> StatusError {
         var error = error
         error.warnings += write.warnings + (dynamic?.notes.warnings ?? [])
         return error
@@ -66,11 +67,11 @@ package struct WriteAdmission {
 
 // The write in the form that webhooks and policies receive.
 extension WriteAdmission {
-    /// The write as webhooks and policies see it. With `isNew`, for mutating admission, a new object lacks the fields
-    /// that the server sets.
-    private func subject(_ write: WriteRequest, isNew: Bool) -> AdmissionSubject {
+    /// The write as webhooks and policies see it. With `isMutating`, for mutating admission, a new object lacks the
+    /// fields that the server sets.
+    private func subject(_ write: WriteRequest, isMutating: Bool) -> AdmissionSubject {
         var object = write.object
-        if isNew && write.operation == .create {
+        if isMutating && write.operation == .create {
             for member in ["uid", "creationTimestamp"] { object["metadata", member] = nil }
             if write.hasMadeName { object["metadata", "name"] = nil }
         }
@@ -92,23 +93,24 @@ extension WriteAdmission {
     }
 
     /// Copies the mutated object into the write, but keeps the fields that the server sets.
-    private func take(_ subject: AdmissionSubject, into write: inout WriteRequest) throws(StatusError) {
+    private func copyBack(_ subject: AdmissionSubject, into write: inout WriteRequest) throws(StatusError) {
         if isScale(write) {
             let replicas = subject.object["spec", "replicas"]?.int ?? 0
             return write.object.setValue(.int(replicas), at: Scale.replicas(resource))
         }
-        var changed = subject.object
+        var mutated = subject.object
         for member in ["name", "namespace"] {
-            let given = changed["metadata", member]?.string ?? ""
-            let own = write.object["metadata", member]?.string ?? ""
-            if !given.isEmpty && given != own {
+            let mutatedValue = mutated["metadata", member]?.string ?? ""
+            let originalValue = write.object["metadata", member]?.string ?? ""
+            if !mutatedValue.isEmpty && mutatedValue != originalValue {
                 throw Status.internalError(
-                    "admission webhooks and policies cannot change metadata.\(member) (\(own) to \(given))")
+                    "admission webhooks and policies cannot change metadata.\(member) "
+                        + "(\(originalValue) to \(mutatedValue))")
             }
         }
         for member in ["name", "namespace", "uid", "creationTimestamp"] {
-            changed["metadata", member] = write.object["metadata", member]
+            mutated["metadata", member] = write.object["metadata", member]
         }
-        write.object = changed
+        write.object = mutated
     }
 }

@@ -30,18 +30,18 @@ package struct EventLimit: Sendable, Equatable {
                     description: "plugin \"EventRateLimit\" needs a Configuration of "
                         + "eventratelimit.admission.k8s.io/v1alpha1 in the same file")
             }
-            for tree in settings[list: "limits"] { limits.append(try EventLimit(tree)) }
+            for json in settings[list: "limits"] { limits.append(try EventLimit(json)) }
             if limits.isEmpty { throw PluginChoice.Problem(description: "limits: must not be empty") }
         }
         return limits
     }
 
-    private init(_ tree: JSON) throws(PluginChoice.Problem) {
-        guard let kind = Kind(rawValue: tree[text: "type"]) else {
+    private init(_ json: JSON) throws(PluginChoice.Problem) {
+        guard let kind = Kind(rawValue: json[text: "type"]) else {
             throw PluginChoice.Problem(
                 description: "limits.type is one of \(Kind.allCases.map(\.rawValue).joined(separator: ", "))")
         }
-        let (qps, burst, keys) = (tree["qps"]?.int ?? 0, tree["burst"]?.int ?? 0, tree["cacheSize"]?.int ?? 0)
+        let (qps, burst, keys) = (json["qps"]?.int ?? 0, json["burst"]?.int ?? 0, json["cacheSize"]?.int ?? 0)
         guard qps > 0, burst > 0, (0...1_000_000).contains(keys) else {
             throw PluginChoice.Problem(description: "limits of type \(kind.rawValue): qps and burst must be positive")
         }
@@ -53,50 +53,50 @@ package struct EventLimit: Sendable, Equatable {
 }
 
 /// The token buckets of one limit. The time is an argument.
-package struct EventAllowances: Sendable {
-    private struct Allowance: Sendable {
-        var left: Double
-        var at: Double
+package struct EventTokenBuckets: Sendable {
+    private struct Bucket: Sendable {
+        var tokens: Double
+        var updatedAt: Double
         /// The request that last took a token, so that a retry of it is not charged again.
-        var last = ""
+        var lastRequest = ""
     }
     package let limit: EventLimit
-    private var all: [String: Allowance] = [:]
+    private var buckets: [String: Bucket] = [:]
 
     package init(_ limit: EventLimit) { self.limit = limit }
 
-    package var count: Int { all.count }
+    package var count: Int { buckets.count }
 
     /// Takes a token from the bucket `key`, and returns false if none is left. A repeated `request` is not charged
     /// again.
     package mutating func take(_ key: String, request: String, now: Double) -> Bool {
-        var allowance = all[key] ?? Allowance(left: limit.burst, at: now)
-        if allowance.last == request { return true }
-        allowance.left = min(limit.burst, allowance.left + max(0, now - allowance.at) * limit.qps)
-        allowance.at = max(now, allowance.at)
-        let isAllowed = allowance.left >= 1
+        var bucket = buckets[key] ?? Bucket(tokens: limit.burst, updatedAt: now)
+        if bucket.lastRequest == request { return true }
+        bucket.tokens = min(limit.burst, bucket.tokens + max(0, now - bucket.updatedAt) * limit.qps)
+        bucket.updatedAt = max(now, bucket.updatedAt)
+        let isAllowed = bucket.tokens >= 1
         if isAllowed {
-            allowance.left -= 1
-            allowance.last = request
+            bucket.tokens -= 1
+            bucket.lastRequest = request
         }
-        if all[key] == nil && all.count >= limit.keysMax { forget(now) }
-        all[key] = allowance
+        if buckets[key] == nil && buckets.count >= limit.keysMax { evictBuckets(now) }
+        buckets[key] = bucket
         return isAllowed
     }
 
     /// Drops buckets that are full again, or else the oldest half.
-    private mutating func forget(_ now: Double) {
-        all = all.filter { $0.value.left + (now - $0.value.at) * limit.qps < limit.burst }
-        guard all.count >= limit.keysMax else { return }
-        let times = all.values.map(\.at).sorted()
-        all = all.filter { $0.value.at > times[times.count / 2] }
+    private mutating func evictBuckets(_ now: Double) {
+        buckets = buckets.filter { $0.value.tokens + (now - $0.value.updatedAt) * limit.qps < limit.burst }
+        guard buckets.count >= limit.keysMax else { return }
+        let times = buckets.values.map(\.updatedAt).sorted()
+        buckets = buckets.filter { $0.value.updatedAt > times[times.count / 2] }
     }
 }
 
 package struct EventRateLimit: AdmissionPlugin {
     private final class Limits: Sendable {
-        let all: Mutex<[EventAllowances]>
-        init(_ limits: [EventLimit]) { all = Mutex(limits.map { EventAllowances($0) }) }
+        let buckets: Mutex<[EventTokenBuckets]>
+        init(_ limits: [EventLimit]) { buckets = Mutex(limits.map { EventTokenBuckets($0) }) }
     }
     private let limits: Limits
 
@@ -107,19 +107,19 @@ package struct EventRateLimit: AdmissionPlugin {
             write.operation == .create || write.operation == .update, !write.isDryRun
         else { return }
         let request = "\(write.object.uid) \(write.now)"
-        let reached = limits.all.withLock { all -> [String] in
-            var reached: [String] = []
-            for place in all.indices {
-                let kind = all[place].limit.kind
+        let exceeded = limits.buckets.withLock { buckets -> [String] in
+            var exceeded: [String] = []
+            for index in buckets.indices {
+                let kind = buckets[index].limit.kind
                 let key = Self.key(kind, write)
-                if !all[place].take(key, request: request, now: write.now) {
-                    reached.append("limit reached on type \(kind.rawValue) for key \(key)")
+                if !buckets[index].take(key, request: request, now: write.now) {
+                    exceeded.append("limit reached on type \(kind.rawValue) for key \(key)")
                 }
             }
-            return reached
+            return exceeded
         }
-        if reached.isEmpty { return }
-        throw Status.tooManyRequests(RoleAuthorizer.aggregate(reached), retryAfterSeconds: 1)
+        if exceeded.isEmpty { return }
+        throw Status.tooManyRequests(RoleAuthorizer.aggregateMessage(exceeded), retryAfterSeconds: 1)
     }
 
     private static func key(_ kind: EventLimit.Kind, _ write: WriteRequest) -> String {
@@ -130,10 +130,10 @@ package struct EventRateLimit: AdmissionPlugin {
         case .object:
             let event = write.object
             let source = event["source"] ?? event["deprecatedSource"] ?? [:]
-            let about = event["involvedObject"] ?? event["regarding"] ?? [:]
+            let involved = event["involvedObject"] ?? event["regarding"] ?? [:]
             return
                 (["component", "host"].map { source[text: $0] }
-                + ["kind", "namespace", "name", "uid", "apiVersion"].map { about[text: $0] }).joined()
+                + ["kind", "namespace", "name", "uid", "apiVersion"].map { involved[text: $0] }).joined()
         }
     }
 }

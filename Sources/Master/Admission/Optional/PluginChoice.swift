@@ -4,15 +4,16 @@
 import API
 
 package struct PluginChoice: Sendable, Equatable {
-    package enum Extra: String, Sendable, CaseIterable {
+    /// The plugins that run only if they are enabled.
+    package enum DefaultOff: String, Sendable, CaseIterable {
         case alwaysPullImages = "AlwaysPullImages"
         case denyServiceExternalIPs = "DenyServiceExternalIPs"
         case eventRateLimit = "EventRateLimit"
         case podNodeSelector = "PodNodeSelector"
     }
 
-    /// The plugins that are enabled by default.
-    package enum Standard: String, Sendable, CaseIterable {
+    /// The plugins that are enabled by default and can be disabled.
+    package enum DefaultOn: String, Sendable, CaseIterable {
         case defaultIngressClass = "DefaultIngressClass"
         case defaultStorageClass = "DefaultStorageClass"
         case defaultTolerationSeconds = "DefaultTolerationSeconds"
@@ -23,15 +24,15 @@ package struct PluginChoice: Sendable, Equatable {
     }
 
     /// The plugins that cannot be disabled, because other parts of the cluster depend on them.
-    private static let fixed: Set<String> = [
+    private static let alwaysOn: Set<String> = [
         "CertificateApproval", "CertificateSigning", "CertificateSubjectRestriction", "MutatingAdmissionPolicy",
         "MutatingAdmissionWebhook", "NamespaceExists", "NamespaceLifecycle", "NodeRestriction",
         "PersistentVolumeClaimResize", "PodResizeValidator", "Priority", "ResourceQuota", "RuntimeClass",
         "ServiceAccount", "TaintNodesByCondition", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook"
     ]
 
-    package private(set) var enabled: Set<Extra> = []
-    package private(set) var disabled: Set<Standard> = []
+    package private(set) var enabled: Set<DefaultOff> = []
+    package private(set) var disabled: Set<DefaultOn> = []
 
     package struct Problem: Error, Equatable, CustomStringConvertible {
         package var description: String
@@ -46,25 +47,25 @@ package struct PluginChoice: Sendable, Equatable {
                 description: "\(both) in enable-admission-plugins and disable-admission-plugins overlapped")
         }
         for name in enable {
-            if let plugin = Extra(rawValue: name) {
+            if let plugin = DefaultOff(rawValue: name) {
                 enabled.insert(plugin)
-            } else if Standard(rawValue: name) == nil && !Self.fixed.contains(name) {
+            } else if DefaultOn(rawValue: name) == nil && !Self.alwaysOn.contains(name) {
                 throw Problem(description: "enable-admission-plugins plugin \(Go.quote(name)) is unknown here")
             }
         }
         for name in disable {
-            if let plugin = Standard(rawValue: name) {
+            if let plugin = DefaultOn(rawValue: name) {
                 disabled.insert(plugin)
-            } else if Self.fixed.contains(name) {
+            } else if Self.alwaysOn.contains(name) {
                 throw Problem(description: "disable-admission-plugins plugin \(Go.quote(name)) is always on")
-            } else if Extra(rawValue: name) == nil {
+            } else if DefaultOff(rawValue: name) == nil {
                 throw Problem(description: "disable-admission-plugins plugin \(Go.quote(name)) is unknown here")
             }
         }
     }
 
     /// The plugin, unless it is disabled.
-    func plugin(_ name: Standard, _ plugin: any AdmissionPlugin) -> [any AdmissionPlugin] {
+    func plugin(_ name: DefaultOn, _ plugin: any AdmissionPlugin) -> [any AdmissionPlugin] {
         disabled.contains(name) ? [] : [plugin]
     }
 }

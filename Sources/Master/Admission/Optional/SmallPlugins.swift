@@ -4,39 +4,39 @@ import Objects
 
 /// Forces a pull at every container start, so that a pod can use only images that its own credentials can access.
 package struct AlwaysPullImages: AdmissionPlugin {
-    private static let members = ["initContainers", "containers", "ephemeralContainers"]
+    private static let containerLists = ["initContainers", "containers", "ephemeralContainers"]
 
     package func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard Self.applies(write), let spec = write.object["spec"] else { return }
-        for member in Self.members {
-            for place in spec[list: member].indices {
-                write.object["spec", member] = Self.pulling(write.object["spec", member], place)
+        for member in Self.containerLists {
+            for index in spec[list: member].indices {
+                write.object["spec", member] = Self.withPullAlways(write.object["spec", member], index)
             }
         }
         guard var volumes = spec["volumes"]?.array else { return }
-        for place in volumes.indices where volumes[place]["image"]?.object != nil {
-            volumes[place]["image", "pullPolicy"] = "Always"
+        for index in volumes.indices where volumes[index]["image"]?.object != nil {
+            volumes[index]["image", "pullPolicy"] = "Always"
         }
         write.object["spec", "volumes"] = .array(volumes)
     }
 
-    private static func pulling(_ containers: JSON?, _ place: Int) -> JSON {
+    private static func withPullAlways(_ containers: JSON?, _ index: Int) -> JSON {
         var all = containers?.elements ?? []
-        all[place]["imagePullPolicy"] = "Always"
+        all[index]["imagePullPolicy"] = "Always"
         return .array(all)
     }
 
     package func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard Self.applies(write), let spec = write.object["spec"] else { return }
         var issues = Issues()
-        for member in Self.members {
-            for (place, container) in spec[list: member].enumerated() {
-                let path = FieldPath("spec")[member][place]["imagePullPolicy"]
+        for member in Self.containerLists {
+            for (index, container) in spec[list: member].enumerated() {
+                let path = FieldPath("spec")[member][index]["imagePullPolicy"]
                 issues.oneOf(path, container["imagePullPolicy"] ?? "", ["Always"])
             }
         }
-        for (place, volume) in spec[list: "volumes"].enumerated() where volume["image"]?.object != nil {
-            let path = FieldPath("spec")["volumes"][place]["image"]["pullPolicy"]
+        for (index, volume) in spec[list: "volumes"].enumerated() where volume["image"]?.object != nil {
+            let path = FieldPath("spec")["volumes"][index]["image"]["pullPolicy"]
             issues.oneOf(path, volume["image", "pullPolicy"] ?? "", ["Always"])
         }
         if let issue = issues.list.first { throw write.forbidden("\(issue.field): \(issue.message)") }
@@ -50,7 +50,7 @@ package struct AlwaysPullImages: AdmissionPlugin {
     }
 
     private static func images(_ pod: JSON) -> Set<String> {
-        Set(members.flatMap { pod["spec"]?[list: $0] ?? [] }.map { $0[text: "image"] })
+        Set(containerLists.flatMap { pod["spec"]?[list: $0] ?? [] }.map { $0[text: "image"] })
     }
 }
 
@@ -71,20 +71,20 @@ package struct PodNodeSelector: AdmissionPlugin {
     static let annotation = "scheduler.alpha.kubernetes.io/node-selector"
 
     package func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
-        guard let wanted = try selector(write, reader), !wanted.isEmpty else { return }
-        try check(write, wanted)
-        let own = write.object["spec", "nodeSelector"]?.stringMap ?? [:]
-        write.object["spec", "nodeSelector"] = JSON(wanted.merging(own) { $1 })
+        guard let namespaceSelector = try selector(write, reader), !namespaceSelector.isEmpty else { return }
+        try rejectConflict(write, namespaceSelector)
+        let podSelector = write.object["spec", "nodeSelector"]?.stringMap ?? [:]
+        write.object["spec", "nodeSelector"] = JSON(namespaceSelector.merging(podSelector) { $1 })
     }
 
     package func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
-        guard let wanted = try selector(write, reader) else { return }
-        try check(write, wanted)
+        guard let namespaceSelector = try selector(write, reader) else { return }
+        try rejectConflict(write, namespaceSelector)
     }
 
-    private func check(_ write: WriteRequest, _ wanted: [String: String]) throws(StatusError) {
-        let own = write.object["spec", "nodeSelector"]?.stringMap ?? [:]
-        if wanted.allSatisfy({ own[$0.key] == nil || own[$0.key] == $0.value }) { return }
+    private func rejectConflict(_ write: WriteRequest, _ namespaceSelector: [String: String]) throws(StatusError) {
+        let podSelector = write.object["spec", "nodeSelector"]?.stringMap ?? [:]
+        if namespaceSelector.allSatisfy({ podSelector[$0.key] == nil || podSelector[$0.key] == $0.value }) { return }
         throw write.forbidden("pod node label selector conflicts with its namespace node label selector")
     }
 

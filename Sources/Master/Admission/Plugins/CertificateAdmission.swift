@@ -12,26 +12,26 @@ struct CertificateAdmission: AdmissionPlugin {
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.attributes.group == "certificates.k8s.io" else { return }
         switch (write.attributes.resource, write.operation, write.attributes.subresource) {
-        case ("clustertrustbundles", .create, ""), ("clustertrustbundles", .update, ""): try bundle(write, reader)
-        case ("podcertificaterequests", .update, "status"): try podCertificate(write, reader)
-        case ("certificatesigningrequests", .create, ""): try subject(write)
-        case ("certificatesigningrequests", .update, "approval"): try signer(write, verb: "approve", reader)
+        case ("clustertrustbundles", .create, ""), ("clustertrustbundles", .update, ""): try checkTrustBundle(write, reader)
+        case ("podcertificaterequests", .update, "status"): try checkPodCertificateSigner(write, reader)
+        case ("certificatesigningrequests", .create, ""): try checkSubject(write)
+        case ("certificatesigningrequests", .update, "approval"): try checkSignerPermission(write, verb: "approve", reader)
         case ("certificatesigningrequests", .update, "status"):
-            let isSame = ["certificate", "conditions"].allSatisfy { member in
-                Self.value(write.object, member) == Self.value(write.old, member)
+            let isUnchanged = ["certificate", "conditions"].allSatisfy { member in
+                Self.statusField(write.object, member) == Self.statusField(write.old, member)
             }
-            if !isSame { try signer(write, verb: "sign", reader) }
+            if !isUnchanged { try checkSignerPermission(write, verb: "sign", reader) }
         default: return
         }
     }
 
     /// A field of the request's status, or null if it is absent or empty.
-    private static func value(_ request: JSON?, _ member: String) -> JSON {
+    private static func statusField(_ request: JSON?, _ member: String) -> JSON {
         let value = request?["status", member] ?? .null
         return value == [] || value == "" ? .null : value
     }
 
-    private func subject(_ write: WriteRequest) throws(StatusError) {
+    private func checkSubject(_ write: WriteRequest) throws(StatusError) {
         guard write.object["spec", "signerName"]?.string == "kubernetes.io/kube-apiserver-client",
             let bytes = Base64.bytes(write.object["spec", "request"]?.string ?? "")
         else { return }
@@ -47,20 +47,20 @@ struct CertificateAdmission: AdmissionPlugin {
 
     /// Requires the `attest` permission to write a signer's ClusterTrustBundle. An update that changes neither spec,
     /// labels nor annotations is exempt, so that the garbage collector can change owners and finalizers.
-    private func bundle(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkTrustBundle(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let name = write.object["spec", "signerName"]?.string ?? ""
-        let isSame = write.old.map { Self.bare($0) == Self.bare(write.object) } ?? false
-        if name.isEmpty || isSame || may("attest", name, write, reader) { return }
+        let isUnchanged = write.old.map { Self.attestedFields($0) == Self.attestedFields(write.object) } ?? false
+        if name.isEmpty || isUnchanged || isAllowed("attest", name, write, reader) { return }
         throw write.forbidden("user not permitted to attest for signerName \(Go.quote(name))")
     }
 
-    private static func bare(_ object: JSON) -> JSON {
+    private static func attestedFields(_ object: JSON) -> JSON {
         ["spec": object["spec"] ?? .null, "labels": JSON(object.labels), "annotations": JSON(object.annotations)]
     }
 
-    private func podCertificate(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkPodCertificateSigner(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let name = write.old?["spec", "signerName"]?.string ?? ""
-        if write.object["status"] == write.old?["status"] || may("sign", name, write, reader) { return }
+        if write.object["status"] == write.old?["status"] || isAllowed("sign", name, write, reader) { return }
         var issues = Issues()
         issues.forbidden(
             "spec.signerName",
@@ -68,13 +68,14 @@ struct CertificateAdmission: AdmissionPlugin {
         throw Status.invalid(write.kind, write.object.name, issues.list)
     }
 
-    private func signer(_ write: WriteRequest, verb: String, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkSignerPermission(_ write: WriteRequest, verb: String, _ reader: any ObjectReader) throws(StatusError) {
         let name = write.old?["spec", "signerName"]?.string ?? ""
-        if may(verb, name, write, reader) { return }
+        if isAllowed(verb, name, write, reader) { return }
         throw write.forbidden("user not permitted to \(verb) requests with signerName \(Go.quote(name))")
     }
 
-    private func may(_ verb: String, _ name: String, _ write: WriteRequest, _ reader: any ObjectReader) -> Bool {
+    /// Whether the author has `verb` on the signer `name`, or on all signers of its domain (`<domain>/*`).
+    private func isAllowed(_ verb: String, _ name: String, _ write: WriteRequest, _ reader: any ObjectReader) -> Bool {
         let domain = name.split(separator: "/").first.map { "\($0)/*" } ?? ""
         for candidate in [name, domain] {
             let request = RequestAttributes(

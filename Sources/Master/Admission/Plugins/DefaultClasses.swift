@@ -6,22 +6,22 @@ import Objects
 
 enum DefaultClass {
     /// The newest object that marks itself as the default.
-    static func find(_ resource: GroupVersionResource, marks: [String], reader: any ObjectReader) -> JSON? {
-        let all = reader.list(resource, namespace: nil).filter { object in
-            marks.contains { object.annotations[$0] == "true" }
+    static func find(_ resource: GroupVersionResource, annotationKeys: [String], reader: any ObjectReader) -> JSON? {
+        let defaults = reader.list(resource, namespace: nil).filter { object in
+            annotationKeys.contains { object.annotations[$0] == "true" }
         }
-        return all.min { left, right in
-            let (first, second) = (created(left), created(right))
-            return first == second ? left.name < right.name : first > second
+        return defaults.min { left, right in
+            let (leftCreated, rightCreated) = (creationTime(left), creationTime(right))
+            return leftCreated == rightCreated ? left.name < right.name : leftCreated > rightCreated
         }
     }
 
-    private static func created(_ object: JSON) -> String { object["metadata", "creationTimestamp"]?.string ?? "" }
+    private static func creationTime(_ object: JSON) -> String { object["metadata", "creationTimestamp"]?.string ?? "" }
 }
 
 struct DefaultStorageClass: AdmissionPlugin {
     /// The annotations that mark the default class. The beta name is deprecated but still honoured.
-    private static let marks = ["storageclass.kubernetes.io", "storageclass.beta.kubernetes.io"].map {
+    private static let annotationKeys = ["storageclass.kubernetes.io", "storageclass.beta.kubernetes.io"].map {
         "\($0)/is-default-class"
     }
 
@@ -29,9 +29,9 @@ struct DefaultStorageClass: AdmissionPlugin {
         guard write.isCore("persistentvolumeclaims"), write.operation == .create,
             write.object["spec", "storageClassName"] == nil,
             write.object.annotations[ClaimWarnings.classAnnotation] == nil,
-            let found = DefaultClass.find(.storageClasses, marks: Self.marks, reader: reader)
+            let defaultClass = DefaultClass.find(.storageClasses, annotationKeys: Self.annotationKeys, reader: reader)
         else { return }
-        write.object["spec", "storageClassName"] = .string(found.name)
+        write.object["spec", "storageClassName"] = .string(defaultClass.name)
     }
 }
 
@@ -41,9 +41,9 @@ struct DefaultIngressClass: AdmissionPlugin {
         guard request.group == "networking.k8s.io", request.resource == "ingresses", request.subresource.isEmpty,
             write.operation == .create, write.object["spec", "ingressClassName"] == nil,
             write.object.annotations["kubernetes.io/ingress.class"] == nil,
-            let found = DefaultClass.find(
-                .ingressClasses, marks: ["ingressclass.kubernetes.io/is-default-class"], reader: reader)
+            let defaultClass = DefaultClass.find(
+                .ingressClasses, annotationKeys: ["ingressclass.kubernetes.io/is-default-class"], reader: reader)
         else { return }
-        write.object["spec", "ingressClassName"] = .string(found.name)
+        write.object["spec", "ingressClassName"] = .string(defaultClass.name)
     }
 }

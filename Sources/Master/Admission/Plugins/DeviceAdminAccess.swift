@@ -10,7 +10,7 @@ struct DeviceAdminAccess: AdmissionPlugin {
         let attributes = write.attributes
         guard attributes.group == "resource.k8s.io",
             ["resourceclaims", "resourceclaimtemplates"].contains(attributes.resource),
-            let path = Self.place(write)
+            let path = Self.adminAccessPath(write)
         else { return }
         let namespace = reader.get(.namespaces, namespace: nil, name: attributes.namespace)
         if namespace?.labels[Self.label] == "true" { return }
@@ -23,20 +23,20 @@ struct DeviceAdminAccess: AdmissionPlugin {
 
     /// The path of the first field in which the write newly asks for admin access, if any. The spec is checked only on
     /// creation, because it is immutable.
-    private static func place(_ write: WriteRequest) -> FieldPath? {
+    private static func adminAccessPath(_ write: WriteRequest) -> FieldPath? {
         if write.attributes.subresource == "status" {
             func results(_ object: JSON?) -> [JSON] {
                 object?["status", "allocation", "devices", "results"]?.elements ?? []
             }
             if results(write.old).contains(where: { $0["adminAccess"] == true }) { return nil }
-            let place = results(write.object).firstIndex { $0["adminAccess"] == true }
-            return place.map { FieldPath("status")["allocation"]["devices"]["results"][$0]["adminAccess"] }
+            let index = results(write.object).firstIndex { $0["adminAccess"] == true }
+            return index.map { FieldPath("status")["allocation"]["devices"]["results"][$0]["adminAccess"] }
         }
         guard write.operation == .create else { return nil }
         let isTemplate = write.attributes.resource == "resourceclaimtemplates"
         let spec = isTemplate ? write.object["spec", "spec"] : write.object["spec"]
         let requests = spec?["devices", "requests"]?.elements ?? []
-        let place = requests.firstIndex { $0["exactly", "adminAccess"] == true }
-        return place.map { FieldPath("spec")["devices"]["requests"][$0]["adminAccess"] }
+        let index = requests.firstIndex { $0["exactly", "adminAccess"] == true }
+        return index.map { FieldPath("spec")["devices"]["requests"][$0]["adminAccess"] }
     }
 }

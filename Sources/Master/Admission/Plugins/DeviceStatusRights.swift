@@ -7,7 +7,7 @@ import Objects
 
 struct DeviceStatusRights: AdmissionPlugin {
     let authorizer: Authorizer
-    private static let nodeExtra = "authentication.kubernetes.io/node-name"
+    private static let nodeNameExtraKey = "authentication.kubernetes.io/node-name"
 
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         let attributes = write.attributes
@@ -16,7 +16,7 @@ struct DeviceStatusRights: AdmissionPlugin {
         else { return }
         let (old, new) = (write.old?["status"] ?? [:], write.object["status"] ?? [:])
         var issues = Issues()
-        if Self.changes("allocation", old, new) || Self.changes("reservedFor", old, new) {
+        if Self.hasChanged("allocation", old, new) || Self.hasChanged("reservedFor", old, new) {
             checkBinding(attributes, reader, &issues)
         }
         if let allocation = new["allocation"], !allocation.isNull {
@@ -29,45 +29,47 @@ struct DeviceStatusRights: AdmissionPlugin {
             GroupVersionKind("resource.k8s.io", "v1", "ResourceClaim"), write.objectName, issues.list)
     }
 
-    private static func changes(_ member: String, _ old: JSON, _ new: JSON) -> Bool {
+    private static func hasChanged(_ member: String, _ old: JSON, _ new: JSON) -> Bool {
         old[member]?.withoutEmpty != new[member]?.withoutEmpty
     }
 
     private func checkBinding(_ request: RequestAttributes, _ reader: any ObjectReader, _ issues: inout Issues) {
-        var asked = request
-        (asked.subresource, asked.namespace, asked.name) = ("binding", "", "")
-        guard let refusal = refusal(asked, reader) else { return }
+        var attributes = request
+        (attributes.subresource, attributes.namespace, attributes.name) = ("binding", "", "")
+        guard let refusal = refusal(attributes, reader) else { return }
         issues.forbidden(
             "status.allocation",
             "changing status.allocation or status.reservedFor requires resource=\"resourceclaims/binding\", "
-                + "verb=\"\(asked.verb)\" permission: \(refusal)")
+                + "verb=\"\(attributes.verb)\" permission: \(refusal)")
     }
 
+    /// Requires permission to report on a driver's devices. The verb with `arbitrary-node:` always suffices; the one
+    /// with `associated-node:` only for a service account whose pod runs on the allocated node.
     private func checkDriver(
         _ driver: String, _ allocation: JSON, _ request: RequestAttributes, _ reader: any ObjectReader,
         _ issues: inout Issues
     ) {
-        let isAtNode = Self.node(of: allocation).map { request.user.extra[Self.nodeExtra] == [$0] } ?? false
-        let isLocal = isAtNode && Impersonation.account(request.user.name) != nil
-        let verbs = (isLocal ? ["associated-node:"] : []) + ["arbitrary-node:"]
-        var first: String?
+        let isOnAllocatedNode = Self.node(of: allocation).map { request.user.extra[Self.nodeNameExtraKey] == [$0] } ?? false
+        let isNodeLocalAccount = isOnAllocatedNode && Impersonation.serviceAccount(request.user.name) != nil
+        let verbs = (isNodeLocalAccount ? ["associated-node:"] : []) + ["arbitrary-node:"]
+        var firstRefusal: String?
         for verb in verbs {
-            var asked = request
-            (asked.verb, asked.subresource, asked.name) = (verb + request.verb, "driver", driver)
-            guard let refusal = refusal(asked, reader) else { return }
-            first = first ?? refusal
+            var attributes = request
+            (attributes.verb, attributes.subresource, attributes.name) = (verb + request.verb, "driver", driver)
+            guard let refusal = refusal(attributes, reader) else { return }
+            firstRefusal = firstRefusal ?? refusal
         }
         let names = verbs.map { $0 + request.verb }.joined(separator: " ")
         issues.forbidden(
             "status.devices",
             "changing status.devices requires resource=\"resourceclaims/driver\", verb=\"[\(names)]\" permission: "
-                + (first ?? ""))
+                + (firstRefusal ?? ""))
     }
 
     /// The message that denies the request; nil if it is authorized.
-    private func refusal(_ asked: RequestAttributes, _ reader: any ObjectReader) -> String? {
-        let decision = authorizer.authorize(asked, reader: reader)
-        return decision.outcome == .allowed ? nil : Refusals.refused(asked, decision).message
+    private func refusal(_ attributes: RequestAttributes, _ reader: any ObjectReader) -> String? {
+        let decision = authorizer.authorize(attributes, reader: reader)
+        return decision.outcome == .allowed ? nil : Refusals.refused(attributes, decision).message
     }
 }
 
@@ -75,14 +77,15 @@ struct DeviceStatusRights: AdmissionPlugin {
 extension DeviceStatusRights {
     /// The drivers whose entries in `status.devices` were added, changed or removed.
     private static func changedDrivers(_ old: JSON, _ new: JSON) -> [String] {
-        func reports(_ status: JSON) -> [[String]: JSON] {
+        func devicesByID(_ status: JSON) -> [[String]: JSON] {
             let all = status[list: "devices"].map { device in
                 (["driver", "pool", "device", "shareID"].map { device[text: $0] }, device.withoutEmpty ?? [:])
             }
             return Dictionary(all, uniquingKeysWith: { $1 })
         }
-        let (before, after) = (reports(old), reports(new))
+        let (before, after) = (devicesByID(old), devicesByID(new))
         let changed = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }
+        // The first element of a device ID is the driver.
         return Set(changed.map { $0[0] }).sorted()
     }
 

@@ -10,11 +10,11 @@ struct LimitRanger: AdmissionPlugin {
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation == .create else { return }
         for range in reader.list(.limitRanges, namespace: write.attributes.namespace) {
-            fill(&write.object, range["spec"]?[list: "limits"] ?? [])
+            applyDefaults(&write.object, range["spec"]?[list: "limits"] ?? [])
         }
     }
 
-    private func fill(_ pod: inout JSON, _ limits: [JSON]) {
+    private func applyDefaults(_ pod: inout JSON, _ limits: [JSON]) {
         var defaults: [String: [JSONObject.Member]] = [:]
         for limit in limits where limit["type"] == "Container" {
             defaults["limits"] = limit["default"]?.sortedMembers ?? []
@@ -23,14 +23,14 @@ struct LimitRanger: AdmissionPlugin {
         if defaults.values.allSatisfy(\.isEmpty) { return }
         var notes: [String] = []
         pod.modify("spec") { spec in
-            for (list, shown) in [("containers", "container"), ("initContainers", "init container")] {
+            for (list, containerKind) in [("containers", "container"), ("initContainers", "init container")] {
                 spec.editElements(list) { container in
-                    for (amounts, what) in [("requests", "request"), ("limits", "limit")] {
-                        let set = (defaults[amounts] ?? []).filter { container["resources", amounts, $0.key] == nil }
-                        for member in set { container["resources", amounts, member.key] = member.value }
-                        if set.isEmpty { continue }
-                        let names = set.map(\.key).joined(separator: ", ")
-                        notes.append("\(names) \(what) for \(shown) \(container[text: "name"])")
+                    for (amounts, amountKind) in [("requests", "request"), ("limits", "limit")] {
+                        let unset = (defaults[amounts] ?? []).filter { container["resources", amounts, $0.key] == nil }
+                        for member in unset { container["resources", amounts, member.key] = member.value }
+                        if unset.isEmpty { continue }
+                        let names = unset.map(\.key).joined(separator: ", ")
+                        notes.append("\(names) \(amountKind) for \(containerKind) \(container[text: "name"])")
                     }
                 }
             }
@@ -51,8 +51,8 @@ struct LimitRanger: AdmissionPlugin {
         for range in reader.list(.limitRanges, namespace: request.namespace) {
             var problems: [String] = []
             for limit in range["spec"]?[list: "limits"] ?? [] {
-                let found = isPod ? ofPod(write.object["spec"] ?? [:], limit) : ofClaim(write.object, limit)
-                for problem in found where !problems.contains(problem) { problems.append(problem) }
+                let limitProblems = isPod ? podProblems(write.object["spec"] ?? [:], limit) : claimProblems(write.object, limit)
+                for problem in limitProblems where !problems.contains(problem) { problems.append(problem) }
             }
             if problems.isEmpty { continue }
             let text = problems.joined(separator: ", ")
@@ -60,17 +60,17 @@ struct LimitRanger: AdmissionPlugin {
         }
     }
 
-    private func ofPod(_ spec: JSON, _ limit: JSON) -> [String] {
+    private func podProblems(_ spec: JSON, _ limit: JSON) -> [String] {
         switch limit["type"] {
         case "Container":
             return ["containers", "initContainers"].flatMap { spec[list: $0] }.flatMap { container in
-                Demand(
+                ResourceUsage(
                     type: "Container", requests: Self.amounts(container["resources", "requests"]),
                     limits: Self.amounts(container["resources", "limits"])
                 ).problems(limit)
             }
         case "Pod":
-            return Demand(
+            return ResourceUsage(
                 type: "Pod", requests: PodResources.demand(spec, "requests", withOverhead: false).byName,
                 limits: PodResources.demand(spec, "limits", withOverhead: false).byName
             ).problems(limit)
@@ -78,68 +78,68 @@ struct LimitRanger: AdmissionPlugin {
         }
     }
 
-    private func ofClaim(_ claim: JSON, _ limit: JSON) -> [String] {
+    private func claimProblems(_ claim: JSON, _ limit: JSON) -> [String] {
         guard limit["type"] == "PersistentVolumeClaim" else { return [] }
-        let demand = Demand(
+        let usage = ResourceUsage(
             type: "PersistentVolumeClaim", requests: Self.amounts(claim["spec", "resources", "requests"]), limits: [:])
-        return (limit["min"]?.sortedMembers ?? []).compactMap(demand.minimum)
-            + (limit["max"]?.sortedMembers ?? []).compactMap(demand.maximumRequest)
+        return (limit["min"]?.sortedMembers ?? []).compactMap(usage.minimumProblem)
+            + (limit["max"]?.sortedMembers ?? []).compactMap(usage.maximumRequestProblem)
     }
 
-    private static func amounts(_ tree: JSON?) -> [String: Quantity] {
+    private static func amounts(_ json: JSON?) -> [String: Quantity] {
         var amounts: [String: Quantity] = [:]
-        for member in tree?.object ?? [:] { amounts[member.key] = Quantity(member.value) }
+        for member in json?.object ?? [:] { amounts[member.key] = Quantity(member.value) }
         return amounts
     }
 }
 
 /// The amounts that a pod, container or claim asks for, compared with the bounds of one limit.
-private struct Demand {
+private struct ResourceUsage {
     var type: String
     var requests: [String: Quantity]
     var limits: [String: Quantity]
 
     func problems(_ limit: JSON) -> [String] {
-        (limit["min"]?.sortedMembers ?? []).compactMap(minimum)
-            + (limit["max"]?.sortedMembers ?? []).compactMap(maximum)
-            + (limit["maxLimitRequestRatio"]?.sortedMembers ?? []).compactMap(ratio)
+        (limit["min"]?.sortedMembers ?? []).compactMap(minimumProblem)
+            + (limit["max"]?.sortedMembers ?? []).compactMap(maximumProblem)
+            + (limit["maxLimitRequestRatio"]?.sortedMembers ?? []).compactMap(ratioProblem)
     }
 
-    func minimum(_ bound: JSONObject.Member) -> String? {
-        guard let least = Quantity(bound.value) else { return nil }
-        let text = "minimum \(bound.key) usage per \(type) is \(least.text)"
+    func minimumProblem(_ bound: JSONObject.Member) -> String? {
+        guard let minimum = Quantity(bound.value) else { return nil }
+        let text = "minimum \(bound.key) usage per \(type) is \(minimum.text)"
         guard let request = requests[bound.key] else { return "\(text).  No request is specified" }
-        if request < least { return "\(text), but request is \(request.text)" }
-        if let limit = limits[bound.key], limit < least { return "\(text), but limit is \(limit.text)" }
+        if request < minimum { return "\(text), but request is \(request.text)" }
+        if let limit = limits[bound.key], limit < minimum { return "\(text), but limit is \(limit.text)" }
         return nil
     }
 
-    func maximumRequest(_ bound: JSONObject.Member) -> String? {
-        guard let most = Quantity(bound.value) else { return nil }
-        let text = "maximum \(bound.key) usage per \(type) is \(most.text)"
+    func maximumRequestProblem(_ bound: JSONObject.Member) -> String? {
+        guard let maximum = Quantity(bound.value) else { return nil }
+        let text = "maximum \(bound.key) usage per \(type) is \(maximum.text)"
         guard let request = requests[bound.key] else { return "\(text).  No request is specified" }
-        return request > most ? "\(text), but request is \(request.text)" : nil
+        return request > maximum ? "\(text), but request is \(request.text)" : nil
     }
 
-    func maximum(_ bound: JSONObject.Member) -> String? {
-        guard let most = Quantity(bound.value) else { return nil }
-        let text = "maximum \(bound.key) usage per \(type) is \(most.text)"
+    func maximumProblem(_ bound: JSONObject.Member) -> String? {
+        guard let maximum = Quantity(bound.value) else { return nil }
+        let text = "maximum \(bound.key) usage per \(type) is \(maximum.text)"
         guard let limit = limits[bound.key] else { return "\(text).  No limit is specified" }
-        if limit > most { return "\(text), but limit is \(limit.text)" }
-        if let request = requests[bound.key], request > most { return "\(text), but request is \(request.text)" }
+        if limit > maximum { return "\(text), but limit is \(limit.text)" }
+        if let request = requests[bound.key], request > maximum { return "\(text), but request is \(request.text)" }
         return nil
     }
 
-    func ratio(_ bound: JSONObject.Member) -> String? {
-        guard let most = Quantity(bound.value) else { return nil }
-        let text = "\(bound.key) max limit to request ratio per \(type) is \(most.text)"
+    func ratioProblem(_ bound: JSONObject.Member) -> String? {
+        guard let maximum = Quantity(bound.value) else { return nil }
+        let text = "\(bound.key) max limit to request ratio per \(type) is \(maximum.text)"
         guard let request = requests[bound.key], !request.isZero else {
             return "\(text), but no request is specified or request is 0"
         }
         guard let limit = limits[bound.key], !limit.isZero else {
             return "\(text), but no limit is specified or limit is 0"
         }
-        let found = limit.double / request.double
-        return found > most.double ? "\(text), but provided ratio is \(LimitRangeKind.decimal(found))" : nil
+        let ratio = limit.double / request.double
+        return ratio > maximum.double ? "\(text), but provided ratio is \(LimitRangeKind.decimal(ratio))" : nil
     }
 }

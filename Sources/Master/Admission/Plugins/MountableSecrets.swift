@@ -6,7 +6,7 @@ import Kinds
 import Objects
 
 struct MountableSecrets {
-    private static let trueTexts: Set<String> = ["1", "t", "T", "TRUE", "true", "True"]
+    private static let trueValues: Set<String> = ["1", "t", "T", "TRUE", "true", "True"]
 
     private let account: String
     private let secrets: Set<String>
@@ -14,7 +14,7 @@ struct MountableSecrets {
 
     /// Reads the Secrets that a ServiceAccount allows; nil if it does not restrict them.
     init?(_ account: JSON) {
-        guard let value = account.annotations[ServiceAccountKind.mountable], Self.trueTexts.contains(value) else {
+        guard let value = account.annotations[ServiceAccountKind.mountable], Self.trueValues.contains(value) else {
             return nil
         }
         self.account = account.name
@@ -27,15 +27,15 @@ struct MountableSecrets {
         let spec = pod["spec"] ?? [:]
         for volume in spec[list: "volumes"] {
             guard let source = volume["secret"], !source.isNull else { continue }
-            if let why = refusal("volume with secret.secretName", source[text: "secretName"]) { return why }
+            if let reason = refusal("volume with secret.secretName", source[text: "secretName"]) { return reason }
         }
-        for (member, title) in [("initContainers", "init container"), ("containers", "container")] {
-            if let why = refusal(spec[list: member], title) { return why }
+        for (member, containerKind) in [("initContainers", "init container"), ("containers", "container")] {
+            if let reason = refusal(spec[list: member], containerKind) { return reason }
         }
-        for (place, reference) in spec[list: "imagePullSecrets"].enumerated() {
+        for (index, reference) in spec[list: "imagePullSecrets"].enumerated() {
             let name = reference[text: "name"]
             if pullSecrets.contains(name) { continue }
-            return "imagePullSecrets[\(place)].name=\"\(name)\" is not allowed because service account \(account) "
+            return "imagePullSecrets[\(index)].name=\"\(name)\" is not allowed because service account \(account) "
                 + "does not reference that imagePullSecret"
         }
         return nil
@@ -46,25 +46,25 @@ struct MountableSecrets {
         refusal(pod["spec"]?[list: "ephemeralContainers"] ?? [], "ephemeral container")
     }
 
-    private func refusal(_ containers: [JSON], _ title: String) -> String? {
+    private func refusal(_ containers: [JSON], _ containerKind: String) -> String? {
         for container in containers {
-            let name = "\(title) \(container[text: "name"])"
+            let name = "\(containerKind) \(container[text: "name"])"
             for variable in container[list: "env"] {
                 guard let source = variable["valueFrom", "secretKeyRef"], !source.isNull else { continue }
-                let what = "\(name) with envVar \(variable[text: "name"]) referencing secret.secretName"
-                if let why = refusal(what, source[text: "name"]) { return why }
+                let usage = "\(name) with envVar \(variable[text: "name"]) referencing secret.secretName"
+                if let reason = refusal(usage, source[text: "name"]) { return reason }
             }
             for source in container[list: "envFrom"] {
                 guard let source = source["secretRef"], !source.isNull else { continue }
-                let what = "\(name) with envFrom referencing secret.secretName"
-                if let why = refusal(what, source[text: "name"]) { return why }
+                let usage = "\(name) with envFrom referencing secret.secretName"
+                if let reason = refusal(usage, source[text: "name"]) { return reason }
             }
         }
         return nil
     }
 
-    private func refusal(_ what: String, _ secret: String) -> String? {
+    private func refusal(_ usage: String, _ secret: String) -> String? {
         if secrets.contains(secret) { return nil }
-        return "\(what)=\"\(secret)\" is not allowed because service account \(account) does not reference that secret"
+        return "\(usage)=\"\(secret)\" is not allowed because service account \(account) does not reference that secret"
     }
 }

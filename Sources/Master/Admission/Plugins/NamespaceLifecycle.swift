@@ -5,12 +5,12 @@ import API
 import Objects
 
 struct NamespaceLifecycle: AdmissionPlugin {
-    static let immortal: Set<String> = ["default", "kube-system", "kube-public"]
+    static let undeletable: Set<String> = ["default", "kube-system", "kube-public"]
 
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         let request = write.attributes
         if request.group.isEmpty && request.resource == "namespaces" {
-            if write.operation == .delete && Self.immortal.contains(request.name) {
+            if write.operation == .delete && Self.undeletable.contains(request.name) {
                 throw Status.forbidden(.namespaces, request.name, "this namespace may not be deleted")
             }
             return
@@ -22,10 +22,10 @@ struct NamespaceLifecycle: AdmissionPlugin {
             throw Status.notFound(.namespaces, request.namespace)
         }
         guard namespace.isBeingDeleted || namespace["status", "phase"]?.string == "Terminating" else { return }
-        throw Self.terminating(write)
+        throw Self.terminatingError(write)
     }
 
-    private static func terminating(_ write: WriteRequest) -> StatusError {
+    private static func terminatingError(_ write: WriteRequest) -> StatusError {
         let namespace = write.attributes.namespace
         var error = write.forbidden(
             "unable to create new content in namespace \(namespace) because it is being terminated")

@@ -23,20 +23,20 @@ struct DefaultTolerationSeconds: AdmissionPlugin {
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation != .delete else { return }
         var tolerations = write.object["spec", "tolerations"]?.elements ?? []
-        let before = tolerations.count
+        let originalCount = tolerations.count
         for (key, seconds) in [
             ("node.kubernetes.io/not-ready", notReadySeconds), ("node.kubernetes.io/unreachable", unreachableSeconds)
         ] {
             let isTolerated = tolerations.contains { toleration in
-                let given = toleration["key"]?.string ?? ""
+                let toleratedKey = toleration["key"]?.string ?? ""
                 let effect = toleration["effect"]?.string ?? ""
-                return (given == key || given.isEmpty) && (effect == "NoExecute" || effect.isEmpty)
+                return (toleratedKey == key || toleratedKey.isEmpty) && (effect == "NoExecute" || effect.isEmpty)
             }
             if isTolerated { continue }
             tolerations.append([
                 "key": .string(key), "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": .int(seconds)
             ])
         }
-        if tolerations.count != before { write.object["spec", "tolerations"] = .array(tolerations) }
+        if tolerations.count != originalCount { write.object["spec", "tolerations"] = .array(tolerations) }
     }
 }

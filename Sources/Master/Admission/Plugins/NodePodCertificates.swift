@@ -12,36 +12,36 @@ struct NodePodCertificates {
             throw write.forbidden("unexpected operation \(write.operation.rawValue)")
         }
         let spec = write.object["spec"] ?? [:]
-        let named = spec["nodeName"]?.string ?? ""
-        guard named == node else {
+        let requestedNode = spec["nodeName"]?.string ?? ""
+        guard requestedNode == node else {
             throw write.forbidden(
-                "PodCertificateRequest.Spec.NodeName=\(Go.quote(named)), which is not the requesting node "
+                "PodCertificateRequest.Spec.NodeName=\(Go.quote(requestedNode)), which is not the requesting node "
                     + Go.quote(node))
         }
         let namespace = write.attributes.namespace
         let name = spec["podName"]?.string ?? ""
-        let pod = try object(.pods, namespace, name, spec["podUID"])
-        let shown = Go.quote("\(namespace)/\(name)")
-        _ = try object(.nodes, nil, node, spec["nodeUID"])
+        let pod = try requireObject(.pods, namespace, name, spec["podUID"])
+        let quotedPod = Go.quote("\(namespace)/\(name)")
+        _ = try requireObject(.nodes, nil, node, spec["nodeUID"])
         guard pod["spec", "nodeName"]?.string == node else {
             throw write.forbidden(
-                "pod \(shown) is not running on node \(Go.quote(node)) named in the PodCertificateRequest")
+                "pod \(quotedPod) is not running on node \(Go.quote(node)) named in the PodCertificateRequest")
         }
         guard pod.annotations[ComponentPod.mirror] == nil else {
-            throw write.forbidden("pod \(shown) is a mirror pod")
+            throw write.forbidden("pod \(quotedPod) is a mirror pod")
         }
         let account = spec["serviceAccountName"]?.string ?? ""
-        let own = pod["spec", "serviceAccountName"]?.string ?? ""
-        guard account == own else {
+        let podAccount = pod["spec", "serviceAccountName"]?.string ?? ""
+        guard account == podAccount else {
             throw write.forbidden(
-                "PodCertificateRequest for pod \(shown) contains serviceAccountName (\(Go.quote(account))) that "
-                    + "differs from running pod (\(Go.quote(own)))")
+                "PodCertificateRequest for pod \(quotedPod) contains serviceAccountName (\(Go.quote(account))) that "
+                    + "differs from running pod (\(Go.quote(podAccount)))")
         }
-        _ = try object(.serviceAccounts, namespace, account, spec["serviceAccountUID"])
+        _ = try requireObject(.serviceAccounts, namespace, account, spec["serviceAccountUID"])
     }
 
     /// Reads an object. Throws if it does not exist or has a different UID from the one in the request.
-    private func object(
+    private func requireObject(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String, _ uid: JSON?
     ) throws(StatusError) -> JSON {
         guard let object = reader.get(resource, namespace: namespace, name: name) else {

@@ -16,21 +16,21 @@ package struct NodeRestriction: AdmissionPlugin {
     package func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard let node = NodeAuthorizer.node(write.attributes.user) else { return }
         switch (write.attributes.group, write.attributes.resource, write.attributes.subresource) {
-        case ("", "pods", ""): try pod(write, node, reader)
-        case ("", "pods", "status"): try podStatus(write, node)
-        case ("", "pods", "eviction"): try eviction(write, node, reader)
+        case ("", "pods", ""): try checkPod(write, node, reader)
+        case ("", "pods", "status"): try checkPodStatus(write, node)
+        case ("", "pods", "eviction"): try checkEviction(write, node, reader)
         case ("", "pods", let other):
             throw write.forbidden(
                 "unexpected pod subresource \(Go.quote(other)), only 'status' and 'eviction' are allowed")
-        case ("", "nodes", _): try ownNode(write, node)
+        case ("", "nodes", _): try checkNode(write, node)
         case ("", "serviceaccounts", "token"):
             try NodeTokens(authorizer: authorizer, reader: reader).check(write, node)
-        case ("coordination.k8s.io", "leases", _): try lease(write, node)
+        case ("coordination.k8s.io", "leases", _): try checkLease(write, node)
         case ("storage.k8s.io", "csinodes", _):
             if Self.name(write) != node {
                 throw write.forbidden("can only access CSINode with the same name as the requesting node")
             }
-        case ("certificates.k8s.io", "certificatesigningrequests", ""): try certificate(write, node)
+        case ("certificates.k8s.io", "certificatesigningrequests", ""): try checkCertificateRequest(write, node)
         case ("certificates.k8s.io", "podcertificaterequests", _):
             try NodePodCertificates(reader: reader).check(write, node)
         default: return
@@ -42,9 +42,9 @@ package struct NodeRestriction: AdmissionPlugin {
         write.attributes.name.isEmpty ? write.object.name : write.attributes.name
     }
 
-    private func pod(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkPod(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
         switch write.operation {
-        case .create: try mirrorPod(write, node, reader)
+        case .create: try checkMirrorPod(write, node, reader)
         case .delete:
             guard
                 let pod = write.old
@@ -63,7 +63,7 @@ package struct NodeRestriction: AdmissionPlugin {
 
     /// A mirror pod only represents a pod that the kubelet already runs. It may reference no other objects, or the node
     /// could then read them.
-    private func mirrorPod(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkMirrorPod(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
         let quoted = Go.quote(node)
         let pod = write.object
         if pod.annotations[ComponentPod.mirror] == nil {
@@ -94,11 +94,11 @@ package struct NodeRestriction: AdmissionPlugin {
             return "node \(quoted) must not set blockOwnerDeletion on an owner reference"
         }
         let uid = reader.get(.nodes, namespace: nil, name: node)?.uid ?? ""
-        let given = owner["uid"]?.string ?? ""
-        return uid == given ? nil : "node \(node) UID mismatch: expected \(given) got \(uid)"
+        let ownerUID = owner["uid"]?.string ?? ""
+        return uid == ownerUID ? nil : "node \(node) UID mismatch: expected \(ownerUID) got \(uid)"
     }
 
-    private func podStatus(_ write: WriteRequest, _ node: String) throws(StatusError) {
+    private func checkPodStatus(_ write: WriteRequest, _ node: String) throws(StatusError) {
         let quoted = Go.quote(node)
         if write.old?["spec", "nodeName"]?.string != node {
             throw write.forbidden("node \(quoted) can only update pod status for pods with spec.nodeName set to itself")
@@ -107,18 +107,18 @@ package struct NodeRestriction: AdmissionPlugin {
         if old.labels != write.object.labels {
             throw write.forbidden("node \(quoted) cannot update labels through pod status")
         }
-        func isSame(_ member: String) -> Bool {
+        func isUnchanged(_ member: String) -> Bool {
             (old["status", member] ?? .null) == (write.object["status", member] ?? .null)
         }
-        if !isSame("resourceClaimStatuses") {
+        if !isUnchanged("resourceClaimStatuses") {
             throw write.forbidden("node \(quoted) cannot update resource claim statues")
         }
-        if !isSame("extendedResourceClaimStatus") {
+        if !isUnchanged("extendedResourceClaimStatus") {
             throw write.forbidden("node \(quoted) cannot update extended resource claim status")
         }
     }
 
-    private func eviction(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkEviction(_ write: WriteRequest, _ node: String, _ reader: any ObjectReader) throws(StatusError) {
         let pod = write.old ?? reader.get(.pods, namespace: write.attributes.namespace, name: write.attributes.name)
         if let pod, pod["spec", "nodeName"]?.string != node {
             throw write.forbidden("node \(node) can only evict pods with spec.nodeName set to itself")
@@ -126,7 +126,7 @@ package struct NodeRestriction: AdmissionPlugin {
     }
 
     /// Allows a node to request kubelet certificates only for its own name.
-    private func certificate(_ write: WriteRequest, _ node: String) throws(StatusError) {
+    private func checkCertificateRequest(_ write: WriteRequest, _ node: String) throws(StatusError) {
         let signers = ["kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet"]
         guard write.operation == .create, signers.contains(write.object["spec", "signerName"]?.string ?? "") else {
             return
@@ -143,12 +143,12 @@ package struct NodeRestriction: AdmissionPlugin {
         }
     }
 
-    private func ownNode(_ write: WriteRequest, _ node: String) throws(StatusError) {
+    private func checkNode(_ write: WriteRequest, _ node: String) throws(StatusError) {
         let name = Self.name(write)
         if name != node {
             throw write.forbidden("node \(Go.quote(node)) is not allowed to modify node \(Go.quote(name))")
         }
-        try podRange(write, node)
+        try checkPodCIDRs(write, node)
         switch write.operation {
         case .create:
             let labels = KubeletLabels.restricted(write.object.labels.keys)
@@ -166,8 +166,8 @@ package struct NodeRestriction: AdmissionPlugin {
             if old.ownerReferences != write.object.ownerReferences {
                 throw write.forbidden("node \(Go.quote(node)) is not allowed to modify ownerReferences")
             }
-            let changed = Self.changed(old.labels, write.object.labels)
-            let labels = KubeletLabels.restricted(changed)
+            let changedKeys = Self.changedKeys(old.labels, write.object.labels)
+            let labels = KubeletLabels.restricted(changedKeys)
             if !labels.isEmpty {
                 throw write.forbidden("is not allowed to modify labels: \(labels.joined(separator: ", "))")
             }
@@ -176,18 +176,18 @@ package struct NodeRestriction: AdmissionPlugin {
     }
 
     /// Only masters may assign pod CIDRs. A node that chose its own could attract other nodes' traffic.
-    private func podRange(_ write: WriteRequest, _ node: String) throws(StatusError) {
+    private func checkPodCIDRs(_ write: WriteRequest, _ node: String) throws(StatusError) {
         guard write.attributes.subresource.isEmpty, write.operation != .delete else { return }
-        let given = NodeRanges.podCIDRs(write.object["spec"])
-        if given.isEmpty || given == NodeRanges.podCIDRs(write.old?["spec"]) { return }
+        let requested = NodeRanges.podCIDRs(write.object["spec"])
+        if requested.isEmpty || requested == NodeRanges.podCIDRs(write.old?["spec"]) { return }
         throw write.forbidden("node \(Go.quote(node)) is not allowed to set spec.podCIDR or spec.podCIDRs")
     }
 
-    private static func changed(_ old: [String: String], _ new: [String: String]) -> [String] {
+    private static func changedKeys(_ old: [String: String], _ new: [String: String]) -> [String] {
         Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted()
     }
 
-    private func lease(_ write: WriteRequest, _ node: String) throws(StatusError) {
+    private func checkLease(_ write: WriteRequest, _ node: String) throws(StatusError) {
         if write.attributes.namespace != "kube-node-lease" {
             throw write.forbidden("can only access leases in the \"kube-node-lease\" system namespace")
         }

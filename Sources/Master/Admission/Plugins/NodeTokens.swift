@@ -34,27 +34,27 @@ struct NodeTokens {
         if pod["spec", "nodeName"]?.string != node {
             throw write.forbidden("node requested token bound to a pod scheduled on a different node")
         }
-        try audience(write, pod)
+        try checkAudience(write, pod)
     }
 
-    private func audience(_ write: WriteRequest, _ pod: JSON) throws(StatusError) {
+    private func checkAudience(_ write: WriteRequest, _ pod: JSON) throws(StatusError) {
         let audiences = write.object["spec", "audiences"]?.elements.compactMap(\.string) ?? []
         if audiences.count > 1 { throw write.forbidden("node may only request 0 or 1 audiences") }
-        let wanted = audiences.first ?? ""
-        if (pod["spec", "volumes"]?.elements ?? []).contains(where: { names(wanted, $0, pod) }) { return }
+        let requestedAudience = audiences.first ?? ""
+        if (pod["spec", "volumes"]?.elements ?? []).contains(where: { requestsAudience(requestedAudience, $0, pod) }) { return }
         var request = write.attributes
         request.verb = "request-serviceaccounts-token-audience"
-        request.resource = wanted
+        request.resource = requestedAudience
         request.subresource = ""
         if authorizer.authorize(request, reader: reader).outcome == .allowed { return }
         throw write.forbidden(
-            "audience \(Go.quote(wanted)) not found in pod spec volume, "
+            "audience \(Go.quote(requestedAudience)) not found in pod spec volume, "
                 + "\(write.attributes.user.name) is not authorized to request tokens for this audience")
     }
 
     /// Whether a volume requests a token for `audience`, either as a projected token or through its CSI driver's
     /// `tokenRequests`.
-    private func names(_ audience: String, _ volume: JSON, _ pod: JSON) -> Bool {
+    private func requestsAudience(_ audience: String, _ volume: JSON, _ pod: JSON) -> Bool {
         for source in volume["projected", "sources"]?.elements ?? [] {
             if let token = source["serviceAccountToken"], !token.isNull, token["audience"]?.string ?? "" == audience {
                 return true
@@ -66,13 +66,15 @@ struct NodeTokens {
         return requests.elements.contains { $0["audience"]?.string ?? "" == audience }
     }
 
+    /// The CSI driver of an inline volume, or of the PersistentVolume behind a claim. An ephemeral volume's claim is
+    /// named `<pod>-<volume>`.
     private func driver(of volume: JSON, _ pod: JSON) -> String? {
         if let driver = volume["csi", "driver"]?.string { return driver }
         let claim =
             volume["persistentVolumeClaim", "claimName"]?.string
             ?? (volume["ephemeral"] == nil ? nil : "\(pod.name)-\(volume["name"]?.string ?? "")")
-        guard let claim, let bound = reader.get(Self.claims, namespace: pod.namespace, name: claim),
-            let name = bound["spec", "volumeName"]?.string
+        guard let claim, let claimObject = reader.get(Self.claims, namespace: pod.namespace, name: claim),
+            let name = claimObject["spec", "volumeName"]?.string
         else { return nil }
         return reader.get(Self.volumes, namespace: nil, name: name)?["spec", "csi", "driver"]?.string
     }

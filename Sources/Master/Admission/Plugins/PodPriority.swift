@@ -13,28 +13,28 @@ struct PodPriority: AdmissionPlugin {
             }
         }
         guard write.operation == .create else { return }
-        let named = write.object["spec", "priorityClassName"]?.string ?? ""
-        let chosen = named.isEmpty ? Self.fallback(reader) : reader.get(.priorityClasses, namespace: nil, name: named)
-        if !named.isEmpty && chosen == nil && PriorityClassKind.system[named] == nil {
-            throw write.forbidden("no PriorityClass with name \(named) was found")
+        let className = write.object["spec", "priorityClassName"]?.string ?? ""
+        let priorityClass = className.isEmpty ? Self.globalDefaultClass(reader) : reader.get(.priorityClasses, namespace: nil, name: className)
+        if !className.isEmpty && priorityClass == nil && PriorityClassKind.system[className] == nil {
+            throw write.forbidden("no PriorityClass with name \(className) was found")
         }
-        let value = chosen?["value"]?.int ?? PriorityClassKind.system[named] ?? 0
-        if named.isEmpty, let chosen { write.object["spec", "priorityClassName"] = .string(chosen.name) }
-        if let given = write.object["spec", "priority"]?.int, given != value {
+        let value = priorityClass?["value"]?.int ?? PriorityClassKind.system[className] ?? 0
+        if className.isEmpty, let priorityClass { write.object["spec", "priorityClassName"] = .string(priorityClass.name) }
+        if let requested = write.object["spec", "priority"]?.int, requested != value {
             throw write.forbidden(
-                "the integer value of priority (\(given)) must not be provided in pod spec; "
+                "the integer value of priority (\(requested)) must not be provided in pod spec; "
                     + "priority admission controller computed \(value) "
                     + "from the given PriorityClass name")
         }
         write.object["spec", "priority"] = .int(value)
-        try preemption(&write, chosen)
+        try setPreemptionPolicy(&write, priorityClass)
     }
 
-    private func preemption(_ write: inout WriteRequest, _ chosen: JSON?) throws(StatusError) {
-        let policy = chosen?["preemptionPolicy"]?.string ?? "PreemptLowerPriority"
-        if let given = write.object["spec", "preemptionPolicy"]?.string, given != policy {
+    private func setPreemptionPolicy(_ write: inout WriteRequest, _ priorityClass: JSON?) throws(StatusError) {
+        let policy = priorityClass?["preemptionPolicy"]?.string ?? "PreemptLowerPriority"
+        if let requested = write.object["spec", "preemptionPolicy"]?.string, requested != policy {
             throw write.forbidden(
-                "the string value of PreemptionPolicy (\(given)) must not be provided in pod spec; "
+                "the string value of PreemptionPolicy (\(requested)) must not be provided in pod spec; "
                     + "priority admission controller computed \(policy) "
                     + "from the given PriorityClass name")
         }
@@ -42,7 +42,7 @@ struct PodPriority: AdmissionPlugin {
     }
 
     /// The PriorityClass with `globalDefault`. If there are several, the one with the lowest value is used.
-    private static func fallback(_ reader: any ObjectReader) -> JSON? {
+    private static func globalDefaultClass(_ reader: any ObjectReader) -> JSON? {
         reader.list(.priorityClasses, namespace: nil).filter { $0["globalDefault"]?.bool == true }
             .min { ($0["value"]?.int ?? 0) < ($1["value"]?.int ?? 0) }
     }

@@ -14,13 +14,13 @@ struct PolicyParameterAdmission: AdmissionPlugin {
             [.create, .update].contains(write.operation), !attributes.user.groups.contains("system:masters")
         else { return }
         switch attributes.resource {
-        case "validatingadmissionpolicies", "mutatingadmissionpolicies": try policy(write, reader)
-        case "validatingadmissionpolicybindings", "mutatingadmissionpolicybindings": try binding(write, reader)
+        case "validatingadmissionpolicies", "mutatingadmissionpolicies": try checkPolicy(write, reader)
+        case "validatingadmissionpolicybindings", "mutatingadmissionpolicybindings": try checkBinding(write, reader)
         default: return
         }
     }
 
-    private func policy(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkPolicy(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         guard let kind = write.object["spec", "paramKind"], !kind.isNull, write.old?["spec", "paramKind"] != kind else {
             return
         }
@@ -28,16 +28,16 @@ struct PolicyParameterAdmission: AdmissionPlugin {
         (request.name, request.namespace) = ("*", "*")
         if authorizer.authorize(request, reader: reader).outcome == .allowed { return }
         let text =
-            "user \(Self.shown(write.attributes.user)) must have \"get\" permission on all objects of the referenced "
-            + "paramKind (kind=\(kind.kind), apiVersion=\(kind.apiVersion))"
+            "user \(Self.describe(write.attributes.user)) must have \"get\" permission on all objects of the "
+            + "referenced paramKind (kind=\(kind.kind), apiVersion=\(kind.apiVersion))"
         throw refusal(write, "spec.paramKind", text)
     }
 
-    private func binding(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkBinding(_ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
         let spec = write.object["spec"] ?? [:]
         guard let reference = spec["paramRef"], !reference.isNull else { return }
-        let before = write.old?["spec"]
-        if before?["paramRef"] == reference && before?["policyName"] == spec["policyName"] { return }
+        let oldSpec = write.old?["spec"]
+        if oldSpec?["paramRef"] == reference && oldSpec?["policyName"] == spec["policyName"] { return }
         let policies = write.attributes.resource.replacing("policybindings", with: "policies")
         let name = spec[text: "policyName"]
         let policy = reader.get(
@@ -47,7 +47,7 @@ struct PolicyParameterAdmission: AdmissionPlugin {
         request.name = reference[text: "name"]
         request.namespace = reference[text: "namespace"]
         if authorizer.authorize(request, reader: reader).outcome == .allowed { return }
-        let user = Self.shown(write.attributes.user)
+        let user = Self.describe(write.attributes.user)
         if policy == nil {
             let text =
                 "unable to get policy \(name) to determine minimum required permissions and user \(user) does not have "
@@ -63,14 +63,14 @@ struct PolicyParameterAdmission: AdmissionPlugin {
     private func request(
         _ write: WriteRequest, _ verb: String, _ kind: JSON?, _ reader: any ObjectReader
     ) -> RequestAttributes {
-        let wanted = kind.map { GroupVersionKind(apiVersion: $0.apiVersion, kind: $0.kind) }
+        let parameterKind = kind.map { GroupVersionKind(apiVersion: $0.apiVersion, kind: $0.kind) }
         return RequestAttributes(
-            user: write.attributes.user, verb: verb, isResourceRequest: true, group: wanted?.group ?? "*",
-            version: wanted?.version ?? "*", resource: wanted.flatMap(reader.resource)?.resource ?? "*")
+            user: write.attributes.user, verb: verb, isResourceRequest: true, group: parameterKind?.group ?? "*",
+            version: parameterKind?.version ?? "*", resource: parameterKind.flatMap(reader.resource)?.resource ?? "*")
     }
 
     /// Formats a user as kube-apiserver does.
-    private static func shown(_ user: UserInfo) -> String {
+    private static func describe(_ user: UserInfo) -> String {
         let extra = user.extra.sorted { $0.key < $1.key }.map { "\($0.key):[\($0.value.joined(separator: " "))]" }
         let groups = user.groups.joined(separator: " ")
         return "&{\(user.name) \(user.uid) [\(groups)] map[\(extra.joined(separator: " "))]}"

@@ -14,13 +14,14 @@ struct ResizeAdmission: AdmissionPlugin {
         guard let node = reader.get(.nodes, namespace: nil, name: name) else {
             throw write.forbidden("node \(Go.quote(name)) not found")
         }
-        if let system = node["metadata", "labels", "kubernetes.io/os"]?.string, system != "linux" {
-            let text = "pod resize is only supported on linux nodes, node \(Go.quote(name)) is \(Go.quote(system))"
+        if let operatingSystem = node["metadata", "labels", "kubernetes.io/os"]?.string, operatingSystem != "linux" {
+            let text =
+                "pod resize is only supported on linux nodes, node \(Go.quote(name)) is \(Go.quote(operatingSystem))"
             throw refusal(write, text, cause: "UnsupportedPlatform")
         }
-        let missing = Self.missing(spec, node["status", "allocatable"] ?? [:])
-        guard !missing.isEmpty else { return }
-        let text = "node didn't have enough allocatable resources: \(missing.joined(separator: "; "))"
+        let shortfalls = Self.shortfalls(spec, node["status", "allocatable"] ?? [:])
+        guard !shortfalls.isEmpty else { return }
+        let text = "node didn't have enough allocatable resources: \(shortfalls.joined(separator: "; "))"
         throw refusal(write, text, cause: "NodeCapacity")
     }
 
@@ -31,13 +32,13 @@ struct ResizeAdmission: AdmissionPlugin {
     }
 
     /// Describes each request that exceeds the node's allocatable amount, with CPU in millicores and memory in bytes.
-    private static func missing(_ spec: JSON, _ allocatable: JSON) -> [String] {
+    private static func shortfalls(_ spec: JSON, _ allocatable: JSON) -> [String] {
         let requests = PodResources.demand(spec, "requests")
         return ["cpu", "memory"].compactMap { name in
-            let (wanted, most) = (requests[name] ?? .zero, Quantity(allocatable[name]) ?? .zero)
-            guard most < wanted else { return nil }
+            let (requested, available) = (requests[name] ?? .zero, Quantity(allocatable[name]) ?? .zero)
+            guard available < requested else { return nil }
             func amount(_ quantity: Quantity) -> Int64 { name == "cpu" ? quantity.milliValue : quantity.value }
-            return "\(name), requested: \(amount(wanted)), allocatable: \(amount(most))"
+            return "\(name), requested: \(amount(requested)), allocatable: \(amount(available))"
         }
     }
 }

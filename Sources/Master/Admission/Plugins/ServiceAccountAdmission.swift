@@ -11,12 +11,12 @@ struct ServiceAccountAdmission: AdmissionPlugin {
 
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation == .create else { return }
-        if write.object.annotations[ComponentPod.mirror] != nil { return try checkMirror(write) }
+        if write.object.annotations[ComponentPod.mirror] != nil { return try checkMirrorPod(write) }
         let name = Self.account(of: write.object)
         let account = try Self.account(name, write, reader)
         write.object["spec", "serviceAccountName"] = .string(name)
         write.object["spec", "serviceAccount"] = .string(name)
-        if Self.mountsToken(write.object, account) { Self.mountToken(&write.object) }
+        if Self.shouldMountToken(write.object, account) { Self.mountToken(&write.object) }
         if (write.object["spec", "imagePullSecrets"]?.elements ?? []).isEmpty,
             let secrets = account["imagePullSecrets"], !secrets.elements.isEmpty
         {
@@ -31,13 +31,13 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         guard attributes.group.isEmpty, attributes.resource == "pods" else { return }
         let isEphemeral = write.operation == .update && attributes.subresource == "ephemeralcontainers"
         guard isEphemeral || (write.operation == .create && attributes.subresource.isEmpty) else { return }
-        if !isEphemeral, pod.annotations[ComponentPod.mirror] != nil { return try checkMirror(write) }
+        if !isEphemeral, pod.annotations[ComponentPod.mirror] != nil { return try checkMirrorPod(write) }
         let name = pod["spec", "serviceAccountName"]?.string ?? ""
         if name.isEmpty {
             throw write.forbidden("no service account specified for pod \(attributes.namespace)/\(pod.name)")
         }
-        guard let limit = MountableSecrets(try Self.account(name, write, reader)) else { return }
-        let refusal = isEphemeral ? limit.refusalOfEphemeral(pod) : limit.refusal(pod)
+        guard let mountable = MountableSecrets(try Self.account(name, write, reader)) else { return }
+        let refusal = isEphemeral ? mountable.refusalOfEphemeral(pod) : mountable.refusal(pod)
         if let refusal { throw write.forbidden(refusal) }
     }
 
@@ -51,8 +51,8 @@ struct ServiceAccountAdmission: AdmissionPlugin {
     }
 
     private static func account(of pod: JSON) -> String {
-        let given = pod["spec", "serviceAccountName"]?.string ?? pod["spec", "serviceAccount"]?.string ?? ""
-        return given.isEmpty ? "default" : given
+        let name = pod["spec", "serviceAccountName"]?.string ?? pod["spec", "serviceAccount"]?.string ?? ""
+        return name.isEmpty ? "default" : name
     }
 
     /// Returns the storage key of the `default` ServiceAccount if a new pod needs it and it does not exist yet. The
@@ -67,7 +67,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         return StoreKey.object(.serviceAccounts, namespace: namespace, name: "default")
     }
 
-    private func checkMirror(_ write: WriteRequest) throws(StatusError) {
+    private func checkMirrorPod(_ write: WriteRequest) throws(StatusError) {
         if !(write.object["spec", "serviceAccountName"]?.string ?? "").isEmpty {
             throw write.forbidden("a mirror pod may not reference service accounts")
         }
@@ -81,7 +81,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         }
     }
 
-    private static func mountsToken(_ pod: JSON, _ account: JSON) -> Bool {
+    private static func shouldMountToken(_ pod: JSON, _ account: JSON) -> Bool {
         pod["spec", "automountServiceAccountToken"]?.bool ?? account["automountServiceAccountToken"]?.bool ?? true
     }
 
@@ -91,7 +91,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
             ($0["name"]?.string ?? "").hasPrefix("kube-api-access-") && $0["projected"] != nil
         }
         let name = existing?["name"]?.string ?? Identity.name(from: "kube-api-access-", for: pod.uid)
-        var isNeeded = false
+        var hasAddedMount = false
         for member in ["initContainers", "containers"] {
             guard var containers = pod["spec", member]?.array else { continue }
             for i in containers.indices {
@@ -99,17 +99,17 @@ struct ServiceAccountAdmission: AdmissionPlugin {
                 if mounts.contains(where: { $0["mountPath"]?.string == mountPath }) { continue }
                 mounts.append(["name": .string(name), "readOnly": true, "mountPath": .string(mountPath)])
                 containers[i]["volumeMounts"] = .array(mounts)
-                isNeeded = true
+                hasAddedMount = true
             }
             pod["spec", member] = .array(containers)
         }
-        guard isNeeded, existing == nil else { return }
-        volumes.append(volume(name))
+        guard hasAddedMount, existing == nil else { return }
+        volumes.append(tokenVolume(name))
         pod["spec", "volumes"] = .array(volumes)
     }
 
     /// The projected volume with the token, the CA and the namespace, as in upstream.
-    private static func volume(_ name: String) -> JSON {
+    private static func tokenVolume(_ name: String) -> JSON {
         [
             "name": .string(name),
             "projected": [
@@ -127,7 +127,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
                         ]
                     ]
                 ],
-                "defaultMode": 420
+                "defaultMode": 0o644
             ]
         ]
     }

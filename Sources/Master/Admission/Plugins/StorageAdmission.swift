@@ -14,24 +14,24 @@ struct StorageProtection: AdmissionPlugin {
         guard write.operation == .create, request.subresource.isEmpty,
             ["", "storage.k8s.io"].contains(request.group), let finalizer = Self.finalizers[request.resource]
         else { return }
-        let given = write.object.finalizers
-        if given.contains(finalizer) { return }
-        write.object["metadata", "finalizers"] = .array((given + [finalizer]).map { .string($0) })
+        let existing = write.object.finalizers
+        if existing.contains(finalizer) { return }
+        write.object["metadata", "finalizers"] = .array((existing + [finalizer]).map { .string($0) })
     }
 }
 
 struct ClaimResize: AdmissionPlugin {
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("persistentvolumeclaims"), write.operation == .update, let old = write.old,
-            let wanted = Quantity(write.object["spec", "resources", "requests", "storage"]),
-            let had = Quantity(old["spec", "resources", "requests", "storage"]), wanted > had
+            let newSize = Quantity(write.object["spec", "resources", "requests", "storage"]),
+            let oldSize = Quantity(old["spec", "resources", "requests", "storage"]), newSize > oldSize
         else { return }
         guard old["status", "phase"] == "Bound" else {
             throw write.forbidden("Only bound persistent volume claims can be expanded")
         }
         let name = old["spec", "storageClassName"]?.string ?? ""
-        let found = name.isEmpty ? nil : reader.get(.storageClasses, namespace: nil, name: name)
-        if found?["allowVolumeExpansion"] == true { return }
+        let storageClass = name.isEmpty ? nil : reader.get(.storageClasses, namespace: nil, name: name)
+        if storageClass?["allowVolumeExpansion"] == true { return }
         throw write.forbidden(
             "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support "
                 + "resize")

@@ -7,6 +7,7 @@ import Objects
 extension PodSecurityStandards {
     private typealias Text = PodSecurityText
 
+    /// Each version of a check applies from Kubernetes `1.<minor>` on. A check returns nil if the pod complies.
     static let baseline: [PodSecurityControl] = [
         .init(name: "appArmorProfile", versions: [.init(minor: 0, check: appArmor)]),
         .init(name: "capabilities", versions: [.init(minor: 0, check: capabilities)]),
@@ -18,7 +19,7 @@ extension PodSecurityStandards {
         .init(
             name: "procMount",
             versions: [
-                .init(minor: 0, check: procMount), .init(minor: 35) { $0.hasOwnUsers ? nil : procMount($0) }
+                .init(minor: 0, check: procMount), .init(minor: 35) { $0.hasUserNamespace ? nil : procMount($0) }
             ]),
         .init(
             name: "seLinuxOptions",
@@ -40,26 +41,27 @@ extension PodSecurityStandards {
         .init(name: "windowsHostProcess", versions: [.init(minor: 0, check: hostProcess)])
     ]
 
-    private static func appArmor(_ pod: SecuredPod) -> PodSecurityViolation? {
-        func bad(_ context: JSON?) -> String? {
-            guard let profile = context?["appArmorProfile"], !profile.isNull else { return nil }
+    private static func appArmor(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        func forbiddenType(_ securityContext: JSON?) -> String? {
+            guard let profile = securityContext?["appArmorProfile"], !profile.isNull else { return nil }
             let type = profile[text: "type"]
             return ["RuntimeDefault", "Localhost"].contains(type) ? nil : type
         }
-        let containers = pod.names { bad($0["securityContext"]) != nil }
-        let types = Set(([pod.context] + pod.containers.map { $0["securityContext"] }).compactMap(bad)).sorted()
+        let containers = pod.containerNames { forbiddenType($0["securityContext"]) != nil }
+        let types = Set(([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(forbiddenType)).sorted()
         let annotations = pod.annotations.filter { key, value in
             key.hasPrefix(AppArmorAnnotation.prefix) && !value.isEmpty && value != "runtime/default"
                 && !value.hasPrefix("localhost/")
         }
-        let shown = types + annotations.map { "\($0.key)=\(Go.quote($0.value))" }.sorted()
-        if shown.isEmpty { return nil }
-        var setters = [Text.setters(pod: bad(pod.context) != nil, containers)].compactMap(\.self)
-        if !annotations.isEmpty { setters.append(annotations.count == 1 ? "annotation" : "annotations") }
+        let forbiddenValues = types + annotations.map { "\($0.key)=\(Go.quote($0.value))" }.sorted()
+        if forbiddenValues.isEmpty { return nil }
+        var offenders = [Text.offenders(pod: forbiddenType(pod.securityContext) != nil, containers)].compactMap(\.self)
+        if !annotations.isEmpty { offenders.append(annotations.count == 1 ? "annotation" : "annotations") }
         return PodSecurityViolation(
-            reason: shown.count == 1 ? "forbidden AppArmor profile" : "forbidden AppArmor profiles",
+            reason: forbiddenValues.count == 1 ? "forbidden AppArmor profile" : "forbidden AppArmor profiles",
             detail:
-                "\(setters.joined(separator: " and ")) must not set AppArmor profile type to \(Text.quoted(shown))")
+                "\(offenders.joined(separator: " and ")) must not set AppArmor profile type to "
+                + Text.quoted(forbiddenValues))
     }
 
     private static let defaultCapabilities: Set<String> = [
@@ -67,52 +69,52 @@ extension PodSecurityStandards {
         "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"
     ]
 
-    private static func capabilities(_ pod: SecuredPod) -> PodSecurityViolation? {
-        func others(_ container: JSON) -> Set<String> { added(container).subtracting(defaultCapabilities) }
-        let bad = pod.names { !others($0).isEmpty }
-        if bad.isEmpty { return nil }
-        let names = Text.quoted(Set(pod.containers.flatMap(others)).sorted())
+    private static func capabilities(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        func forbiddenAdded(_ container: JSON) -> Set<String> { addedCapabilities(container).subtracting(defaultCapabilities) }
+        let violating = pod.containerNames { !forbiddenAdded($0).isEmpty }
+        if violating.isEmpty { return nil }
+        let names = Text.quoted(Set(pod.containers.flatMap(forbiddenAdded)).sorted())
         return PodSecurityViolation(
             reason: "non-default capabilities",
-            detail: "\(Text.containers(bad)) must not include \(names) in securityContext.capabilities.add")
+            detail: "\(Text.containers(violating)) must not include \(names) in securityContext.capabilities.add")
     }
 
-    static func added(_ container: JSON) -> Set<String> {
+    static func addedCapabilities(_ container: JSON) -> Set<String> {
         Set(container["securityContext", "capabilities", "add"]?.elements.compactMap(\.string) ?? [])
     }
 
-    private static func hostNamespaces(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func hostNamespaces(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         let shared = ["hostNetwork", "hostPID", "hostIPC"].filter { pod.spec[$0] == true }.map { "\($0)=true" }
         if shared.isEmpty { return nil }
         return PodSecurityViolation(reason: "host namespaces", detail: shared.joined(separator: ", "))
     }
 
-    private static func hostPaths(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func hostPaths(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         let names = pod.spec[list: "volumes"].filter { $0.has("hostPath") }.map { $0[text: "name"] }
         if names.isEmpty { return nil }
         return PodSecurityViolation(
             reason: "hostPath volumes", detail: "\(names.count == 1 ? "volume" : "volumes") \(Text.quoted(names))")
     }
 
-    private static func hostPorts(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func hostPorts(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         func ports(_ container: JSON) -> [String] {
             container[list: "ports"].compactMap { $0["hostPort"]?.int }.filter { $0 != 0 }.map(String.init)
         }
-        let bad = pod.names { !ports($0).isEmpty }
-        if bad.isEmpty { return nil }
+        let violating = pod.containerNames { !ports($0).isEmpty }
+        if violating.isEmpty { return nil }
         let numbers = Set(pod.containers.flatMap(ports)).sorted()
-        let what = numbers.count == 1 ? "hostPort" : "hostPorts"
+        let noun = numbers.count == 1 ? "hostPort" : "hostPorts"
         return PodSecurityViolation(
             reason: "hostPort",
-            detail: "\(uses(bad)) \(what) \(numbers.joined(separator: ", "))")
+            detail: "\(containersUse(violating)) \(noun) \(numbers.joined(separator: ", "))")
     }
 
-    private static func uses(_ containers: [String]) -> String {
+    private static func containersUse(_ containers: [String]) -> String {
         "\(Text.containers(containers)) \(containers.count == 1 ? "uses" : "use")"
     }
 
     /// Forbids probes and lifecycle hooks that set a `host`.
-    private static func hostProbes(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func hostProbes(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         func hosts(_ container: JSON) -> [String] {
             let handlers =
                 ["livenessProbe", "readinessProbe", "startupProbe"].map { container[$0] }
@@ -121,38 +123,38 @@ extension PodSecurityStandards {
                 ["httpGet", "tcpSocket"].compactMap { handler?[$0, "host"]?.string }.filter { !$0.isEmpty }
             }
         }
-        let bad = Set(pod.names { !hosts($0).isEmpty }).sorted()
-        if bad.isEmpty { return nil }
+        let violating = Set(pod.containerNames { !hosts($0).isEmpty }).sorted()
+        if violating.isEmpty { return nil }
         let names = Set(pod.containers.flatMap(hosts)).sorted()
-        let what = names.count == 1 ? "probe or lifecycle host" : "probe or lifecycle hosts"
+        let noun = names.count == 1 ? "probe or lifecycle host" : "probe or lifecycle hosts"
         return PodSecurityViolation(
-            reason: "probe or lifecycle host", detail: "\(uses(bad)) \(what) \(Text.quoted(names))")
+            reason: "probe or lifecycle host", detail: "\(containersUse(violating)) \(noun) \(Text.quoted(names))")
     }
 
-    private static func privileged(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let bad = pod.names { $0["securityContext", "privileged"] == true }
-        if bad.isEmpty { return nil }
+    private static func privileged(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let violating = pod.containerNames { $0["securityContext", "privileged"] == true }
+        if violating.isEmpty { return nil }
         return PodSecurityViolation(
-            reason: "privileged", detail: "\(Text.containers(bad)) must not set securityContext.privileged=true")
+            reason: "privileged", detail: "\(Text.containers(violating)) must not set securityContext.privileged=true")
     }
 
-    static func procMount(_ pod: SecuredPod) -> PodSecurityViolation? {
+    static func procMount(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         func type(_ container: JSON) -> String? {
             container["securityContext", "procMount"]?.string.flatMap { $0 == "Default" ? nil : $0 }
         }
-        let bad = pod.names { type($0) != nil }
-        if bad.isEmpty { return nil }
+        let violating = pod.containerNames { type($0) != nil }
+        if violating.isEmpty { return nil }
         let types = Text.quoted(Set(pod.containers.compactMap(type)).sorted())
         return PodSecurityViolation(
-            reason: "procMount", detail: "\(Text.containers(bad)) must not set securityContext.procMount to \(types)")
+            reason: "procMount", detail: "\(Text.containers(violating)) must not set securityContext.procMount to \(types)")
     }
 
-    private static func hostProcess(_ pod: SecuredPod) -> PodSecurityViolation? {
-        func isBad(_ context: JSON?) -> Bool { context?["windowsOptions", "hostProcess"] == true }
-        let containers = pod.names { isBad($0["securityContext"]) }
-        guard let setters = Text.setters(pod: isBad(pod.context), containers) else { return nil }
+    private static func hostProcess(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        func isViolating(_ securityContext: JSON?) -> Bool { securityContext?["windowsOptions", "hostProcess"] == true }
+        let containers = pod.containerNames { isViolating($0["securityContext"]) }
+        guard let offenders = Text.offenders(pod: isViolating(pod.securityContext), containers) else { return nil }
         return PodSecurityViolation(
-            reason: "hostProcess", detail: "\(setters) must not set securityContext.windowsOptions.hostProcess=true")
+            reason: "hostProcess", detail: "\(offenders) must not set securityContext.windowsOptions.hostProcess=true")
     }
 }
 
@@ -170,60 +172,61 @@ extension PodSecurityStandards {
     ])
     private static let safeSysctls32 = safeSysctls29.union(["net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"])
 
-    private static func seLinux(_ pod: SecuredPod, types: Set<String>) -> PodSecurityViolation? {
-        func options(_ context: JSON?) -> JSON { context?["seLinuxOptions"] ?? [:] }
-        func isBad(_ options: JSON) -> Bool {
+    private static func seLinux(_ pod: PodSecurityInput, types: Set<String>) -> PodSecurityViolation? {
+        func options(_ securityContext: JSON?) -> JSON { securityContext?["seLinuxOptions"] ?? [:] }
+        func isViolating(_ options: JSON) -> Bool {
             !types.contains(options[text: "type"]) || !options[text: "user"].isEmpty || !options[text: "role"].isEmpty
         }
-        let all = [options(pod.context)] + pod.containers.map { options($0["securityContext"]) }
-        let containers = pod.names { isBad(options($0["securityContext"])) }
-        guard let setters = Text.setters(pod: isBad(all[0]), containers) else { return nil }
-        let bad = Set(all.map { $0[text: "type"] }).subtracting(types).sorted()
-        var what = bad.isEmpty ? [] : ["\(bad.count == 1 ? "type" : "types") \(Text.quoted(bad))"]
+        let all = [options(pod.securityContext)] + pod.containers.map { options($0["securityContext"]) }
+        let containers = pod.containerNames { isViolating(options($0["securityContext"])) }
+        guard let offenders = Text.offenders(pod: isViolating(all[0]), containers) else { return nil }
+        let forbiddenTypes = Set(all.map { $0[text: "type"] }).subtracting(types).sorted()
+        let noun = forbiddenTypes.count == 1 ? "type" : "types"
+        var problems: [String] = forbiddenTypes.isEmpty ? [] : ["\(noun) \(Text.quoted(forbiddenTypes))"]
         for member in ["user", "role"] where all.contains(where: { !$0[text: member].isEmpty }) {
-            what.append("\(member) may not be set")
+            problems.append("\(member) may not be set")
         }
         return PodSecurityViolation(
             reason: "seLinuxOptions",
-            detail: "\(setters) set forbidden securityContext.seLinuxOptions: \(what.joined(separator: "; "))")
+            detail: "\(offenders) set forbidden securityContext.seLinuxOptions: \(problems.joined(separator: "; "))")
     }
 
     /// Checks the annotations that named seccomp profiles before Kubernetes 1.19.
-    private static func seccompAnnotations(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func seccompAnnotations(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         let keys =
             [PodAnnotationValidation.seccompPod]
             + pod.containers.map { PodAnnotationValidation.seccompContainer + $0[text: "name"] }
-        let bad = Set(keys).compactMap { key -> String? in
+        let violating = Set(keys).compactMap { key -> String? in
             guard let value = pod.annotations[key], !["runtime/default", "docker/default"].contains(value),
                 !value.hasPrefix("localhost/")
             else { return nil }
             return "\(key)=\(Go.quote(value))"
         }.sorted()
-        if bad.isEmpty { return nil }
-        let what = bad.count == 1 ? "annotation" : "annotations"
+        if violating.isEmpty { return nil }
+        let noun = violating.count == 1 ? "annotation" : "annotations"
         return PodSecurityViolation(
-            reason: "seccompProfile", detail: "forbidden \(what) \(bad.joined(separator: ", "))")
+            reason: "seccompProfile", detail: "forbidden \(noun) \(violating.joined(separator: ", "))")
     }
 
     /// Returns the type of the context's seccomp profile if that type is forbidden, and otherwise nil.
-    static func badSeccomp(_ context: JSON?) -> String? {
-        guard let profile = context?["seccompProfile"], !profile.isNull else { return nil }
+    static func forbiddenSeccompType(_ securityContext: JSON?) -> String? {
+        guard let profile = securityContext?["seccompProfile"], !profile.isNull else { return nil }
         let type = profile[text: "type"]
         return ["Localhost", "RuntimeDefault"].contains(type) ? nil : type
     }
 
-    static func seccomp(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let containers = pod.names { badSeccomp($0["securityContext"]) != nil }
-        guard let setters = Text.setters(pod: badSeccomp(pod.context) != nil, containers) else { return nil }
-        let types = ([pod.context] + pod.containers.map { $0["securityContext"] }).compactMap(badSeccomp)
+    static func seccomp(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let containers = pod.containerNames { forbiddenSeccompType($0["securityContext"]) != nil }
+        guard let offenders = Text.offenders(pod: forbiddenSeccompType(pod.securityContext) != nil, containers) else { return nil }
+        let types = ([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(forbiddenSeccompType)
         return PodSecurityViolation(
             reason: "seccompProfile",
             detail:
-                "\(setters) must not set securityContext.seccompProfile.type to \(Text.quoted(Set(types).sorted()))")
+                "\(offenders) must not set securityContext.seccompProfile.type to \(Text.quoted(Set(types).sorted()))")
     }
 
-    private static func sysctls(_ pod: SecuredPod, safe: Set<String>) -> PodSecurityViolation? {
-        let names = (pod.context?[list: "sysctls"] ?? []).map { $0[text: "name"] }.filter { !safe.contains($0) }
+    private static func sysctls(_ pod: PodSecurityInput, safe: Set<String>) -> PodSecurityViolation? {
+        let names = (pod.securityContext?[list: "sysctls"] ?? []).map { $0[text: "name"] }.filter { !safe.contains($0) }
         if names.isEmpty { return nil }
         return PodSecurityViolation(reason: "forbidden sysctls", detail: names.joined(separator: ", "))
     }

@@ -38,26 +38,26 @@ package struct PodSecurityConfiguration: Sendable, Equatable {
         }
     }
 
-    private mutating func read(_ tree: JSON) throws(Problem) {
-        guard tree.kind == "PodSecurityConfiguration", tree.apiVersion == "pod-security.admission.config.k8s.io/v1"
+    private mutating func read(_ json: JSON) throws(Problem) {
+        guard json.kind == "PodSecurityConfiguration", json.apiVersion == "pod-security.admission.config.k8s.io/v1"
         else {
             throw Problem(
                 description: "must be a PodSecurityConfiguration of pod-security.admission.config.k8s.io/v1")
         }
         var labels: [String: String] = [:]
-        for member in tree["defaults"]?.object ?? [:] {
+        for member in json["defaults"]?.object ?? [:] {
             labels[PodSecurityPolicy.labelPrefix + member.key] = member.value.string ?? member.value.text
         }
         var problems: [FieldError] = []
         // Set `warn` explicitly, so that it does not follow `enforce`. That rule applies only to a namespace's labels.
-        let silent = [PodSecurityPolicy.labelPrefix + "warn": "privileged"]
+        let warnDefault = [PodSecurityPolicy.labelPrefix + "warn": "privileged"]
         defaults = PodSecurityPolicy(
-            labels: labels.merging(silent) { given, _ in given }, defaults: PodSecurityPolicy(), problems: &problems)
+            labels: labels.merging(warnDefault) { configured, _ in configured }, defaults: PodSecurityPolicy(), problems: &problems)
         if let problem = problems.first {
             throw Problem(description: "defaults: \(problem.message)")
         }
-        namespaces = Set(tree["exemptions"]?[list: "namespaces"].compactMap(\.string) ?? [])
-        users = Set(tree["exemptions"]?[list: "usernames"].compactMap(\.string) ?? [])
-        runtimeClasses = Set(tree["exemptions"]?[list: "runtimeClasses"].compactMap(\.string) ?? [])
+        namespaces = Set(json["exemptions"]?[list: "namespaces"].compactMap(\.string) ?? [])
+        users = Set(json["exemptions"]?[list: "usernames"].compactMap(\.string) ?? [])
+        runtimeClasses = Set(json["exemptions"]?[list: "runtimeClasses"].compactMap(\.string) ?? [])
     }
 }

@@ -13,7 +13,7 @@ package struct PodSecurityViolation: Sendable, Hashable {
 }
 
 /// A pod, or the template of one, as the controls read it.
-package struct SecuredPod: Sendable {
+package struct PodSecurityInput: Sendable {
     let annotations: [String: String]
     let spec: JSON
     /// All containers: init containers first, ephemeral ones last.
@@ -25,17 +25,18 @@ package struct SecuredPod: Sendable {
         containers = ContainerValidation.all(of: spec, at: .root).map(\.value)
     }
 
-    var context: JSON? { spec["securityContext"] }
+    var securityContext: JSON? { spec["securityContext"] }
     var isWindows: Bool { spec["os", "name"] == "windows" }
     /// Whether the pod has its own user namespace, so that its root has no rights on the host.
-    var hasOwnUsers: Bool { spec["hostUsers"] == false }
+    var hasUserNamespace: Bool { spec["hostUsers"] == false }
 
-    func names(where isBad: (JSON) -> Bool) -> [String] { containers.filter(isBad).map { $0[text: "name"] } }
+    /// The names of the containers for which `isViolating` is true.
+    func containerNames(where isViolating: (JSON) -> Bool) -> [String] { containers.filter(isViolating).map { $0[text: "name"] } }
 }
 
 /// A control, with its check for each release that changed it.
 struct PodSecurityControl: Sendable {
-    typealias Check = @Sendable (SecuredPod) -> PodSecurityViolation?
+    typealias Check = @Sendable (PodSecurityInput) -> PodSecurityViolation?
 
     struct Version: Sendable {
         var minor: Int
@@ -59,11 +60,11 @@ package enum PodSecurityStandards {
         (baseline + restricted).flatMap(\.versions).map(\.minor).max() ?? 0
 
     /// The pod's violations, in Kubernetes' order; empty if it complies.
-    package static func violations(of pod: SecuredPod, by demand: PodSecurityDemand) -> [PodSecurityViolation] {
+    package static func violations(of pod: PodSecurityInput, by levelVersion: PodSecurityLevelVersion) -> [PodSecurityViolation] {
         var minor = minorMax
-        if case .release(let wanted) = demand.version { minor = min(wanted, minorMax) }
+        if case .release(let wanted) = levelVersion.version { minor = min(wanted, minorMax) }
         let controls: [PodSecurityControl]
-        switch demand.level {
+        switch levelVersion.level {
         case .privileged: return []
         case .baseline: controls = baseline
         case .restricted:
@@ -92,8 +93,8 @@ enum PodSecurityText {
     }
 
     /// Names where the wrong value is set: in the pod, in containers or in both.
-    static func setters(pod isBad: Bool, _ containers: [String]) -> String? {
-        let parts = (isBad ? ["pod"] : []) + (containers.isEmpty ? [] : [Self.containers(containers)])
+    static func offenders(pod isViolating: Bool, _ containers: [String]) -> String? {
+        let parts = (isViolating ? ["pod"] : []) + (containers.isEmpty ? [] : [Self.containers(containers)])
         return parts.isEmpty ? nil : parts.joined(separator: " and ")
     }
 }

@@ -18,16 +18,16 @@ package final class PodSecurityMetrics: Sendable {
             labels: ["request_operation", "resource", "subresource"])
     }
 
-    func evaluated(_ write: WriteRequest, _ demand: PodSecurityDemand, mode: String, isAllowed: Bool) {
+    func recordEvaluation(_ write: WriteRequest, _ levelVersion: PodSecurityLevelVersion, mode: String, isAllowed: Bool) {
         let labels = [
-            isAllowed ? "allow" : "deny", mode, demand.level.rawValue, "\(demand.version)"
+            isAllowed ? "allow" : "deny", mode, levelVersion.level.rawValue, "\(levelVersion.version)"
         ]
-        evaluations.add(1, labels + Self.request(write))
+        evaluations.add(1, labels + Self.requestLabels(write))
     }
 
-    func exempted(_ write: WriteRequest) { exemptions.add(1, Self.request(write)) }
+    func recordExemption(_ write: WriteRequest) { exemptions.add(1, Self.requestLabels(write)) }
 
-    private static func request(_ write: WriteRequest) -> [String] {
+    private static func requestLabels(_ write: WriteRequest) -> [String] {
         let resource = write.resource == .pods ? "pod" : "controller"
         return [write.operation.rawValue.lowercased(), resource, write.attributes.subresource]
     }

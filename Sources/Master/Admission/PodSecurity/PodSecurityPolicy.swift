@@ -40,7 +40,7 @@ package enum PodSecurityVersion: Sendable, Hashable, CustomStringConvertible {
 }
 
 /// The level and version of one mode, such as `restricted:latest`.
-package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
+package struct PodSecurityLevelVersion: Sendable, Hashable, CustomStringConvertible {
     package var level: PodSecurityLevel = .privileged
     package var version: PodSecurityVersion = .latest
 
@@ -55,11 +55,11 @@ package struct PodSecurityDemand: Sendable, Hashable, CustomStringConvertible {
 /// The level and version of each mode in a namespace.
 package struct PodSecurityPolicy: Sendable, Hashable {
     /// The standard whose violations are rejected.
-    package var enforce = PodSecurityDemand()
+    package var enforce = PodSecurityLevelVersion()
     /// The standard whose violations are recorded in the audit log and counted.
-    package var audit = PodSecurityDemand()
+    package var audit = PodSecurityLevelVersion()
     /// The standard whose violations cause a warning.
-    package var warn = PodSecurityDemand()
+    package var warn = PodSecurityLevelVersion()
 
     package init() {}
 
@@ -70,31 +70,31 @@ package struct PodSecurityPolicy: Sendable, Hashable {
     package init(labels: [String: String], defaults: PodSecurityPolicy, problems: inout [FieldError]) {
         self = defaults
         var issues = Issues()
-        let hasEnforced = Self.read("enforce", labels, &enforce, otherwise: .restricted, &issues)
-        _ = Self.read("audit", labels, &audit, otherwise: .privileged, &issues)
-        _ = Self.read("warn", labels, &warn, otherwise: .privileged, &issues)
+        let hasEnforceLabel = Self.read("enforce", labels, &enforce, ifInvalid: .restricted, &issues)
+        _ = Self.read("audit", labels, &audit, ifInvalid: .privileged, &issues)
+        _ = Self.read("warn", labels, &warn, ifInvalid: .privileged, &issues)
         // A namespace that enforces a level also warns the authors of workloads whose pods would be refused.
-        if labels[Self.labelPrefix + "warn"] == nil && hasEnforced && enforce.level > warn.level {
+        if labels[Self.labelPrefix + "warn"] == nil && hasEnforceLabel && enforce.level > warn.level {
             warn.level = enforce.level
             if labels[Self.labelPrefix + "warn-version"] == nil { warn.version = enforce.version }
         }
         problems = issues.list
     }
 
-    /// Reads the level and version labels of one mode into `demand`. Returns whether the level label is present and
-    /// valid.
+    /// Reads the level and version labels of one mode into `levelVersion`. Returns whether the level label is present
+    /// and valid.
     private static func read(
-        _ mode: String, _ labels: [String: String], _ demand: inout PodSecurityDemand,
-        otherwise level: PodSecurityLevel, _ issues: inout Issues
+        _ mode: String, _ labels: [String: String], _ levelVersion: inout PodSecurityLevelVersion,
+        ifInvalid level: PodSecurityLevel, _ issues: inout Issues
     ) -> Bool {
         let path: FieldPath = "metadata.labels"
-        var isNamed = false
+        var hasValidLevel = false
         if let text = labels[labelPrefix + mode] {
-            isNamed = PodSecurityLevel(rawValue: text) != nil
-            demand.level = PodSecurityLevel(rawValue: text) ?? level
-            if !isNamed {
-                let known = PodSecurityLevel.allCases.map(\.rawValue).joined(separator: ", ")
-                issues.invalid(path.key(labelPrefix + mode), .string(text), "must be one of \(known)")
+            hasValidLevel = PodSecurityLevel(rawValue: text) != nil
+            levelVersion.level = PodSecurityLevel(rawValue: text) ?? level
+            if !hasValidLevel {
+                let validLevels = PodSecurityLevel.allCases.map(\.rawValue).joined(separator: ", ")
+                issues.invalid(path.key(labelPrefix + mode), .string(text), "must be one of \(validLevels)")
             }
         }
         if let text = labels["\(labelPrefix)\(mode)-version"] {
@@ -102,9 +102,9 @@ package struct PodSecurityPolicy: Sendable, Hashable {
                 issues.invalid(
                     path.key("\(labelPrefix)\(mode)-version"), .string(text), #"must be "latest" or "v1.x""#)
             }
-            demand.version = PodSecurityVersion(text) ?? .latest
+            levelVersion.version = PodSecurityVersion(text) ?? .latest
         }
-        return isNamed
+        return hasValidLevel
     }
 
     var isPrivileged: Bool { [enforce, audit, warn].allSatisfy { $0.level == .privileged } }

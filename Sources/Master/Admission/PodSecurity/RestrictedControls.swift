@@ -6,50 +6,51 @@ import Objects
 extension PodSecurityStandards {
     private typealias Text = PodSecurityText
 
+    /// Each version of a check applies from Kubernetes `1.<minor>` on. A check returns nil if the pod complies.
     static let restricted: [PodSecurityControl] = [
         .init(
             name: "allowPrivilegeEscalation",
-            versions: [.init(minor: 8, check: escalation), .init(minor: 25) { $0.isWindows ? nil : escalation($0) }]),
+            versions: [.init(minor: 8, check: privilegeEscalation), .init(minor: 25) { $0.isWindows ? nil : privilegeEscalation($0) }]),
         .init(
             name: "capabilities_restricted", replaces: "capabilities",
             versions: [
-                .init(minor: 22, check: dropsAll), .init(minor: 25) { $0.isWindows ? nil : dropsAll($0) }
+                .init(minor: 22, check: restrictedCapabilities), .init(minor: 25) { $0.isWindows ? nil : restrictedCapabilities($0) }
             ]),
         .init(name: "procMount_restricted", replaces: "procMount", versions: [.init(minor: 35, check: procMount)]),
-        .init(name: "restrictedVolumes", replaces: "hostPathVolumes", versions: [.init(minor: 0, check: volumes)]),
+        .init(name: "restrictedVolumes", replaces: "hostPathVolumes", versions: [.init(minor: 0, check: restrictedVolumes)]),
         .init(
             name: "runAsNonRoot",
-            versions: [.init(minor: 0, check: nonRoot), .init(minor: 35) { $0.hasOwnUsers ? nil : nonRoot($0) }]),
+            versions: [.init(minor: 0, check: runAsNonRoot), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsNonRoot($0) }]),
         .init(
             name: "runAsUser",
-            versions: [.init(minor: 23, check: user), .init(minor: 35) { $0.hasOwnUsers ? nil : user($0) }]),
+            versions: [.init(minor: 23, check: runAsUser), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsUser($0) }]),
         .init(
             name: "seccompProfile_restricted", replaces: "seccompProfile",
             versions: [
-                .init(minor: 19, check: needsSeccomp), .init(minor: 25) { $0.isWindows ? nil : needsSeccomp($0) }
+                .init(minor: 19, check: restrictedSeccomp), .init(minor: 25) { $0.isWindows ? nil : restrictedSeccomp($0) }
             ])
     ]
 
-    private static func escalation(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let bad = pod.names { $0["securityContext", "allowPrivilegeEscalation"] != false }
-        if bad.isEmpty { return nil }
+    private static func privilegeEscalation(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let violating = pod.containerNames { $0["securityContext", "allowPrivilegeEscalation"] != false }
+        if violating.isEmpty { return nil }
         return PodSecurityViolation(
             reason: "allowPrivilegeEscalation != false",
-            detail: "\(Text.containers(bad)) must set securityContext.allowPrivilegeEscalation=false")
+            detail: "\(Text.containers(violating)) must set securityContext.allowPrivilegeEscalation=false")
     }
 
-    private static func dropsAll(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let keeping = pod.names { container in
+    private static func restrictedCapabilities(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let notDroppingAll = pod.containerNames { container in
             !(container["securityContext", "capabilities", "drop"]?.elements ?? []).contains("ALL")
         }
-        func others(_ container: JSON) -> Set<String> { added(container).subtracting(["NET_BIND_SERVICE"]) }
-        let adding = pod.names { !others($0).isEmpty }
+        func forbiddenAdded(_ container: JSON) -> Set<String> { addedCapabilities(container).subtracting(["NET_BIND_SERVICE"]) }
+        let adding = pod.containerNames { !forbiddenAdded($0).isEmpty }
         var details: [String] = []
-        if !keeping.isEmpty {
-            details.append(#"\#(Text.containers(keeping)) must set securityContext.capabilities.drop=["ALL"]"#)
+        if !notDroppingAll.isEmpty {
+            details.append(#"\#(Text.containers(notDroppingAll)) must set securityContext.capabilities.drop=["ALL"]"#)
         }
         if !adding.isEmpty {
-            let names = Text.quoted(Set(pod.containers.flatMap(others)).sorted())
+            let names = Text.quoted(Set(pod.containers.flatMap(forbiddenAdded)).sorted())
             details.append(
                 "\(Text.containers(adding)) must not include \(names) in securityContext.capabilities.add")
         }
@@ -58,50 +59,50 @@ extension PodSecurityStandards {
             reason: "unrestricted capabilities", detail: details.joined(separator: "; "))
     }
 
-    private static let goodVolumes = [
+    private static let allowedVolumeTypes = [
         "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected",
         "secret"
     ]
 
-    private static func volumes(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let bad = pod.spec[list: "volumes"].filter { volume in !goodVolumes.contains(where: volume.has) }
-        if bad.isEmpty { return nil }
-        let names = bad.map { $0[text: "name"] }
-        let types = Set(bad.map { $0.object?.keys.first { $0 != "name" } ?? "unknown" }).sorted()
+    private static func restrictedVolumes(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let violating = pod.spec[list: "volumes"].filter { volume in !allowedVolumeTypes.contains(where: volume.has) }
+        if violating.isEmpty { return nil }
+        let names = violating.map { $0[text: "name"] }
+        let types = Set(violating.map { $0.object?.keys.first { $0 != "name" } ?? "unknown" }).sorted()
         let subject = "\(names.count == 1 ? "volume" : "volumes") \(Text.quoted(names))"
-        let what = types.count == 1 ? "restricted volume type" : "restricted volume types"
+        let noun = types.count == 1 ? "restricted volume type" : "restricted volume types"
         return PodSecurityViolation(
             reason: "restricted volume types",
-            detail: "\(subject) \(names.count == 1 ? "uses" : "use") \(what) \(Text.quoted(types))")
+            detail: "\(subject) \(names.count == 1 ? "uses" : "use") \(noun) \(Text.quoted(types))")
     }
 
-    private static func nonRoot(_ pod: SecuredPod) -> PodSecurityViolation? {
-        func setting(_ context: JSON?) -> Bool? { context?["runAsNonRoot"]?.bool }
+    private static func runAsNonRoot(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        func setting(_ securityContext: JSON?) -> Bool? { securityContext?["runAsNonRoot"]?.bool }
         let reason = "runAsNonRoot != true"
-        let explicit = pod.names { setting($0["securityContext"]) == false }
-        if let setters = Text.setters(pod: setting(pod.context) == false, explicit) {
+        let explicit = pod.containerNames { setting($0["securityContext"]) == false }
+        if let offenders = Text.offenders(pod: setting(pod.securityContext) == false, explicit) {
             return PodSecurityViolation(
-                reason: reason, detail: "\(setters) must not set securityContext.runAsNonRoot=false")
+                reason: reason, detail: "\(offenders) must not set securityContext.runAsNonRoot=false")
         }
-        let silent = setting(pod.context) == true ? [] : pod.names { setting($0["securityContext"]) == nil }
-        if silent.isEmpty { return nil }
+        let unset = setting(pod.securityContext) == true ? [] : pod.containerNames { setting($0["securityContext"]) == nil }
+        if unset.isEmpty { return nil }
         return PodSecurityViolation(
-            reason: reason, detail: "pod or \(Text.containers(silent)) must set securityContext.runAsNonRoot=true")
+            reason: reason, detail: "pod or \(Text.containers(unset)) must set securityContext.runAsNonRoot=true")
     }
 
-    private static func user(_ pod: SecuredPod) -> PodSecurityViolation? {
-        let containers = pod.names { $0["securityContext", "runAsUser"] == 0 }
-        guard let setters = Text.setters(pod: pod.context?["runAsUser"] == 0, containers) else { return nil }
-        return PodSecurityViolation(reason: "runAsUser=0", detail: "\(setters) must not set runAsUser=0")
+    private static func runAsUser(_ pod: PodSecurityInput) -> PodSecurityViolation? {
+        let containers = pod.containerNames { $0["securityContext", "runAsUser"] == 0 }
+        guard let offenders = Text.offenders(pod: pod.securityContext?["runAsUser"] == 0, containers) else { return nil }
+        return PodSecurityViolation(reason: "runAsUser=0", detail: "\(offenders) must not set runAsUser=0")
     }
 
-    private static func needsSeccomp(_ pod: SecuredPod) -> PodSecurityViolation? {
+    private static func restrictedSeccomp(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         if let violation = seccomp(pod) { return violation }
-        if pod.context?.has("seccompProfile") == true { return nil }
-        let silent = pod.names { $0["securityContext"]?.has("seccompProfile") != true }
-        if silent.isEmpty { return nil }
+        if pod.securityContext?.has("seccompProfile") == true { return nil }
+        let unset = pod.containerNames { $0["securityContext"]?.has("seccompProfile") != true }
+        if unset.isEmpty { return nil }
         let text = #"must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost""#
         return PodSecurityViolation(
-            reason: "seccompProfile", detail: "pod or \(Text.containers(silent)) \(text)")
+            reason: "seccompProfile", detail: "pod or \(Text.containers(unset)) \(text)")
     }
 }

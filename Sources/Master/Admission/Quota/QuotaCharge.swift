@@ -11,7 +11,7 @@ package struct QuotaCharge: Sendable {
     private let old: JSON?
     private let usage: [String: Quantity]
     private let now: Double
-    private let refuse: @Sendable (String) -> StatusError
+    private let forbidden: @Sendable (String) -> StatusError
 
     /// The charge for a write; nil if no quota counts it: deletions, cluster-scoped objects and most updates.
     package init?(_ write: WriteRequest) {
@@ -23,7 +23,7 @@ package struct QuotaCharge: Sendable {
         old = write.old
         now = write.now
         usage = QuotaUsage.of(write.object, resource, now: write.now)
-        refuse = { write.forbidden($0) }
+        forbidden = { write.forbidden($0) }
     }
 
     /// Whether quotas must check the write: any create, and those updates of pods, Services and claims that can
@@ -49,25 +49,26 @@ package struct QuotaCharge: Sendable {
             QuotaUsage.canUse($0, resource)
         }
         guard !names.isEmpty, scopes.matches(object, resource) else { return nil }
-        try constrain(names, quota)
+        try requireContainerResources(names, quota)
         let unknown = names.filter { quota["status", "used", $0] == nil }
         if !unknown.isEmpty {
-            throw refuse("status unknown for quota: \(quota.name), resources: \(names.joined(separator: ","))")
+            throw forbidden("status unknown for quota: \(quota.name), resources: \(names.joined(separator: ","))")
         }
-        var more = usage.filter { names.contains($0.key) }
+        var increase = usage.filter { names.contains($0.key) }
         if let old, scopes.matches(old, resource) {
-            let had = QuotaUsage.of(old, resource, now: now)
-            for (name, amount) in more { more[name] = max(.zero, amount - (had[name] ?? .zero)) }
+            let oldUsage = QuotaUsage.of(old, resource, now: now)
+            for (name, amount) in increase { increase[name] = max(.zero, amount - (oldUsage[name] ?? .zero)) }
         }
-        more = more.filter { !$0.value.isZero }
-        if more.isEmpty { return nil }
-        return try sum(more, quota)
+        increase = increase.filter { !$0.value.isZero }
+        if increase.isEmpty { return nil }
+        return try adding(increase, quota)
     }
 
-    private func sum(_ more: [String: Quantity], _ quota: JSON) throws(StatusError) -> JSON {
+    /// The quota with `increase` added to its usage. Throws if that exceeds a hard limit.
+    private func adding(_ increase: [String: Quantity], _ quota: JSON) throws(StatusError) -> JSON {
         var changed = quota
-        var exceeded: [(name: String, asked: Quantity, used: Quantity, hard: Quantity)] = []
-        for (name, amount) in more.sorted(by: { $0.key < $1.key }) {
+        var exceeded: [(name: String, requested: Quantity, used: Quantity, hard: Quantity)] = []
+        for (name, amount) in increase.sorted(by: { $0.key < $1.key }) {
             let used = Quantity(quota["status", "used", name]) ?? .zero
             let hard = Quantity(quota["status", "hard", name]) ?? .zero
             let total = used + amount
@@ -78,29 +79,30 @@ package struct QuotaCharge: Sendable {
         func list(_ amount: (Int) -> Quantity) -> String {
             exceeded.indices.map { "\(exceeded[$0].name)=\(amount($0).text)" }.joined(separator: ",")
         }
-        throw refuse(
-            "exceeded quota: \(quota.name), requested: \(list { exceeded[$0].asked }), "
+        throw forbidden(
+            "exceeded quota: \(quota.name), requested: \(list { exceeded[$0].requested }), "
                 + "used: \(list { exceeded[$0].used }), limited: \(list { exceeded[$0].hard })")
     }
 
-    private static let mandatory: Set<String> = [
+    private static let computeResources: Set<String> = [
         "cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"
     ]
 
     /// When a quota limits CPU or memory, each container of a pod must state its requests or limits of them.
-    private func constrain(_ names: [String], _ quota: JSON) throws(StatusError) {
+    private func requireContainerResources(_ names: [String], _ quota: JSON) throws(StatusError) {
         let spec = object["spec"] ?? [:]
-        let isWhole = ["requests", "limits"].contains { spec["resources", $0]?.object?.isEmpty == false }
-        guard resource.resource == "pods", resource.group.isEmpty, !isWhole else { return }
+        let hasPodLevelResources = ["requests", "limits"].contains { spec["resources", $0]?.object?.isEmpty == false }
+        guard resource.resource == "pods", resource.group.isEmpty, !hasPodLevelResources else { return }
         let containers = ["containers", "initContainers"].flatMap { spec[list: $0] }
-        let missing = names.filter(Self.mandatory.contains).compactMap { name -> String? in
+        let missing = names.filter(Self.computeResources.contains).compactMap { name -> String? in
+            // `limits.cpu` names the list and the resource; a bare `cpu` means the request.
             let parts = name.split(separator: ".").map(String.init)
             let list = parts.count == 2 ? parts[0] : "requests"
-            let silent = containers.filter { $0["resources", list, parts.last ?? name] == nil }
-            if silent.isEmpty { return nil }
-            return "\(name) for: \(Set(silent.map { $0[text: "name"] }).sorted().joined(separator: ","))"
+            let unspecified = containers.filter { $0["resources", list, parts.last ?? name] == nil }
+            if unspecified.isEmpty { return nil }
+            return "\(name) for: \(Set(unspecified.map { $0[text: "name"] }).sorted().joined(separator: ","))"
         }
         if missing.isEmpty { return }
-        throw refuse("failed quota: \(quota.name): must specify \(missing.joined(separator: "; "))")
+        throw forbidden("failed quota: \(quota.name): must specify \(missing.joined(separator: "; "))")
     }
 }

@@ -32,13 +32,14 @@ package final class QuotaLedger: Sendable {
         /// The keys, other than quotas, that the writes in flight change. A write that is conditional on such a key is
         /// held back, because its failure would also fail all writes queued behind it.
         var keys: Set<Key> = []
-        var underWay = 0
+        var inFlightCount = 0
         /// The newest revision that a write of this chain has made.
-        var settled = Revision.zero
-        var begun: UInt64 = 0
-        var ended: UInt64 = 0
+        var committedRevision = Revision.zero
+        var begunCount: UInt64 = 0
+        var endedCount: UInt64 = 0
         /// Incremented when a write fails, which invalidates the writes that built on it.
-        var age = 0
+        var generation = 0
+        /// The callers of `wait`. Each resumes when `endedCount` reaches `after`.
         var waiting: [(after: UInt64, CheckedContinuation<Void, Never>)] = []
     }
     private let chains = Mutex<[String: Chain]>([:])
@@ -48,13 +49,13 @@ package final class QuotaLedger: Sendable {
     private static let kind = GroupVersionKind("", "v1", "ResourceQuota")
 
     /// Whether a namespace has quotas.
-    package static func concerns(_ charge: QuotaCharge, _ view: KVView) -> Bool {
-        var found = false
+    package static func hasQuotas(_ charge: QuotaCharge, _ view: KVView) -> Bool {
+        var hasQuota = false
         view.forEach(range(charge)) { _ in
-            found = true
+            hasQuota = true
             return false
         }
-        return found
+        return hasQuota
     }
 
     private static func range(_ charge: QuotaCharge) -> KeyRange {
@@ -63,13 +64,13 @@ package final class QuotaLedger: Sendable {
 
     /// Throws if the charge exceeds a quota, given its stored usage. Writes nothing.
     package static func check(_ charge: QuotaCharge, _ view: KVView) throws(StatusError) {
-        _ = try additions(charge, view, instead: [:])
+        _ = try quotaChanges(charge, view, overriding: [:])
     }
 
     /// Returns the quotas that the charge changes, each with its stored bytes before the write and its serialized
     /// object after it. An entry in `values` is used instead of the quota in the view.
-    private static func additions(
-        _ charge: QuotaCharge, _ view: KVView, instead values: [Key: Usage]
+    private static func quotaChanges(
+        _ charge: QuotaCharge, _ view: KVView, overriding values: [Key: Usage]
     ) throws(StatusError) -> [(key: Key, before: [UInt8], after: [UInt8])] {
         var stored: [KeyValue] = []
         view.forEachStored(range(charge)) { kv in
@@ -78,11 +79,11 @@ package final class QuotaLedger: Sendable {
         }
         var changes: [(key: Key, before: [UInt8], after: [UInt8])] = []
         for kv in stored {
-            let known = values[kv.key]
-            guard let quota = StoredObject(known?.value ?? view.opened(kv).value, revision: kv.modRevision)?.tree(kind),
+            let pending = values[kv.key]
+            guard let quota = StoredObject(pending?.value ?? view.opened(kv).value, revision: kv.modRevision)?.tree(kind),
                 let changed = try charge.applied(to: quota)
             else { continue }
-            changes.append((kv.key, known?.stored ?? kv.value, StoredObject.encode(changed)))
+            changes.append((kv.key, pending?.stored ?? kv.value, StoredObject.encode(changed)))
         }
         return changes
     }
@@ -90,48 +91,51 @@ package final class QuotaLedger: Sendable {
     /// Adds the quota updates to a transaction, and proposes it after the writes that are in flight.
     package func propose(_ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, fence: Term?) async -> Attempt
     {
-        var age = 0
+        var generation = 0
         let attempt = await withCheckedContinuation { (continuation: CheckedContinuation<Attempt, Never>) in
-            let early = chains.withLock { chains -> Attempt? in
+            let immediate = chains.withLock { chains -> Attempt? in
                 var chain = chains[charge.namespace] ?? Chain()
                 defer { chains[charge.namespace] = chain }
-                age = chain.age
+                generation = chain.generation
                 return begin(txn, charge, store, fence, &chain) { continuation.resume(returning: .done($0)) }
             }
-            if let early { continuation.resume(returning: early) }
+            if let immediate { continuation.resume(returning: immediate) }
         }
-        if case .done(let result) = attempt { end(txn, result, charge.namespace, age, store.view().revision) }
+        if case .done(let result) = attempt { end(txn, result, charge.namespace, generation, store.view().revision) }
         return attempt
     }
 
+    /// Proposes the write with its quota updates, and returns nil; `done` then gets the result. Returns an outcome
+    /// instead if the write is refused or held back without a proposal.
     private func begin(
         _ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, _ fence: Term?, _ chain: inout Chain,
         _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) -> Attempt? {
         if txn.compares.contains(where: { chain.keys.contains($0.range.lower) }) { return .held }
         let view = store.view()
-        if chain.underWay == 0 && view.revision >= chain.settled { chain.values = [:] }
+        if chain.inFlightCount == 0 && view.revision >= chain.committedRevision { chain.values = [:] }
         let changes: [(key: Key, before: [UInt8], after: [UInt8])]
-        do throws(StatusError) { changes = try Self.additions(charge, view, instead: chain.values) } catch {
+        do throws(StatusError) { changes = try Self.quotaChanges(charge, view, overriding: chain.values) } catch {
+            // The refusal is final unless only writes in flight cause it, because those may still fail.
             if chain.values.isEmpty { return .refused(error) }
             do throws(StatusError) { try Self.check(charge, view) } catch { return .refused(error) }
-            return chain.underWay == 0 ? .refused(error) : .held
+            return chain.inFlightCount == 0 ? .refused(error) : .held
         }
-        var (whole, usages) = (txn, [(key: Key, usage: Usage)]())
+        var (combined, usages) = (txn, [(key: Key, usage: Usage)]())
         for change in changes {
             let stored: [UInt8]
             do throws(StatusError) { stored = try store.sealed(change.after, at: change.key) } catch {
                 return .refused(error)
             }
-            whole.compares.append(Compare(range: KeyRange(change.key), .equal, .value(change.before)))
-            whole.success.append(.put(change.key, stored))
+            combined.compares.append(Compare(range: KeyRange(change.key), .equal, .value(change.before)))
+            combined.success.append(.put(change.key, stored))
             usages.append((change.key, Usage(value: change.after, stored: stored)))
         }
         for (key, usage) in usages { chain.values[key] = usage }
         chain.keys.formUnion(Self.written(by: txn))
-        chain.underWay += 1
-        chain.begun += 1
-        store.propose(whole, fence: fence, done)
+        chain.inFlightCount += 1
+        chain.begunCount += 1
+        store.propose(combined, fence: fence, done)
         return nil
     }
 
@@ -145,23 +149,25 @@ package final class QuotaLedger: Sendable {
         }
     }
 
+    /// Records the result of a write that began in `generation`, and resumes those who waited for it. `appliedRevision`
+    /// is the revision of the local store.
     private func end(
-        _ txn: Txn, _ result: Result<TxnResult, ProposeError>, _ namespace: String, _ age: Int, _ seen: Revision
+        _ txn: Txn, _ result: Result<TxnResult, ProposeError>, _ namespace: String, _ generation: Int, _ appliedRevision: Revision
     ) {
         let ready = chains.withLock { chains -> [CheckedContinuation<Void, Never>] in
             guard var chain = chains[namespace] else { return [] }
             chain.keys.subtract(Self.written(by: txn))
-            chain.underWay -= 1
-            chain.ended += 1
+            chain.inFlightCount -= 1
+            chain.endedCount += 1
             if case .success(let result) = result, result.succeeded {
-                chain.settled = max(chain.settled, result.revision)
-            } else if chain.age == age {
-                chain.age += 1
+                chain.committedRevision = max(chain.committedRevision, result.revision)
+            } else if chain.generation == generation {
+                chain.generation += 1
                 chain.values = [:]
             }
-            let ready = chain.waiting.filter { $0.after <= chain.ended }.map(\.1)
-            chain.waiting.removeAll { $0.after <= chain.ended }
-            let isIdle = chain.underWay == 0 && chain.waiting.isEmpty && seen >= chain.settled
+            let ready = chain.waiting.filter { $0.after <= chain.endedCount }.map(\.1)
+            chain.waiting.removeAll { $0.after <= chain.endedCount }
+            let isIdle = chain.inFlightCount == 0 && chain.waiting.isEmpty && appliedRevision >= chain.committedRevision
             chains[namespace] = isIdle ? nil : chain
             return ready
         }
@@ -171,12 +177,12 @@ package final class QuotaLedger: Sendable {
     /// Returns when the writes that are in progress now have ended.
     package func wait(_ namespace: String) async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let isFree = chains.withLock { chains -> Bool in
-                guard let chain = chains[namespace], chain.underWay > 0 else { return true }
-                chains[namespace]?.waiting.append((chain.begun, continuation))
+            let isIdle = chains.withLock { chains -> Bool in
+                guard let chain = chains[namespace], chain.inFlightCount > 0 else { return true }
+                chains[namespace]?.waiting.append((chain.begunCount, continuation))
                 return false
             }
-            if isFree { continuation.resume() }
+            if isIdle { continuation.resume() }
         }
     }
 }

@@ -12,27 +12,27 @@ package struct CompactToken: Sendable {
     /// The ID of the signing key; empty if the token names none.
     let keyID: String
     let claims: JSON
-    let signed: [UInt8]
+    let signingInput: [UInt8]
     let signature: [UInt8]
 
     package init?(_ token: String) {
         guard token.utf8.count <= Self.bytesMax else { return nil }
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
-        guard parts.count == 3, let header = Self.object(parts[0]), let claims = Self.object(parts[1]),
+        guard parts.count == 3, let header = Self.decodeObject(parts[0]), let claims = Self.decodeObject(parts[1]),
             let signature = Base64URL.decode(parts[2])
         else { return nil }
         algorithm = SignatureAlgorithm(rawValue: header[text: "alg"])
         keyID = header[text: "kid"]
         self.claims = claims
-        signed = Array("\(parts[0]).\(parts[1])".utf8)
+        signingInput = Array("\(parts[0]).\(parts[1])".utf8)
         self.signature = signature
     }
 
-    private static func object(_ part: Substring) -> JSON? {
+    private static func decodeObject(_ part: Substring) -> JSON? {
         guard let bytes = Base64URL.decode(part) else { return nil }
         do {
-            let tree = try JSON.parse(bytes)
-            if case .object = tree { return tree }
+            let json = try JSON.parse(bytes)
+            if case .object = json { return json }
         } catch { return nil }
         return nil
     }
@@ -60,24 +60,24 @@ package struct WebKey: Sendable {
     package static func keys(_ set: JSON) -> [WebKey] { set[list: "keys"].prefix(keysMax).compactMap { WebKey($0) } }
 
     /// Parses a JSON Web Key; nil if it is not for signatures or has an unknown type.
-    init?(_ tree: JSON) {
-        guard ["", "sig"].contains(tree[text: "use"]) else { return nil }
-        func number(_ member: String) -> [UInt8] { Base64URL.decode(tree[text: member]) ?? [] }
+    init?(_ json: JSON) {
+        guard ["", "sig"].contains(json[text: "use"]) else { return nil }
+        func decodedBytes(_ member: String) -> [UInt8] { Base64URL.decode(json[text: member]) ?? [] }
         do throws(PKIError) {
-            switch tree[text: "kty"] {
-            case "RSA": key = try VerificationKey(modulus: number("n"), exponent: number("e"))
-            case "EC": key = try VerificationKey(curve: tree[text: "crv"], x: number("x"), y: number("y"))
+            switch json[text: "kty"] {
+            case "RSA": key = try VerificationKey(modulus: decodedBytes("n"), exponent: decodedBytes("e"))
+            case "EC": key = try VerificationKey(curve: json[text: "crv"], x: decodedBytes("x"), y: decodedBytes("y"))
             default: return nil
             }
         } catch {
             return nil
         }
-        id = tree[text: "kid"]
-        algorithm = tree[text: "alg"]
+        id = json[text: "kid"]
+        algorithm = json[text: "alg"]
     }
 
     package func hasSigned(_ token: CompactToken, _ algorithm: SignatureAlgorithm) -> Bool {
         (self.algorithm.isEmpty || self.algorithm == algorithm.rawValue)
-            && key.isValid(token.signature, for: token.signed, algorithm)
+            && key.isValid(token.signature, for: token.signingInput, algorithm)
     }
 }

@@ -32,34 +32,34 @@ struct HTTPKeySource: KeySource {
         do { tls = try ClientTLS(trustRootsPEM: issuer.authority.isEmpty ? nil : issuer.authority) } catch {
             throw KeySourceError(text: error.description)
         }
-        let place = "\(IssuerRules.trimmed(issuer.url))/.well-known/openid-configuration"
-        let settings = try await document(issuer.discoveryURL.isEmpty ? place : issuer.discoveryURL, tls)
-        let named = settings[text: "issuer"]
-        guard named == issuer.url else {
+        let defaultDiscoveryURL = "\(IssuerRules.withoutTrailingSlashes(issuer.url))/.well-known/openid-configuration"
+        let metadata = try await fetchJSON(issuer.discoveryURL.isEmpty ? defaultDiscoveryURL : issuer.discoveryURL, tls)
+        let reportedIssuer = metadata[text: "issuer"]
+        guard reportedIssuer == issuer.url else {
             throw KeySourceError(
                 text: "oidc: issuer did not match the issuer returned by provider, expected \(Go.quote(issuer.url)) "
-                    + "got \(Go.quote(named))")
+                    + "got \(Go.quote(reportedIssuer))")
         }
-        let keys = settings[text: "jwks_uri"]
-        guard !keys.isEmpty else { throw KeySourceError(text: "provider did not return JWKS URL") }
-        return WebKey.keys(try await document(keys, tls))
+        let jwksURL = metadata[text: "jwks_uri"]
+        guard !jwksURL.isEmpty else { throw KeySourceError(text: "provider did not return JWKS URL") }
+        return WebKey.keys(try await fetchJSON(jwksURL, tls))
     }
 
-    private func document(_ url: String, _ tls: ClientTLS) async throws(KeySourceError) -> JSON {
+    private func fetchJSON(_ url: String, _ tls: ClientTLS) async throws(KeySourceError) -> JSON {
         guard url.hasPrefix("https://") else { throw KeySourceError(text: "\(url) is not https") }
-        let answer: HTTPClientResponse
+        let response: HTTPClientResponse
         do {
             var request = try HTTPClientRequest(url: url, headers: [("accept", "application/json")])
             request.endpoint = proxy.route(request.endpoint)
             request.tls = tls
             request.timeout = Self.timeout
             request.responseBytesMax = Self.bytesMax
-            answer = try await http.send(request)
+            response = try await http.send(request)
         } catch {
             throw KeySourceError(text: "\(url): \(error)")
         }
-        guard answer.status == 200 else { throw KeySourceError(text: "\(url): status \(answer.status)") }
-        do { return try JSON.parse(Array(answer.body.readableBytesView)) } catch {
+        guard response.status == 200 else { throw KeySourceError(text: "\(url): status \(response.status)") }
+        do { return try JSON.parse(Array(response.body.readableBytesView)) } catch {
             throw KeySourceError(text: "\(url): \(error.message)")
         }
     }

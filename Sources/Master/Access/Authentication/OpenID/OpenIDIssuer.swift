@@ -9,7 +9,7 @@ import Synchronization
 
 final class OpenIDIssuer: Sendable {
     enum Outcome: Sendable {
-        case user(UserInfo, until: Double)
+        case user(UserInfo, expiresAt: Double)
         case refused(String)
         /// The token needs a key that is not known.
         case unknownKey
@@ -18,9 +18,9 @@ final class OpenIDIssuer: Sendable {
     private struct State {
         var keys: [WebKey]?
         var failure: String?
-        var triedAt = -Double.infinity
+        var lastAttemptAt = -Double.infinity
         var isFetching = false
-        var waiting: [@Sendable () -> Void] = []
+        var waiters: [@Sendable () -> Void] = []
         /// Increases with each new set of keys.
         var generation = 0
     }
@@ -28,9 +28,9 @@ final class OpenIDIssuer: Sendable {
     /// The maximum number of requests that wait for one fetch; others are refused at once.
     static let waitersMax = 256
     /// The shortest time between two fetches in seconds, after a success and after a failure.
-    static let pauses = (success: 1.0, failure: 10.0)
+    static let fetchIntervalsMin = (success: 1.0, failure: 10.0)
     /// The age in seconds at which keys that are in use are fetched again, so that a withdrawn key becomes invalid.
-    static let ageMax = 3600.0
+    static let keyAgeMax = 3600.0
     /// The clock skew that is tolerated for a token's `nbf` (not before) time.
     static let leewaySeconds = 300.0
 
@@ -47,31 +47,32 @@ final class OpenIDIssuer: Sendable {
 
     var generation: Int { state.withLock { $0.generation } }
 
-    func judge(_ token: CompactToken, now: Double) -> Outcome {
+    /// Verifies a token with the cached keys, without I/O. After `unknownKey`, call `refresh` and verify again.
+    func verify(_ token: CompactToken, now: Double) -> Outcome {
         let audiences = token.audiences
         if !rules.audiences.contains(where: audiences.contains) {
             return .refused("oidc: verify token: oidc: expected audience in \(rules.audiences) got \(audiences)")
         }
-        guard let end = token.claims["exp"]?.double, now <= end else {
+        guard let expiresAt = token.claims["exp"]?.double, now <= expiresAt else {
             return .refused("oidc: verify token: oidc: token is expired")
         }
-        if let start = token.claims["nbf"]?.double, now + Self.leewaySeconds < start {
+        if let notBefore = token.claims["nbf"]?.double, now + Self.leewaySeconds < notBefore {
             return .refused("oidc: verify token: oidc: current time is before the nbf (not before) time")
         }
         guard let algorithm = token.algorithm, rules.algorithms.contains(algorithm) else {
             return .refused("oidc: verify token: oidc: id token signed with unsupported algorithm")
         }
-        let (known, failure) = state.withLock { ($0.keys, $0.failure) }
-        guard let known else {
+        let (cachedKeys, failure) = state.withLock { ($0.keys, $0.failure) }
+        guard let cachedKeys else {
             return failure.map { .refused("oidc: authenticator not initialized: \($0)") } ?? .unknownKey
         }
-        let candidates = known.filter { token.keyID.isEmpty || $0.id.isEmpty || $0.id == token.keyID }
+        let candidates = cachedKeys.filter { token.keyID.isEmpty || $0.id.isEmpty || $0.id == token.keyID }
         guard candidates.contains(where: { $0.hasSigned(token, algorithm) }) else {
             return candidates.isEmpty || token.keyID.isEmpty
                 ? .unknownKey
                 : .refused("oidc: verify token: failed to verify signature: failed to verify id token signature")
         }
-        do throws(TokenRefusal) { return .user(try rules.claims.user(token.claims), until: end) } catch {
+        do throws(TokenRejection) { return .user(try rules.claims.user(token.claims), expiresAt: expiresAt) } catch {
             return .refused(error.text)
         }
     }
@@ -80,26 +81,26 @@ final class OpenIDIssuer: Sendable {
     /// there is none to wait for.
     func refresh(_ done: @escaping @Sendable () -> Void) {
         let now = MonotonicTime.seconds()
-        let (waits, fetches) = state.withLock { state -> (Bool, Bool) in
+        let (isWaiting, startsFetch) = state.withLock { state -> (Bool, Bool) in
             if state.isFetching {
-                guard state.waiting.count < Self.waitersMax else { return (false, false) }
-                state.waiting.append(done)
+                guard state.waiters.count < Self.waitersMax else { return (false, false) }
+                state.waiters.append(done)
                 return (true, false)
             }
-            let pause = state.failure == nil ? Self.pauses.success : Self.pauses.failure
-            guard now - state.triedAt >= pause else { return (false, false) }
+            let interval = state.failure == nil ? Self.fetchIntervalsMin.success : Self.fetchIntervalsMin.failure
+            guard now - state.lastAttemptAt >= interval else { return (false, false) }
             state.isFetching = true
-            state.waiting = [done]
+            state.waiters = [done]
             return (true, true)
         }
-        if !waits { done() }
-        if fetches { fetch() }
+        if !isWaiting { done() }
+        if startsFetch { fetch() }
     }
 
-    /// Refetches the keys in the background if they are older than `ageMax`.
+    /// Refetches the keys in the background if they are older than `keyAgeMax`.
     func refreshIfOld() {
-        let age = MonotonicTime.seconds() - state.withLock { $0.triedAt }
-        if age > Self.ageMax { refresh {} }
+        let age = MonotonicTime.seconds() - state.withLock { $0.lastAttemptAt }
+        if age > Self.keyAgeMax { refresh {} }
     }
 
     var hasKeys: Bool { state.withLock { $0.keys != nil } }
@@ -110,24 +111,24 @@ final class OpenIDIssuer: Sendable {
             do throws(KeySourceError) { outcome = .success(try await keys.keys(of: rules)) } catch {
                 outcome = .failure(error)
             }
-            let waiting = state.withLock { state -> [@Sendable () -> Void] in
-                defer { state.waiting = [] }
+            let waiters = state.withLock { state -> [@Sendable () -> Void] in
+                defer { state.waiters = [] }
                 state.isFetching = false
-                state.triedAt = MonotonicTime.seconds()
+                state.lastAttemptAt = MonotonicTime.seconds()
                 switch outcome {
                 case .success(let keys):
                     (state.keys, state.failure) = (keys, nil)
                     state.generation += 1
                 case .failure(let error): state.failure = error.text
                 }
-                return state.waiting
+                return state.waiters
             }
             if case .failure(let error) = outcome {
                 logger.warning(
-                    "the keys of a token issuer cannot be fetched",
+                    "failed to fetch the signing keys of an OpenID Connect issuer",
                     metadata: ["issuer": "\(rules.url)", "error": "\(error.text)"])
             }
-            for done in waiting { done() }
+            for done in waiters { done() }
         }
     }
 }

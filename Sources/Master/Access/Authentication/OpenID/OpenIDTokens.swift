@@ -7,19 +7,20 @@ import Objects
 import Synchronization
 
 package final class OpenIDTokens: Sendable {
-    private struct Known {
+    private struct VerifiedToken {
         let issuer: OpenIDIssuer
+        /// The generation of the issuer's keys that verified the token. The entry is ignored once the keys change.
         let generation: Int
         let user: UserInfo
-        let until: Double
+        let expiresAt: Double
     }
 
     private struct State {
         var issuers: [OpenIDIssuer] = []
-        var known: [String: Known] = [:]
+        var cache: [String: VerifiedToken] = [:]
     }
 
-    private static let knownMax = 4096
+    private static let cacheSizeMax = 4096
 
     private let keys: any KeySource
     private let logger: Logger
@@ -42,7 +43,7 @@ package final class OpenIDTokens: Sendable {
         }
         state.withLock { state in
             state.issuers = issuers
-            state.known = [:]
+            state.cache = [:]
         }
         for issuer in issuers where !old.contains(where: { $0 === issuer }) { issuer.refresh {} }
     }
@@ -55,20 +56,20 @@ package final class OpenIDTokens: Sendable {
     }
 
     /// Verifies a token; nil if it is not from an external issuer.
-    func judge(_ text: String, now: Double) -> OpenIDIssuer.Outcome? {
-        if let known = state.withLock({ $0.known[text] }), known.generation == known.issuer.generation {
-            known.issuer.refreshIfOld()
-            return now <= known.until
-                ? .user(known.user, until: known.until) : .refused("oidc: verify token: oidc: token is expired")
+    func verify(_ text: String, now: Double) -> OpenIDIssuer.Outcome? {
+        if let entry = state.withLock({ $0.cache[text] }), entry.generation == entry.issuer.generation {
+            entry.issuer.refreshIfOld()
+            return now <= entry.expiresAt
+                ? .user(entry.user, expiresAt: entry.expiresAt) : .refused("oidc: verify token: oidc: token is expired")
         }
         guard let token = CompactToken(text), let issuer = issuer(of: token) else { return nil }
         let generation = issuer.generation
-        let outcome = issuer.judge(token, now: now)
-        if case .user(let user, let until) = outcome {
-            let known = Known(issuer: issuer, generation: generation, user: user, until: until)
+        let outcome = issuer.verify(token, now: now)
+        if case .user(let user, let expiresAt) = outcome {
+            let entry = VerifiedToken(issuer: issuer, generation: generation, user: user, expiresAt: expiresAt)
             state.withLock { state in
-                if state.known.count >= Self.knownMax { state.known = [:] }
-                state.known[text] = known
+                if state.cache.count >= Self.cacheSizeMax { state.cache = [:] }
+                state.cache[text] = entry
             }
         }
         return outcome
@@ -79,7 +80,7 @@ package final class OpenIDTokens: Sendable {
     func refresh(_ text: String, now: Double, _ done: @escaping @Sendable () -> Void) {
         guard !isEmpty, let token = CompactToken(text), let issuer = issuer(of: token) else { return done() }
         if !issuer.hasKeys { return issuer.refresh(done) }
-        if case .unknownKey = issuer.judge(token, now: now) { return issuer.refresh(done) }
+        if case .unknownKey = issuer.verify(token, now: now) { return issuer.refresh(done) }
         done()
     }
 }

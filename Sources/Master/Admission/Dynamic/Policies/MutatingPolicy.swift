@@ -10,22 +10,22 @@ struct MutatingPolicy: Sendable {
         case patch(AdmissionExpression)
     }
 
-    let head: PolicyHead
-    let isReinvoked: Bool
+    let common: PolicyCommon
+    let allowsReinvocation: Bool
     private let mutations: [Mutation]
     var bindings: [PolicyBinding] = []
 
-    init(_ tree: JSON) {
-        let head = PolicyHead(tree, patches: true)
-        let environment = head.composition.environment
-        self.head = head
-        isReinvoked = tree["spec", "reinvocationPolicy"]?.string == "IfNeeded"
-        mutations = (tree["spec", "mutations"]?.elements ?? []).map { one in
-            if one["patchType"]?.string == "JSONPatch" {
-                let text = one["jsonPatch", "expression"]?.string ?? ""
+    init(_ json: JSON) {
+        let common = PolicyCommon(json, declaresPatchTypes: true)
+        let environment = common.composition.environment
+        self.common = common
+        allowsReinvocation = json["spec", "reinvocationPolicy"]?.string == "IfNeeded"
+        mutations = (json["spec", "mutations"]?.elements ?? []).map { mutation in
+            if mutation["patchType"]?.string == "JSONPatch" {
+                let text = mutation["jsonPatch", "expression"]?.string ?? ""
                 return .patch(AdmissionExpression(text, environment, returning: [AdmissionVariables.patch]))
             }
-            let text = one["applyConfiguration", "expression"]?.string ?? ""
+            let text = mutation["applyConfiguration", "expression"]?.string ?? ""
             return .apply(AdmissionExpression(text, environment, returning: [AdmissionVariables.configuration]))
         }
     }
@@ -39,7 +39,7 @@ struct MutatingPolicy: Sendable {
         subject.object = KindConversion.converted(subject.object, to: match.kind, context.schema)
         var errors: [String] = []
         for mutation in mutations {
-            let bindings = head.composition.bindings(
+            let bindings = common.composition.bindings(
                 context.bindings(subject, match, params: params, namespace: namespace))
             do throws(EvaluationError) {
                 let changed = try mutated(subject.object, mutation, bindings, match, context.schema)
@@ -57,7 +57,7 @@ struct MutatingPolicy: Sendable {
     ) throws(EvaluationError) -> JSON {
         switch mutation {
         case .apply(let expression):
-            var configuration = try Self.value(expression, bindings)
+            var configuration = try Self.evaluate(expression, bindings)
             configuration["apiVersion"] = .string(match.kind.apiVersion)
             configuration["kind"] = .string(match.kind.kind)
             do throws(StatusError) {
@@ -66,11 +66,11 @@ struct MutatingPolicy: Sendable {
                 throw EvaluationError("error applying patch: \(error.message)")
             }
         case .patch(let expression):
-            return try MutatedObject.patched(object, try Self.value(expression, bindings)) ?? object
+            return try MutatedObject.patched(object, try Self.evaluate(expression, bindings)) ?? object
         }
     }
 
-    private static func value(
+    private static func evaluate(
         _ expression: AdmissionExpression, _ bindings: [String: CELBinding]
     ) throws(EvaluationError) -> JSON {
         var budget = CELLimits.objectCostMax
@@ -88,11 +88,12 @@ struct MutatingPolicy: Sendable {
 enum MutatedObject {
     /// Applies a JSON Patch. Returns nil if one of its tests fails.
     static func patched(_ object: JSON, _ patch: JSON) throws(EvaluationError) -> JSON? {
+        // Operations are applied in batches, but each `test` alone, to tell its failure from other errors.
         var result = object
         var pending: [JSON] = []
-        func apply(_ operations: [JSON], to tree: JSON) throws(StatusError) -> JSON {
-            var unknown: [String] = []
-            return operations.isEmpty ? tree : try Patch.json(.array(operations), on: tree, warnings: &unknown)
+        func apply(_ operations: [JSON], to json: JSON) throws(StatusError) -> JSON {
+            var ignoredWarnings: [String] = []
+            return operations.isEmpty ? json : try Patch.json(.array(operations), on: json, warnings: &ignoredWarnings)
         }
         do throws(StatusError) {
             for operation in patch.elements {
@@ -106,7 +107,7 @@ enum MutatedObject {
             }
             return try apply(pending, to: result)
         } catch {
-            throw EvaluationError("JSON Patch: an operation does not fit the object: \(error.message)")
+            throw EvaluationError("JSON Patch: an operation cannot be applied to the object: \(error.message)")
         }
     }
 

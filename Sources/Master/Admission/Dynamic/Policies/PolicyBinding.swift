@@ -14,9 +14,9 @@ struct PolicyBinding: Sendable {
     /// The binding's validation actions: `Deny`, `Warn`, `Audit`.
     let actions: [String]
 
-    init(_ tree: JSON) {
-        name = tree.name
-        let spec = tree["spec"] ?? [:]
+    init(_ json: JSON) {
+        name = json.name
+        let spec = json["spec"] ?? [:]
         policy = spec["policyName"]?.string ?? ""
         criteria = spec["matchResources"].flatMap { $0.isNull ? nil : MatchCriteria(policy: $0) }
         parameters = spec["paramRef"].flatMap { $0.isNull ? nil : ParameterReference($0) }
@@ -26,7 +26,7 @@ struct PolicyBinding: Sendable {
     func matches(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> Bool {
         guard let criteria else { return true }
         if criteria.match(subject.shape, name: subject.name, context.schema) == nil { return false }
-        return try criteria.selects(subject, context.reader)
+        return try criteria.matchesSelectors(subject, context.reader)
     }
 
     /// Returns the parameter objects; the policy is evaluated once for each. A policy without parameters gets a single
@@ -36,8 +36,8 @@ struct PolicyBinding: Sendable {
     ) throws(EvaluationError) -> [JSON?] {
         guard let kind, let parameters else { return [nil] }
         guard let resource = context.schema.resource(kind: kind), resource.isServed else {
-            let shown = "\(kind.group)/\(kind.version), Kind=\(kind.kind)"
-            throw EvaluationError("failed to find resource referenced by paramKind: '\(shown)'")
+            let kindText = "\(kind.group)/\(kind.version), Kind=\(kind.kind)"
+            throw EvaluationError("failed to find resource referenced by paramKind: '\(kindText)'")
         }
         return try parameters.find(resource, subject.namespace, context.reader)
     }
@@ -48,13 +48,13 @@ private struct ParameterReference: Sendable {
     let name: String
     let namespace: String
     let selector: Result<LabelSelector, StatusError>
-    let deniesMissing: Bool
+    let deniesIfNotFound: Bool
 
-    init(_ tree: JSON) {
-        name = tree["name"]?.string ?? ""
-        namespace = tree["namespace"]?.string ?? ""
-        deniesMissing = tree["parameterNotFoundAction"]?.string == "Deny"
-        do throws(StatusError) { selector = .success(try LabelSelector(object: tree["selector"])) } catch {
+    init(_ json: JSON) {
+        name = json["name"]?.string ?? ""
+        namespace = json["namespace"]?.string ?? ""
+        deniesIfNotFound = json["parameterNotFoundAction"]?.string == "Deny"
+        do throws(StatusError) { selector = .success(try LabelSelector(object: json["selector"])) } catch {
             selector = .failure(error)
         }
     }
@@ -62,35 +62,35 @@ private struct ParameterReference: Sendable {
     func find(
         _ resource: ResourceSchema, _ requestNamespace: String, _ reader: any ObjectReader
     ) throws(EvaluationError) -> [JSON?] {
-        var place: String?
+        var searchNamespace: String?
         if resource.isNamespaced {
-            place = namespace.isEmpty ? requestNamespace : namespace
-            if place == "" {
+            searchNamespace = namespace.isEmpty ? requestNamespace : namespace
+            if searchNamespace == "" {
                 throw EvaluationError(
                     "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources")
             }
         } else if !namespace.isEmpty {
             throw EvaluationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
         }
-        let found: [JSON]
+        let matching: [JSON]
         if !name.isEmpty {
-            found = reader.get(resource.resource, namespace: place, name: name).map { [$0] } ?? []
+            matching = reader.get(resource.resource, namespace: searchNamespace, name: name).map { [$0] } ?? []
         } else {
             let selector: LabelSelector
             do { selector = try self.selector.get() } catch { throw EvaluationError(error.message) }
-            found = reader.list(resource.resource, namespace: place).filter {
+            matching = reader.list(resource.resource, namespace: searchNamespace).filter {
                 selector.matches($0["metadata", "labels"])
             }
         }
-        if found.isEmpty && deniesMissing {
+        if matching.isEmpty && deniesIfNotFound {
             throw EvaluationError("no params found for policy binding with `Deny` parameterNotFoundAction")
         }
-        return found
+        return matching
     }
 }
 
 /// The common part of validating and mutating policies.
-struct PolicyHead: Sendable {
+struct PolicyCommon: Sendable {
     let name: String
     let ignoresFailures: Bool
     let criteria: MatchCriteria
@@ -99,17 +99,18 @@ struct PolicyHead: Sendable {
     /// The policy's `variables`, and the CEL environment for the expressions that use them.
     let composition: CELComposition
 
-    init(_ tree: JSON, patches: Bool) {
-        let spec = tree["spec"] ?? [:]
-        name = tree.name
+    /// `declaresPatchTypes` makes the CEL types for patches available, which only mutating policies use.
+    init(_ json: JSON, declaresPatchTypes: Bool) {
+        let spec = json["spec"] ?? [:]
+        name = json.name
         ignoresFailures = spec["failurePolicy"]?.string == "Ignore"
         criteria = MatchCriteria(policy: spec["matchConstraints"] ?? [:])
         parameterKind = spec["paramKind"].flatMap { kind in
             kind.isNull ? nil : GroupVersionKind(apiVersion: kind.apiVersion, kind: kind.kind)
         }
-        let plain = AdmissionVariables.environment(hasParams: parameterKind != nil)
-        conditions = MatchConditions(spec["matchConditions"], plain, ignoresFailures: ignoresFailures)
-        var composition = CELComposition(patches ? plain.declaringPatches() : plain)
+        let baseEnvironment = AdmissionVariables.environment(hasParams: parameterKind != nil)
+        conditions = MatchConditions(spec["matchConditions"], baseEnvironment, ignoresFailures: ignoresFailures)
+        var composition = CELComposition(declaresPatchTypes ? baseEnvironment.declaringPatches() : baseEnvironment)
         for variable in spec["variables"]?.elements ?? [] {
             let name = variable["name"]?.string ?? ""
             do throws(CELCompileError) {
@@ -124,7 +125,7 @@ struct PolicyHead: Sendable {
     /// The kind under which the policy matches the request; nil if it does not apply.
     func match(_ subject: AdmissionSubject, _ context: AdmissionContext) throws(StatusError) -> MatchedKind? {
         guard let match = criteria.match(subject.shape, name: subject.name, context.schema),
-            try criteria.selects(subject, context.reader)
+            try criteria.matchesSelectors(subject, context.reader)
         else { return nil }
         return match
     }

@@ -4,15 +4,15 @@ import Kinds
 
 extension PolicyBinding {
     /// The parameters with which the policy is evaluated for this request; empty if the binding does not apply to it.
-    func effective(
-        _ head: PolicyHead, _ subject: AdmissionSubject, _ context: AdmissionContext
+    func applicableParameters(
+        _ common: PolicyCommon, _ subject: AdmissionSubject, _ context: AdmissionContext
     ) throws(EvaluationError) -> [JSON?] {
         do throws(StatusError) {
             guard try matches(subject, context) else { return [] }
         } catch {
             throw EvaluationError(error.message)
         }
-        return try parameters(head.parameterKind, subject, context)
+        return try parameters(common.parameterKind, subject, context)
     }
 }
 
@@ -21,19 +21,19 @@ struct PolicyDenials {
     private var first: (message: String, reason: String)?
 
     private mutating func deny(
-        _ policy: PolicyHead, _ binding: PolicyBinding?, _ message: String, reason: String = ""
+        _ policy: PolicyCommon, _ binding: PolicyBinding?, _ message: String, reason: String = ""
     ) {
-        let place = binding.map { " with binding '\($0.name)'" } ?? ""
-        first = first ?? ("ValidatingAdmissionPolicy '\(policy.name)'\(place) denied request: \(message)", reason)
+        let withBinding = binding.map { " with binding '\($0.name)'" } ?? ""
+        first = first ?? ("ValidatingAdmissionPolicy '\(policy.name)'\(withBinding) denied request: \(message)", reason)
     }
 
-    mutating func misconfigured(_ policy: PolicyHead, _ binding: PolicyBinding?, _ message: String) {
+    mutating func addConfigurationError(_ policy: PolicyCommon, _ binding: PolicyBinding?, _ message: String) {
         if policy.ignoresFailures { return }
         deny(policy, binding, "failed to configure \(binding == nil ? "policy" : "binding"): \(message)")
     }
 
     mutating func add(
-        _ result: ValidatingPolicy.Result, _ policy: PolicyHead, _ binding: PolicyBinding, _ notes: inout AdmissionNotes
+        _ result: ValidatingPolicy.Result, _ policy: PolicyCommon, _ binding: PolicyBinding, _ notes: inout AdmissionNotes
     ) {
         for denial in result.denials {
             for action in binding.actions {
@@ -43,15 +43,15 @@ struct PolicyDenials {
                     notes.warnings.append(
                         "Validation failed for ValidatingAdmissionPolicy '\(policy.name)' with binding "
                             + "'\(binding.name)': \(denial.message)")
-                default: notes.annotations.append(Self.audited(denial, policy, binding))
+                default: notes.annotations.append(Self.auditAnnotation(denial, policy, binding))
                 }
             }
         }
         for error in result.errors { deny(policy, binding, error) }
     }
 
-    private static func audited(
-        _ denial: ValidatingPolicy.Denial, _ policy: PolicyHead, _ binding: PolicyBinding
+    private static func auditAnnotation(
+        _ denial: ValidatingPolicy.Denial, _ policy: PolicyCommon, _ binding: PolicyBinding
     ) -> (key: String, value: String) {
         let failure: JSON = [
             "message": .string(denial.message), "policy": .string(policy.name), "binding": .string(binding.name),
@@ -65,7 +65,7 @@ struct PolicyDenials {
     func refusal(_ subject: AdmissionSubject) -> StatusError? {
         guard let first else { return nil }
         let reason = first.reason.isEmpty ? "Invalid" : first.reason
-        return subject.forbidden(first.message).changed(reason: reason, causes: [first.message])
+        return subject.forbidden(first.message).withDetails(reason: reason, causes: [first.message])
     }
 }
 
@@ -74,40 +74,42 @@ struct PolicyErrors {
     private var messages: [String] = []
     private var reason = "Forbidden"
 
-    mutating func add(_ policy: PolicyHead, _ binding: PolicyBinding?, _ message: String, reason: String = "") {
+    mutating func add(_ policy: PolicyCommon, _ binding: PolicyBinding?, _ message: String, reason: String = "") {
         if policy.ignoresFailures { return }
         if messages.isEmpty && !reason.isEmpty { self.reason = reason }
-        let place =
+        let origin =
             binding.map { "policy '\(policy.name)' with binding '\($0.name)'" } ?? "policy \(Go.quote(policy.name))"
-        messages.append("\(place) denied request: \(message)")
+        messages.append("\(origin) denied request: \(message)")
     }
 
+    /// The binding's parameters for this request. On failure, records the error and returns none.
     mutating func parameters(
-        _ policy: PolicyHead, _ binding: PolicyBinding, _ subject: AdmissionSubject, _ context: AdmissionContext
+        _ policy: PolicyCommon, _ binding: PolicyBinding, _ subject: AdmissionSubject, _ context: AdmissionContext
     ) -> [JSON?] {
-        do throws(EvaluationError) { return try binding.effective(policy, subject, context) } catch {
+        do throws(EvaluationError) { return try binding.applicableParameters(policy, subject, context) } catch {
             add(policy, binding, "failed to configure binding: \(error.message)")
             return []
         }
     }
 
+    /// Whether the policy's match conditions hold. If they fail to evaluate, records the error and returns false.
     mutating func conditionsHold(
-        _ policy: PolicyHead, _ binding: PolicyBinding, _ subject: AdmissionSubject, _ match: MatchedKind,
+        _ policy: PolicyCommon, _ binding: PolicyBinding, _ subject: AdmissionSubject, _ match: MatchedKind,
         _ params: JSON?, _ context: AdmissionContext
     ) -> Bool {
         if policy.conditions.isEmpty { return true }
         switch policy.conditions.evaluate(context.bindings(subject, match, params: params)) {
         case .match: return true
         case .noMatch: return false
-        case .failed(let why):
-            add(policy, binding, why, reason: "Invalid")
+        case .failed(let message):
+            add(policy, binding, message, reason: "Invalid")
             return false
         }
     }
 
     func refusal(_ subject: AdmissionSubject) -> StatusError? {
         guard let first = messages.first else { return nil }
-        var refusal = subject.forbidden("").changed(reason: reason, causes: messages)
+        var refusal = subject.forbidden("").withDetails(reason: reason, causes: messages)
         refusal.status["message"] = .string(first)
         refusal.status["code"] = 403
         return refusal
@@ -119,10 +121,10 @@ struct PolicyAnnotations {
     private var values: [(key: String, values: [String])] = []
 
     mutating func add(_ annotation: (key: String, value: String)) {
-        guard let place = values.firstIndex(where: { $0.key == annotation.key }) else {
+        guard let index = values.firstIndex(where: { $0.key == annotation.key }) else {
             return values.append((annotation.key, [annotation.value]))
         }
-        if !values[place].values.contains(annotation.value) { values[place].values.append(annotation.value) }
+        if !values[index].values.contains(annotation.value) { values[index].values.append(annotation.value) }
     }
 
     func all(_ policy: String) -> [(key: String, value: String)] {
@@ -131,7 +133,7 @@ struct PolicyAnnotations {
 }
 
 extension StatusError {
-    fileprivate func changed(reason: String, causes: [String]) -> StatusError {
+    fileprivate func withDetails(reason: String, causes: [String]) -> StatusError {
         var error = self
         error.status["reason"] = .string(reason)
         error.status["code"] = .int(Int64(Status.code(of: reason)))

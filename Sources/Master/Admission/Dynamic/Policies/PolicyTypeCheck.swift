@@ -40,15 +40,15 @@ package struct PolicyTypeCheck: Sendable {
     private func kinds(_ spec: JSON) -> [GroupVersionKind] {
         var kinds: Set<GroupVersionKind> = []
         for rule in spec["matchConstraints", "resourceRules"]?.elements ?? [] {
-            func texts(_ member: String) -> [String] { (rule[member]?.elements ?? []).compactMap(\.string).sorted() }
-            let (groups, versions) = (texts("apiGroups"), texts("apiVersions"))
+            func strings(_ member: String) -> [String] { (rule[member]?.elements ?? []).compactMap(\.string).sorted() }
+            let (groups, versions) = (strings("apiGroups"), strings("apiVersions"))
             if groups.contains("*") || versions.contains("*") { continue }
-            let resources = texts("resources").filter { !$0.contains("*") && !$0.contains("/") }
+            let resources = strings("resources").filter { !$0.contains("*") && !$0.contains("/") }
             for group in groups {
                 for version in versions {
                     for resource in resources where kinds.count < Self.kindsMax {
-                        if let found = schema.resource(GroupVersionResource(group, version, resource)) {
-                            kinds.insert(found.kind)
+                        if let served = schema.resource(GroupVersionResource(group, version, resource)) {
+                            kinds.insert(served.kind)
                         }
                     }
                 }
@@ -60,13 +60,13 @@ package struct PolicyTypeCheck: Sendable {
     private func environment(_ spec: JSON, _ kind: GroupVersionKind) -> CELEnvironment? {
         guard let object = schema.expressionSchema(kind) else { return nil }
         let parameters = spec["paramKind"].flatMap { $0.isNull ? nil : $0 }
-        var plain = AdmissionVariables.environment(hasParams: parameters != nil)
+        var baseEnvironment = AdmissionVariables.environment(hasParams: parameters != nil)
             .declaring("object", object).declaring("oldObject", object)
         if let parameters {
             let kind = GroupVersionKind(apiVersion: parameters.apiVersion, kind: parameters.kind)
-            plain = plain.declaring("params", schema.expressionSchema(kind) ?? .dynamic)
+            baseEnvironment = baseEnvironment.declaring("params", schema.expressionSchema(kind) ?? .dynamic)
         }
-        var composition = CELComposition(plain)
+        var composition = CELComposition(baseEnvironment)
         for variable in spec["variables"]?.elements ?? [] {
             let name = variable["name"]?.string ?? ""
             do throws(CELCompileError) { try composition.define(name, variable["expression"]?.string ?? "") } catch {
@@ -81,30 +81,30 @@ extension SchemaTable {
     /// The CEL schema of a kind; nil for an unknown kind.
     func expressionSchema(_ kind: GroupVersionKind) -> CELSchema? {
         guard let custom = resource(kind: kind)?.custom else {
-            return type(of: kind).map { expressionSchema($0, inside: []) }
+            return type(of: kind).map { expressionSchema($0, enclosing: []) }
         }
-        guard let made = CELSchema(openAPI: custom.source, isResourceRoot: true, name: kind.kind),
-            case .object(let properties) = made.shape
+        guard let converted = CELSchema(openAPI: custom.source, isResourceRoot: true, name: kind.kind),
+            case .object(let properties) = converted.shape
         else { return nil }
-        var all = properties.values.filter { $0.name != "metadata" }
+        var fields = properties.values.filter { $0.name != "metadata" }
         if let metadata = type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta") {
-            all.append(.init(name: "metadata", schema: expressionSchema(metadata, inside: [])))
+            fields.append(.init(name: "metadata", schema: expressionSchema(metadata, enclosing: [])))
         }
-        return .object(kind.kind, all)
+        return .object(kind.kind, fields)
     }
 
-    /// The CEL schema of a definition. `inside` holds the enclosing definitions; where one contains itself, its type is
-    /// dynamic.
-    private func expressionSchema(_ type: TypeSchema, inside: Set<String>) -> CELSchema {
-        if inside.contains(type.name) { return .dynamic }
-        let around = inside.union([type.name])
+    /// The CEL schema of a definition. `enclosing` holds the enclosing definitions; where one contains itself, its type
+    /// is dynamic.
+    private func expressionSchema(_ type: TypeSchema, enclosing: Set<String>) -> CELSchema {
+        if enclosing.contains(type.name) { return .dynamic }
+        let ancestors = enclosing.union([type.name])
         let properties = type.fields.map { field in
-            CELSchema.Property(name: field.name, schema: expressionSchema(field.type, around))
+            CELSchema.Property(name: field.name, schema: expressionSchema(field.type, ancestors))
         }
         return .object(type.name, properties)
     }
 
-    private func expressionSchema(_ type: FieldType, _ around: Set<String>) -> CELSchema {
+    private func expressionSchema(_ type: FieldType, _ ancestors: Set<String>) -> CELSchema {
         switch type {
         case .string, .quantity: .string
         case .int32, .int64: .int
@@ -112,9 +112,9 @@ extension SchemaTable {
         case .double: .double
         case .time, .microTime: .timestamp
         case .bytes: .bytes
-        case .reference(let id): expressionSchema(self.type(id), inside: around)
-        case .list(let element): .list(expressionSchema(element, around))
-        case .map(let element): .map(expressionSchema(element, around))
+        case .reference(let id): expressionSchema(self.type(id), enclosing: ancestors)
+        case .list(let element): .list(expressionSchema(element, ancestors))
+        case .map(let element): .map(expressionSchema(element, ancestors))
         default: .dynamic
         }
     }

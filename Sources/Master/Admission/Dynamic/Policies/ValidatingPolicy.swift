@@ -30,28 +30,28 @@ struct ValidatingPolicy: Sendable {
     /// The size limit of an audit annotation in bytes; the rest is cut off.
     static let annotationBytesMax = 10 * 1024
 
-    let head: PolicyHead
+    let common: PolicyCommon
     private let validations: [Validation]
     private let annotations: [(key: String, value: AdmissionExpression)]
     var bindings: [PolicyBinding] = []
 
-    init(_ tree: JSON) {
-        let head = PolicyHead(tree, patches: false)
-        let environment = head.composition.environment
-        let withoutAuthorizer = head.composition.variables(
-            in: AdmissionVariables.environment(hasParams: head.parameterKind != nil, hasAuthorizer: false))
-        self.head = head
-        validations = (tree["spec", "validations"]?.elements ?? []).map { one in
-            let message = one["messageExpression"]?.string ?? ""
+    init(_ json: JSON) {
+        let common = PolicyCommon(json, declaresPatchTypes: false)
+        let environment = common.composition.environment
+        let withoutAuthorizer = common.composition.variables(
+            in: AdmissionVariables.environment(hasParams: common.parameterKind != nil, hasAuthorizer: false))
+        self.common = common
+        validations = (json["spec", "validations"]?.elements ?? []).map { entry in
+            let message = entry["messageExpression"]?.string ?? ""
             return Validation(
-                expression: AdmissionExpression(one["expression"]?.string ?? "", environment, returning: [.bool]),
+                expression: AdmissionExpression(entry["expression"]?.string ?? "", environment, returning: [.bool]),
                 messageExpression: message.isEmpty
                     ? nil : AdmissionExpression(message, withoutAuthorizer, returning: [.string]),
-                message: one["message"]?.string ?? "", reason: one["reason"]?.string ?? "Invalid")
+                message: entry["message"]?.string ?? "", reason: entry["reason"]?.string ?? "Invalid")
         }
-        annotations = (tree["spec", "auditAnnotations"]?.elements ?? []).map { one in
-            let text = one["valueExpression"]?.string ?? ""
-            return (one["key"]?.string ?? "", AdmissionExpression(text, environment, returning: [.string, .null]))
+        annotations = (json["spec", "auditAnnotations"]?.elements ?? []).map { entry in
+            let text = entry["valueExpression"]?.string ?? ""
+            return (entry["key"]?.string ?? "", AdmissionExpression(text, environment, returning: [.string, .null]))
         }
     }
 
@@ -59,16 +59,16 @@ struct ValidatingPolicy: Sendable {
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON?, namespace: JSON?, _ context: AdmissionContext
     ) -> Result {
         var result = Result()
-        if !head.conditions.isEmpty {
-            switch head.conditions.evaluate(context.bindings(subject, match, params: params)) {
+        if !common.conditions.isEmpty {
+            switch common.conditions.evaluate(context.bindings(subject, match, params: params)) {
             case .match: break
             case .noMatch: return result
-            case .failed(let why):
-                result.denials = failure(why, 0)
+            case .failed(let message):
+                result.denials = failure(message, 0)
                 return result
             }
         }
-        let bindings = head.composition.bindings(
+        let bindings = common.composition.bindings(
             context.bindings(subject, match, params: params, namespace: namespace))
         do throws(OutOfBudget) {
             result.denials = try denials(bindings)
@@ -79,8 +79,9 @@ struct ValidatingPolicy: Sendable {
         return result
     }
 
+    /// The denial for an evaluation error; none if the failure policy is `Ignore`.
     private func failure(_ message: String, _ index: Int) -> [Denial] {
-        head.ignoresFailures ? [] : [Denial(index: index, message: message)]
+        common.ignoresFailures ? [] : [Denial(index: index, message: message)]
     }
 
     private func denials(_ bindings: [String: CELBinding]) throws(OutOfBudget) -> [Denial] {
@@ -110,11 +111,11 @@ struct ValidatingPolicy: Sendable {
         _ validation: Validation, _ bindings: [String: CELBinding], _ budget: inout UInt64
     ) throws(OutOfBudget) -> String {
         if let expression = validation.messageExpression,
-            case .success(.string(let made)) = try expression.evaluate(bindings, &budget)
+            case .success(.string(let computed)) = try expression.evaluate(bindings, &budget)
         {
-            let text = made.trimmedSpace
-            let isGood = !text.isEmpty && text.utf8.count <= CELLimits.messageBytesMax && !text.contains("\n")
-            if isGood { return text }
+            let text = computed.trimmedSpace
+            let isUsable = !text.isEmpty && text.utf8.count <= CELLimits.messageBytesMax && !text.contains("\n")
+            if isUsable { return text }
         }
         let text = validation.message.trimmedSpace
         return text.isEmpty ? "failed expression: \(validation.expression.text.trimmedSpace)" : text
@@ -126,14 +127,14 @@ struct ValidatingPolicy: Sendable {
             switch try annotation.value.evaluate(bindings, &budget) {
             case .success(.string(let text)):
                 let value = text.trimmedSpace
-                if !value.isEmpty { result.annotations.append((annotation.key, Self.cut(value))) }
+                if !value.isEmpty { result.annotations.append((annotation.key, Self.truncated(value))) }
             case .success: break
-            case .failure(let error): if !head.ignoresFailures { result.errors.append(error.message) }
+            case .failure(let error): if !common.ignoresFailures { result.errors.append(error.message) }
             }
         }
     }
 
-    private static func cut(_ text: String) -> String {
+    private static func truncated(_ text: String) -> String {
         text.utf8.count <= annotationBytesMax
             ? text : String(decoding: text.utf8.prefix(annotationBytesMax), as: UTF8.self)
     }

@@ -37,60 +37,61 @@ package struct AdmissionRule: Sendable {
     /// The object names that the rule matches; empty for all names.
     private let names: Set<String>
 
-    package init(_ tree: JSON) {
-        func texts(_ member: String) -> [String] { (tree[member]?.elements ?? []).compactMap(\.string) }
-        operations = Set(texts("operations"))
-        groups = Set(texts("apiGroups"))
-        versions = Set(texts("apiVersions"))
-        resources = texts("resources").map { text in
+    package init(_ json: JSON) {
+        func strings(_ member: String) -> [String] { (json[member]?.elements ?? []).compactMap(\.string) }
+        operations = Set(strings("operations"))
+        groups = Set(strings("apiGroups"))
+        versions = Set(strings("apiVersions"))
+        resources = strings("resources").map { text in
             let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             return (parts[0], parts.count == 2 ? parts[1] : "")
         }
-        scope = tree["scope"]?.string ?? "*"
-        names = Set(texts("resourceNames"))
+        scope = json["scope"]?.string ?? "*"
+        names = Set(strings("resourceNames"))
     }
 
     package func matches(_ request: RequestShape, as resource: GroupVersionResource) -> Bool {
         let isClusterScoped = !request.isInNamespace || resource == .namespaces
-        if scope == "Namespaced" && isClusterScoped || scope == "Cluster" && !isClusterScoped { return false }
-        return Self.has(operations, request.operation.rawValue) && Self.has(groups, resource.group)
-            && Self.has(versions, resource.version)
+        if (scope == "Namespaced" && isClusterScoped) || (scope == "Cluster" && !isClusterScoped) { return false }
+        return Self.includes(operations, request.operation.rawValue) && Self.includes(groups, resource.group)
+            && Self.includes(versions, resource.version)
             && resources.contains { rule in
                 (rule.name == "*" || rule.name == resource.resource)
                     && (rule.subresource == "*" || rule.subresource == request.subresource)
             }
     }
 
-    func concerns(_ name: String) -> Bool { names.isEmpty || names.contains(name) }
+    func matchesName(_ name: String) -> Bool { names.isEmpty || names.contains(name) }
 
-    private static func has(_ list: Set<String>, _ value: String) -> Bool { list.contains("*") || list.contains(value) }
+    private static func includes(_ list: Set<String>, _ value: String) -> Bool { list.contains("*") || list.contains(value) }
 }
 
 /// `matchConstraints` and `matchResources` of policies, and the equivalent members of webhooks.
 package struct MatchCriteria: Sendable {
     private let rules: [AdmissionRule]
     private let excluded: [AdmissionRule]
+    /// Whether a rule for another version or group of the same objects matches too (`matchPolicy: Equivalent`).
     private let matchesEquivalent: Bool
     /// Whether an empty list of rules matches every request, as for a binding. For a webhook it matches none.
-    private let isForAllWithoutRules: Bool
-    private let namespaces: Result<LabelSelector, StatusError>
-    private let objects: Result<LabelSelector, StatusError>
+    private let emptyRulesMatchAll: Bool
+    private let namespaceSelector: Result<LabelSelector, StatusError>
+    private let objectSelector: Result<LabelSelector, StatusError>
 
-    package init(webhook tree: JSON) { self.init(tree, rules: "rules", isForAllWithoutRules: false) }
+    package init(webhook json: JSON) { self.init(json, rules: "rules", emptyRulesMatchAll: false) }
 
-    package init(policy tree: JSON) { self.init(tree, rules: "resourceRules", isForAllWithoutRules: true) }
+    package init(policy json: JSON) { self.init(json, rules: "resourceRules", emptyRulesMatchAll: true) }
 
-    private init(_ tree: JSON, rules name: String, isForAllWithoutRules: Bool) {
-        rules = (tree[name]?.elements ?? []).map(AdmissionRule.init)
-        excluded = (tree["excludeResourceRules"]?.elements ?? []).map(AdmissionRule.init)
-        matchesEquivalent = tree["matchPolicy"]?.string != "Exact"
-        self.isForAllWithoutRules = isForAllWithoutRules
-        namespaces = Self.selector(tree["namespaceSelector"])
-        objects = Self.selector(tree["objectSelector"])
+    private init(_ json: JSON, rules name: String, emptyRulesMatchAll: Bool) {
+        rules = (json[name]?.elements ?? []).map(AdmissionRule.init)
+        excluded = (json["excludeResourceRules"]?.elements ?? []).map(AdmissionRule.init)
+        matchesEquivalent = json["matchPolicy"]?.string != "Exact"
+        self.emptyRulesMatchAll = emptyRulesMatchAll
+        namespaceSelector = Self.selector(json["namespaceSelector"])
+        objectSelector = Self.selector(json["objectSelector"])
     }
 
-    private static func selector(_ tree: JSON?) -> Result<LabelSelector, StatusError> {
-        do throws(StatusError) { return .success(try LabelSelector(object: tree ?? [:])) } catch {
+    private static func selector(_ json: JSON?) -> Result<LabelSelector, StatusError> {
+        do throws(StatusError) { return .success(try LabelSelector(object: json ?? [:])) } catch {
             return .failure(Status.internalError(error.message))
         }
     }
@@ -98,24 +99,24 @@ package struct MatchCriteria: Sendable {
     /// Matches a request against the rules, ignoring selectors; nil if it does not match. A nil `name` matches any
     /// name.
     package func match(_ request: RequestShape, name: String?, _ schema: SchemaTable) -> MatchedKind? {
-        if let name, find(excluded, request, name: name, schema) != nil { return nil }
-        if rules.isEmpty && isForAllWithoutRules { return Self.kind(of: request.resource, request, schema) }
-        return find(rules, request, name: name, schema)
+        if let name, firstMatch(excluded, request, name: name, schema) != nil { return nil }
+        if rules.isEmpty && emptyRulesMatchAll { return Self.kind(of: request.resource, request, schema) }
+        return firstMatch(rules, request, name: name, schema)
     }
 
-    private func find(
+    private func firstMatch(
         _ rules: [AdmissionRule], _ request: RequestShape, name: String?, _ schema: SchemaTable
     ) -> MatchedKind? {
-        func fits(_ rule: AdmissionRule, _ resource: GroupVersionResource) -> Bool {
-            rule.matches(request, as: resource) && (name.map(rule.concerns) ?? true)
+        func ruleMatches(_ rule: AdmissionRule, _ resource: GroupVersionResource) -> Bool {
+            rule.matches(request, as: resource) && (name.map(rule.matchesName) ?? true)
         }
-        if rules.contains(where: { fits($0, request.resource) }) {
+        if rules.contains(where: { ruleMatches($0, request.resource) }) {
             return Self.kind(of: request.resource, request, schema)
         }
         guard matchesEquivalent, !rules.isEmpty else { return nil }
-        let others = schema.equivalents(of: request.resource)
+        let equivalentResources = schema.equivalents(of: request.resource)
         for rule in rules {
-            if let other = others.first(where: { fits(rule, $0) }) { return Self.kind(of: other, request, schema) }
+            if let other = equivalentResources.first(where: { ruleMatches(rule, $0) }) { return Self.kind(of: other, request, schema) }
         }
         return nil
     }
@@ -128,22 +129,22 @@ package struct MatchCriteria: Sendable {
     }
 
     /// Whether the labels of the object and its namespace match. Throws when the namespace does not exist.
-    func selects(_ subject: AdmissionSubject, _ reader: any ObjectReader) throws(StatusError) -> Bool {
-        let objects = try objects.get()
-        if !objects.isEverything {
-            let trees = [subject.object, subject.old].filter { !$0.isNull }
-            guard trees.contains(where: { objects.matches($0["metadata", "labels"]) }) else { return false }
+    func matchesSelectors(_ subject: AdmissionSubject, _ reader: any ObjectReader) throws(StatusError) -> Bool {
+        let objectSelector = try objectSelector.get()
+        if !objectSelector.isEverything {
+            let versions = [subject.object, subject.old].filter { !$0.isNull }
+            guard versions.contains(where: { objectSelector.matches($0["metadata", "labels"]) }) else { return false }
         }
-        let namespaces = try namespaces.get()
+        let namespaceSelector = try namespaceSelector.get()
         let isNamespace = subject.resource.resource == "namespaces"
-        if namespaces.isEverything || subject.namespace.isEmpty && !isNamespace { return true }
+        if namespaceSelector.isEverything || (subject.namespace.isEmpty && !isNamespace) { return true }
         if isNamespace && subject.subresource.isEmpty && [.create, .update].contains(subject.operation) {
-            return namespaces.matches(subject.object["metadata", "labels"])
+            return namespaceSelector.matches(subject.object["metadata", "labels"])
         }
         guard let namespace = reader.get(.namespaces, namespace: nil, name: subject.namespace) else {
             throw Status.notFound(.namespaces, subject.namespace)
         }
-        return namespaces.matches(namespace["metadata", "labels"])
+        return namespaceSelector.matches(namespace["metadata", "labels"])
     }
 }
 

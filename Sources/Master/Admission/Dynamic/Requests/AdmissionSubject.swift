@@ -47,11 +47,11 @@ package struct AdmissionSubject: Sendable {
 
     /// Builds the AdmissionRequest for the matched kind, without its objects and UID.
     func request(_ match: MatchedKind) -> JSON {
-        var request: JSON = ["kind": Self.tree(match.kind), "resource": Self.tree(match.resource)]
+        var request: JSON = ["kind": Self.json(match.kind), "resource": Self.json(match.resource)]
         func add(_ member: String, _ text: String) { if !text.isEmpty { request[member] = .string(text) } }
         add("subResource", subresource)
-        request["requestKind"] = Self.tree(kind)
-        request["requestResource"] = Self.tree(resource)
+        request["requestKind"] = Self.json(kind)
+        request["requestResource"] = Self.json(resource)
         add("requestSubResource", subresource)
         add("name", name)
         add("namespace", namespace)
@@ -84,11 +84,11 @@ package struct AdmissionSubject: Sendable {
         return info
     }
 
-    private static func tree(_ kind: GroupVersionKind) -> JSON {
+    private static func json(_ kind: GroupVersionKind) -> JSON {
         ["group": .string(kind.group), "version": .string(kind.version), "kind": .string(kind.kind)]
     }
 
-    private static func tree(_ resource: GroupVersionResource) -> JSON {
+    private static func json(_ resource: GroupVersionResource) -> JSON {
         [
             "group": .string(resource.group), "version": .string(resource.version),
             "resource": .string(resource.resource)
@@ -96,9 +96,10 @@ package struct AdmissionSubject: Sendable {
     }
 
     /// The 403 error with upstream's message.
-    func forbidden(_ why: String) -> StatusError {
-        let own = object.name.isEmpty ? object["metadata", "generateName"]?.string ?? "" : object.name
-        return Status.forbidden(resource, !name.isEmpty ? name : own.isEmpty ? "Unknown" : own, why)
+    func forbidden(_ reason: String) -> StatusError {
+        let objectName = object.name.isEmpty ? object["metadata", "generateName"]?.string ?? "" : object.name
+        let fallbackName = objectName.isEmpty ? "Unknown" : objectName
+        return Status.forbidden(resource, name.isEmpty ? fallbackName : name, reason)
     }
 }
 
@@ -106,11 +107,11 @@ package struct AdmissionSubject: Sendable {
 enum KindConversion {
     static func converted(_ object: JSON, to kind: GroupVersionKind, _ schema: SchemaTable) -> JSON {
         if object.isNull || (object.apiVersion == kind.apiVersion && object.kind == kind.kind) { return object }
-        var changed = StoredForm.kept(object)
-        changed["kind"] = .string(kind.kind)
-        changed["apiVersion"] = .string(kind.apiVersion)
-        if let custom = schema.resource(kind: kind)?.custom { return custom.converted(changed) }
-        return StoredForm.shown(changed, as: kind)
+        var result = StoredForm.kept(object)
+        result["kind"] = .string(kind.kind)
+        result["apiVersion"] = .string(kind.apiVersion)
+        if let custom = schema.resource(kind: kind)?.custom { return custom.converted(result) }
+        return StoredForm.shown(result, as: kind)
     }
 }
 
@@ -154,10 +155,10 @@ package struct AdmissionContext: Sendable {
     /// The Namespace of an object; nil for a Namespace itself and for objects without one.
     func namespace(of subject: AdmissionSubject) throws(StatusError) -> JSON? {
         if subject.namespace.isEmpty || subject.resource == .namespaces { return nil }
-        guard let found = reader.get(.namespaces, namespace: nil, name: subject.namespace) else {
+        guard let namespace = reader.get(.namespaces, namespace: nil, name: subject.namespace) else {
             throw Status.notFound(.namespaces, subject.namespace)
         }
-        return found
+        return namespace
     }
 }
 

@@ -1,5 +1,5 @@
 // The state that a write keeps across planning rounds: its timestamp, the uid of a new object, and webhook responses.
-// Planning is synchronous. When it needs a response that is missing, it records the call and throws `pause`.
+// Planning is synchronous. When it needs a response that is missing, it records the call and throws `responsePending`.
 // `ResourceStore.commit` then calls the webhook, stores the response and plans again. A retry after a conflict calls a
 // webhook again only if the webhook's input has changed.
 import API
@@ -13,23 +13,25 @@ package struct WebhookTarget: Sendable, Hashable {
     /// A value that differs for each revision of the webhook's configuration.
     package var identity: String
     package var name: String
+    /// The webhook's `clientConfig`: its URL or Service, and its CA bundle.
     package var place: WebhookPlace
     package var timeoutSeconds: Int
     /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
 
-    package init(_ tree: JSON, identity: String) {
+    package init(_ json: JSON, identity: String) {
         self.identity = identity
-        name = tree["name"]?.string ?? ""
-        place = WebhookPlace(tree["clientConfig"])
-        timeoutSeconds = min(30, max(1, Int(tree["timeoutSeconds"]?.int ?? 10)))
-        let versions = (tree["admissionReviewVersions"]?.elements ?? []).compactMap(\.string)
+        name = json["name"]?.string ?? ""
+        place = WebhookPlace(json["clientConfig"])
+        // Kubernetes allows 1 to 30 seconds; the default is 10.
+        timeoutSeconds = min(30, max(1, Int(json["timeoutSeconds"]?.int ?? 10)))
+        let versions = (json["admissionReviewVersions"]?.elements ?? []).compactMap(\.string)
         version = versions.first { $0 == "v1" || $0 == "v1beta1" }
     }
 }
 
 /// A webhook call. Equal calls share one response.
-package struct WebhookQuestion: Sendable, Hashable {
+package struct WebhookCall: Sendable, Hashable {
     package var webhook: WebhookTarget
     /// The AdmissionRequest without its uid.
     package var request: JSON
@@ -40,13 +42,14 @@ package struct WebhookQuestion: Sendable, Hashable {
     }
 }
 
-package enum WebhookAnswer: Sendable, Hashable {
+package enum WebhookCallResult: Sendable, Hashable {
     /// The AdmissionReview that the webhook returned, and the UID that was sent in the request.
     case review(JSON, uid: String)
     /// The reason why the call failed.
     case failure(String)
 }
 
+/// One write's exchange with webhooks: the calls that it waits for, and the results so far.
 package final class Consultation: Sendable {
     /// The maximum number of times that one write may pause for webhooks. Each mutating webhook takes one round, all
     /// validating ones together take one.
@@ -55,13 +58,14 @@ package final class Consultation: Sendable {
     private struct State {
         package var now: Double?
         package var uid: String?
-        var answers: [WebhookQuestion: WebhookAnswer] = [:]
-        var open: [WebhookQuestion] = []
+        var results: [WebhookCall: WebhookCallResult] = [:]
+        var pending: [WebhookCall] = []
         var rounds = 0
     }
     private let state = Mutex(State())
     /// The responses of authorization webhooks.
     package let access = AccessConsultation()
+    /// The timestamps of the stages of this write.
     package let times: WriteTimes
 
     package init() { times = RequestScope.times ?? WriteTimes() }
@@ -85,30 +89,32 @@ package final class Consultation: Sendable {
     }
 
     /// The webhook's stored response. If there is none yet, records the call and returns nil; the plan must then throw
-    /// `pause`.
-    package func answer(to question: WebhookQuestion) -> WebhookAnswer? {
+    /// `responsePending`.
+    package func answer(to call: WebhookCall) -> WebhookCallResult? {
         state.withLock { state in
-            if let known = state.answers[question] { return known }
-            if !state.open.contains(question) { state.open.append(question) }
+            if let result = state.results[call] { return result }
+            if !state.pending.contains(call) { state.pending.append(call) }
             return nil
         }
     }
 
     /// Removes and returns the webhook calls that the last round asked for.
-    package func takeOpen() -> [WebhookQuestion] {
+    package func takePendingCalls() -> [WebhookCall] {
         state.withLock { state in
-            defer { state.open = [] }
-            if !state.open.isEmpty { state.rounds += 1 }
-            return state.open
+            defer { state.pending = [] }
+            if !state.pending.isEmpty { state.rounds += 1 }
+            return state.pending
         }
     }
 
+    /// Whether the write has paused for webhooks more often than `roundsMax`.
     package var isExhausted: Bool { state.withLock { $0.rounds > Self.roundsMax } }
 
-    package func note(_ answers: [(question: WebhookQuestion, answer: WebhookAnswer)]) {
-        state.withLock { state in for one in answers { state.answers[one.question] = one.answer } }
+    /// Stores the results of calls, for the next planning round.
+    package func note(_ results: [(call: WebhookCall, result: WebhookCallResult)]) {
+        state.withLock { state in for entry in results { state.results[entry.call] = entry.result } }
     }
 
     /// An internal error that never reaches a client: the write is planned again with the response.
-    static let pause = Status.internalError("a webhook has not been asked yet")
+    static let responsePending = Status.internalError("a webhook has not been asked yet")
 }

@@ -18,47 +18,50 @@ package final class WebhookCaller: Sendable {
         self.metrics = metrics
     }
 
+    /// Makes the calls concurrently. Each ends after its own timeout or after `limit`, whichever is shorter. `view` is
+    /// used to resolve Services.
     package func ask(
-        _ questions: [WebhookQuestion], _ view: KVView, within limit: Duration
-    ) async -> [(question: WebhookQuestion, answer: WebhookAnswer)] {
-        let began = ContinuousClock.now
-        defer { RequestScope.times?.consulted(since: began) }
-        return await withTaskGroup(of: (question: WebhookQuestion, answer: WebhookAnswer).self) { group in
-            for question in questions {
-                group.addTask { [self] in (question, await ask(question, view, within: limit)) }
+        _ calls: [WebhookCall], _ view: KVView, within limit: Duration
+    ) async -> [(call: WebhookCall, result: WebhookCallResult)] {
+        let startedAt = ContinuousClock.now
+        defer { RequestScope.times?.consulted(since: startedAt) }
+        return await withTaskGroup(of: (call: WebhookCall, result: WebhookCallResult).self) { group in
+            for call in calls {
+                group.addTask { [self] in (call, await ask(call, view, within: limit)) }
             }
-            var answers: [(question: WebhookQuestion, answer: WebhookAnswer)] = []
-            for await answer in group { answers.append(answer) }
-            return answers
+            var results: [(call: WebhookCall, result: WebhookCallResult)] = []
+            for await result in group { results.append(result) }
+            return results
         }
     }
 
-    private func ask(_ question: WebhookQuestion, _ view: KVView, within limit: Duration) async -> WebhookAnswer {
-        let began = ContinuousClock.now
+    private func ask(_ call: WebhookCall, _ view: KVView, within limit: Duration) async -> WebhookCallResult {
+        let startedAt = ContinuousClock.now
         let uid = Identity.uid()
-        let answer: WebhookAnswer
-        do throws(WebhookFailure) { answer = .review(try await call(question, uid, view, limit), uid: uid) } catch {
-            answer = .failure(error.message)
+        let result: WebhookCallResult
+        do throws(WebhookFailure) { result = .review(try await post(call, uid, view, limit), uid: uid) } catch {
+            result = .failure(error.message)
         }
-        metrics.note(question, answer, seconds: (.now - began) / Duration.seconds(1))
-        return answer
+        metrics.record(call, result, seconds: (.now - startedAt) / Duration.seconds(1))
+        return result
     }
 
-    private func call(
-        _ question: WebhookQuestion, _ uid: String, _ view: KVView, _ limit: Duration
+    private func post(
+        _ call: WebhookCall, _ uid: String, _ view: KVView, _ limit: Duration
     ) async throws(WebhookFailure) -> JSON {
-        let milliseconds = min(Int64(question.webhook.timeoutSeconds) * 1000, Int64(limit / Duration.milliseconds(1)))
-        let url = try WebhookURL(question.webhook.place, timeoutSeconds: (milliseconds + 999) / 1000)
+        let milliseconds = min(Int64(call.webhook.timeoutSeconds) * 1000, Int64(limit / Duration.milliseconds(1)))
+        let secondsRoundedUp = (milliseconds + 999) / 1000
+        let url = try WebhookURL(call.webhook.place, timeoutSeconds: secondsRoundedUp)
         return try await client.post(
-            Self.body(question, uid), to: url, answerBytesMax: Self.answerBytesMax,
+            Self.body(call, uid), to: url, answerBytesMax: Self.answerBytesMax,
             timeout: .milliseconds(milliseconds), view)
     }
 
-    private static func body(_ question: WebhookQuestion, _ uid: String) -> ByteBuffer {
+    private static func body(_ call: WebhookCall, _ uid: String) -> ByteBuffer {
         var request: JSON = ["uid": .string(uid)]
-        for member in question.request.object ?? [:] { request[member.key] = member.value }
+        for member in call.request.object ?? [:] { request[member.key] = member.value }
         let review: JSON = [
-            "kind": "AdmissionReview", "apiVersion": .string("admission.k8s.io/\(question.webhook.version ?? "v1")"),
+            "kind": "AdmissionReview", "apiVersion": .string("admission.k8s.io/\(call.webhook.version ?? "v1")"),
             "request": request
         ]
         return ByteBuffer(bytes: review.serialized())

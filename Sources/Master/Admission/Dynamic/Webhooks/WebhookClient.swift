@@ -17,7 +17,7 @@ package final class WebhookClient: Sendable {
     private let http: HTTPClient
     private let services: any ServiceResolver
     private let proxy: OutboundProxy
-    private let authorities = TrustShelf()
+    private let tlsCache = TLSSettingsCache()
 
     /// `services` finds the servers of Services; `proxy` is for webhooks with a URL.
     package init(group: any EventLoopGroup, services: any ServiceResolver, proxy: OutboundProxy, logger: Logger) {
@@ -42,15 +42,15 @@ package final class WebhookClient: Sendable {
         request.http1Only = true
         request.responseBytesMax = answerBytesMax
         do throws(PKIError) {
-            request.tls = try authorities.tls(url.place.authorities, serverName: url.place.service?.host)
+            request.tls = try tlsCache.tls(url.place.authorities, serverName: url.place.service?.host)
         } catch {
             throw url.failure("unable to load root certificates: \(error)")
         }
         let response: HTTPClientResponse
         do throws(HTTPClientError) { response = try await http.send(request) } catch {
-            throw url.failure(Self.text(error, request.endpoint))
+            throw url.failure(Self.describe(error, request.endpoint))
         }
-        return try Self.tree(response)
+        return try Self.json(response)
     }
 
     private func endpoint(_ url: WebhookURL, _ view: KVView) throws(WebhookFailure) -> HTTPEndpoint {
@@ -64,38 +64,38 @@ package final class WebhookClient: Sendable {
     }
 
     /// Describes an error in the words of Go's HTTP client.
-    private static func text(_ error: HTTPClientError, _ endpoint: HTTPEndpoint) -> String {
+    private static func describe(_ error: HTTPClientError, _ endpoint: HTTPEndpoint) -> String {
         switch error {
         case .timeout: "context deadline exceeded"
         case .connect(_, errno: ECONNREFUSED) where endpoint.proxy == nil:
             "dial tcp \(endpoint.host):\(endpoint.port): connect: connection refused"
-        case .connect(let why, _): "dial tcp: \(why)"
-        case .tls(let why): "tls: \(why)"
+        case .connect(let reason, _): "dial tcp: \(reason)"
+        case .tls(let reason): "tls: \(reason)"
         case .closed: "EOF"
         default: error.description
         }
     }
 
-    private static func tree(_ response: HTTPClientResponse) throws(WebhookFailure) -> JSON {
+    private static func json(_ response: HTTPClientResponse) throws(WebhookFailure) -> JSON {
         let bytes = Array(response.body.readableBytesView)
-        guard (200..<300).contains(response.status) else { throw refusal(response.status, bytes) }
+        guard (200..<300).contains(response.status) else { throw statusFailure(response.status, bytes) }
         do throws(JSONError) { return try JSON.parse(bytes) } catch {
             throw WebhookFailure("couldn't get version/kind; json parse error: \(error.message)")
         }
     }
 
-    private static func refusal(_ status: Int, _ body: [UInt8]) -> WebhookFailure {
+    private static func statusFailure(_ status: Int, _ body: [UInt8]) -> WebhookFailure {
         do throws(JSONError) {
-            let tree = try JSON.parse(body)
-            if tree.kind == "Status", let message = tree["message"]?.string { return WebhookFailure(message) }
+            let json = try JSON.parse(body)
+            if json.kind == "Status", let message = json["message"]?.string { return WebhookFailure(message) }
         } catch {
             // The body is not a Status object, so derive the message from the HTTP status code.
-            return WebhookFailure(plain(status, body))
+            return WebhookFailure(genericMessage(status, body))
         }
-        return WebhookFailure(plain(status, body))
+        return WebhookFailure(genericMessage(status, body))
     }
 
-    private static func plain(_ status: Int, _ body: [UInt8]) -> String {
+    private static func genericMessage(_ status: Int, _ body: [UInt8]) -> String {
         switch status {
         case 400: "the server rejected our request for an unknown reason"
         case 401: "the server has asked for the client to provide credentials"
@@ -110,23 +110,23 @@ package final class WebhookClient: Sendable {
 }
 
 /// Caches TLS settings by CA bundle and server name. Calls share connections only if they use the same settings object.
-private final class TrustShelf: Sendable {
+private final class TLSSettingsCache: Sendable {
     private struct Key: Hashable {
         var authorities: String?
         var serverName: String?
     }
     private static let countMax = 200
-    private let kept = Mutex<[Key: ClientTLS]>([:])
+    private let cache = Mutex<[Key: ClientTLS]>([:])
 
     func tls(_ authorities: String?, serverName: String?) throws(PKIError) -> ClientTLS {
         let key = Key(authorities: authorities, serverName: serverName)
-        if let found = kept.withLock({ $0[key] }) { return found }
-        let made = try ClientTLS(trustRootsPEM: authorities, serverName: serverName, alpn: ["http/1.1"])
-        return kept.withLock { kept in
-            if let other = kept[key] { return other }
-            if kept.count >= Self.countMax { kept = [:] }
-            kept[key] = made
-            return made
+        if let cached = cache.withLock({ $0[key] }) { return cached }
+        let created = try ClientTLS(trustRootsPEM: authorities, serverName: serverName, alpn: ["http/1.1"])
+        return cache.withLock { cache in
+            if let other = cache[key] { return other }
+            if cache.count >= Self.countMax { cache = [:] }
+            cache[key] = created
+            return created
         }
     }
 }

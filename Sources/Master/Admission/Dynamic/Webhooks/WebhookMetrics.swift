@@ -16,10 +16,10 @@ package struct WebhookMetrics: Sendable {
             buckets: [0.005, 0.025, 0.1, 0.5, 1, 2.5, 10, 25])
     }
 
-    func note(_ question: WebhookQuestion, _ answer: WebhookAnswer, seconds: Double) {
+    func record(_ call: WebhookCall, _ result: WebhookCallResult, seconds: Double) {
         var isRejected = true
-        if case .review(let review, _) = answer { isRejected = review["response", "allowed"] != true }
-        let labels = [question.webhook.name, question.request["operation"]?.string ?? "", "\(isRejected)"]
+        if case .review(let review, _) = result { isRejected = review["response", "allowed"] != true }
+        let labels = [call.webhook.name, call.request["operation"]?.string ?? "", "\(isRejected)"]
         calls.add(1, labels)
         durations.observe(seconds, labels)
     }

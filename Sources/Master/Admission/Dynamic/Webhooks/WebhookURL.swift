@@ -33,5 +33,5 @@ package struct WebhookURL {
         text = "https://\(endpoint.authority)\(target)"
     }
 
-    func failure(_ why: String) -> WebhookFailure { WebhookFailure("Post \(Go.quote(text)): \(why)") }
+    func failure(_ reason: String) -> WebhookFailure { WebhookFailure("Post \(Go.quote(text)): \(reason)") }
 }

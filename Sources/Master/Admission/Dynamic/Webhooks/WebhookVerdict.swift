@@ -17,11 +17,12 @@ package struct WebhookVerdict: Sendable, Hashable {
     /// The Status that explains a denial.
     package var status: JSON?
 
+    /// Interprets the result of a call. `version` is the version of AdmissionReview that was sent.
     package static func read(
-        _ answer: WebhookAnswer, version: String, isMutating: Bool
+        _ answer: WebhookCallResult, version: String, isMutating: Bool
     ) -> Result<WebhookVerdict, WebhookFailure> {
         switch answer {
-        case .failure(let why): return .failure(WebhookFailure("failed to call webhook: \(why)"))
+        case .failure(let explanation): return .failure(WebhookFailure("failed to call webhook: \(explanation)"))
         case .review(let review, let uid):
             do throws(WebhookFailure) {
                 return .success(try verdict(review, uid, version: version, isMutating: isMutating))
@@ -31,8 +32,8 @@ package struct WebhookVerdict: Sendable, Hashable {
         }
     }
 
-    private static func invalid(_ why: String) -> WebhookFailure {
-        WebhookFailure("received invalid webhook response: \(why)")
+    private static func invalid(_ explanation: String) -> WebhookFailure {
+        WebhookFailure("received invalid webhook response: \(explanation)")
     }
 
     private static func verdict(
@@ -41,11 +42,11 @@ package struct WebhookVerdict: Sendable, Hashable {
         guard let response = review["response"], !response.isNull else { throw invalid("webhook response was absent") }
         guard case .object = response else { throw wrongType(response, "response", "AdmissionResponse") }
         if version == "v1" {
-            let given = try text(response, "uid")
-            if given != uid { throw invalid("expected response.uid=\(Go.quote(uid)), got \(Go.quote(given))") }
+            let responseUID = try text(response, "uid")
+            if responseUID != uid { throw invalid("expected response.uid=\(Go.quote(uid)), got \(Go.quote(responseUID))") }
             let kind = GroupVersionKind(apiVersion: review.apiVersion, kind: review.kind)
             let expected = GroupVersionKind("admission.k8s.io", "v1", "AdmissionReview")
-            if kind != expected { throw invalid("expected webhook response of \(shown(expected)), got \(shown(kind))") }
+            if kind != expected { throw invalid("expected webhook response of \(describe(expected)), got \(describe(kind))") }
         }
         var verdict = WebhookVerdict()
         if let allowed = response["allowed"], !allowed.isNull {
@@ -69,7 +70,7 @@ package struct WebhookVerdict: Sendable, Hashable {
         return verdict
     }
 
-    private static func shown(_ kind: GroupVersionKind) -> String { "\(kind.group)/\(kind.version), Kind=\(kind.kind)" }
+    private static func describe(_ kind: GroupVersionKind) -> String { "\(kind.group)/\(kind.version), Kind=\(kind.kind)" }
 
     private static func wrongType(_ value: JSON, _ field: String, _ type: String) -> WebhookFailure {
         WebhookFailure(
@@ -77,12 +78,13 @@ package struct WebhookVerdict: Sendable, Hashable {
                 + "AdmissionReview.\(field) of type \(type)")
     }
 
-    private static func text(_ tree: JSON, _ member: String) throws(WebhookFailure) -> String {
-        guard let value = tree[member], !value.isNull else { return "" }
+    private static func text(_ json: JSON, _ member: String) throws(WebhookFailure) -> String {
+        guard let value = json[member], !value.isNull else { return "" }
         guard let text = value.string else { throw wrongType(value, "response.\(member)", "string") }
         return text
     }
 
+    /// The decoded bytes of the response's patch; nil if it has none or the webhook is a validating one.
     private static func patch(
         _ response: JSON, version: String, isMutating: Bool
     ) throws(WebhookFailure) -> [UInt8]? {
@@ -124,14 +126,16 @@ package struct WebhookVerdict: Sendable, Hashable {
 
     /// The error for a client whose request the webhook denied.
     package func refusal(by webhook: String) -> StatusError {
-        let given = status ?? [:]
+        let denial = status ?? [:]
         let denied = "admission webhook \(Go.quote(webhook)) denied the request"
-        let (message, reason) = (given["message"]?.string ?? "", given["reason"]?.string ?? "")
-        let why = message.isEmpty ? reason : message
-        let code = given["code"]?.int ?? 0
+        let (message, reason) = (denial["message"]?.string ?? "", denial["reason"]?.string ?? "")
+        let explanation = message.isEmpty ? reason : message
+        let code = denial["code"]?.int ?? 0
+        // A denial must carry an HTTP error code, whatever the webhook sent.
+        let errorCode = code < 400 ? 400 : (code > 599 ? 500 : Int(code))
         return Status.failure(
-            reason, why.isEmpty ? "\(denied) without explanation" : "\(denied): \(why)",
-            details: given["details"].flatMap { $0.object == nil ? nil : $0 },
-            code: code < 400 ? 400 : code > 599 ? 500 : Int(code))
+            reason, explanation.isEmpty ? "\(denied) without explanation" : "\(denied): \(explanation)",
+            details: denial["details"].flatMap { $0.object == nil ? nil : $0 },
+            code: errorCode)
     }
 }

@@ -2,8 +2,8 @@
 import API
 import Objects
 
-enum AccessReviewText {
-    private static let selecting: Set<String> = ["list", "watch", "deletecollection"]
+enum AccessReviewEncoding {
+    private static let verbsWithSelectors: Set<String> = ["list", "watch", "deletecollection"]
 
     /// The `spec` of the review. Empty string fields are included, because match conditions read them.
     static func specification(_ request: RequestAttributes) -> JSON {
@@ -25,9 +25,9 @@ enum AccessReviewText {
             "version": .string(request.version), "resource": .string(request.resource),
             "subresource": .string(request.subresource), "name": .string(request.name)
         ]
-        if selecting.contains(request.verb) {
-            resource["fieldSelector"] = fields(request.fieldSelector)
-            resource["labelSelector"] = labels(request.labelSelector)
+        if verbsWithSelectors.contains(request.verb) {
+            resource["fieldSelector"] = fieldSelectorJSON(request.fieldSelector)
+            resource["labelSelector"] = labelSelectorJSON(request.labelSelector)
         }
         spec["resourceAttributes"] = resource
         return spec
@@ -47,26 +47,26 @@ enum AccessReviewText {
     }
 
     /// The size of the client-controlled fields.
-    static func chosenBytes(_ specification: JSON) -> Int {
+    static func clientControlledBytes(_ specification: JSON) -> Int {
         let members = specification["resourceAttributes"] ?? specification["nonResourceAttributes"]
         return members?.serialized().count ?? 0
     }
 
     /// The requirements of a field selector. Returns nil if the selector is empty or does not parse; in that case the
     /// list request rejects it too.
-    private static func fields(_ text: String) -> JSON? {
+    private static func fieldSelectorJSON(_ text: String) -> JSON? {
         guard !text.isEmpty else { return nil }
         do {
             let requirements = try FieldSelector(text, for: nil).requirements
-            return selector(requirements.map { ($0.field, $0.isEqual ? "In" : "NotIn", [$0.value]) })
+            return selectorJSON(requirements.map { ($0.field, $0.isEqual ? "In" : "NotIn", [$0.value]) })
         } catch { return nil }
     }
 
-    private static func labels(_ text: String) -> JSON? {
+    private static func labelSelectorJSON(_ text: String) -> JSON? {
         guard !text.isEmpty else { return nil }
         do {
             let requirements = try LabelSelector(text).requirements
-            return selector(
+            return selectorJSON(
                 requirements.compactMap { requirement in
                     let name: String? =
                         switch requirement.op {
@@ -81,14 +81,14 @@ enum AccessReviewText {
         } catch { return nil }
     }
 
-    private static func selector(_ requirements: [(key: String, name: String, values: [String])]) -> JSON? {
+    private static func selectorJSON(_ requirements: [(key: String, name: String, values: [String])]) -> JSON? {
         if requirements.isEmpty { return nil }
         return [
             "requirements": .array(
                 requirements.map { requirement in
-                    var tree: JSON = ["key": .string(requirement.key), "operator": .string(requirement.name)]
-                    if !requirement.values.isEmpty { tree["values"] = .array(requirement.values.map { .string($0) }) }
-                    return tree
+                    var json: JSON = ["key": .string(requirement.key), "operator": .string(requirement.name)]
+                    if !requirement.values.isEmpty { json["values"] = .array(requirement.values.map { .string($0) }) }
+                    return json
                 })
         ]
     }
