@@ -13,7 +13,7 @@ package final class ControllerGroup: Sendable {
     /// The controllers' caches. Other tasks of the leading master read them too.
     package let caches: Caches
     private let collector: GarbageCollector
-    private let loops: Controllers
+    private let controllers: Controllers
     private let options: ControllerOptions
     private let recorder: EventRecorder
     private let term = Mutex(Term())
@@ -22,18 +22,18 @@ package final class ControllerGroup: Sendable {
     package init(client: any ObjectClient, options: ControllerOptions) {
         caches = Caches(client)
         collector = GarbageCollector(client, options.served)
-        loops = Controllers(caches, collector, options)
+        controllers = Controllers(caches, collector, options)
         recorder = EventRecorder(component: "controllermanager", now: options.now)
         self.options = options
     }
 
     /// The statistics of each controller's work queue on this master.
-    package var queues: [(name: String, queue: QueueFigures)] { loops.figures }
+    package var queues: [(name: String, queue: WorkQueueStatistics)] { controllers.statistics }
 
     /// Begins to fill the caches.
     package func start() {
         caches.start()
-        loops.connect()
+        controllers.registerHandlers()
     }
 
     /// Stops everything; the group cannot be started again.
@@ -65,7 +65,7 @@ package final class ControllerGroup: Sendable {
             term.task?.cancel()
             term.task = nil
             term.number += 1
-            loops.deactivate()
+            controllers.deactivate()
         }
     }
 
@@ -73,13 +73,13 @@ package final class ControllerGroup: Sendable {
         await leader.client.bringUpToDate(caches.copies)
         let isCurrent = term.withLock { term in
             guard term.number == number else { return false }
-            loops.activate(leader)
+            controllers.activate(leader)
             return true
         }
         guard isCurrent else { return }
         await withTaskGroup(of: Void.self) { group in
             for lease in leases { group.addTask { await lease.run(leader.client) } }
-            group.addTask { await self.loops.collect(leader) { self.term.withLock { $0.number == number } } }
+            group.addTask { await self.controllers.activateGarbageCollector(leader) { self.term.withLock { $0.number == number } } }
             await group.waitForAll()
         }
     }

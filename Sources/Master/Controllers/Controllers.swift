@@ -15,35 +15,35 @@ final class Controllers: Sendable {
     private let areas: [any ControllerArea]
     private let loops: [Loop]
     private let collector: GarbageCollector
-    private let garbage: Loop
+    private let garbageLoop: Loop
 
     init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
         self.collector = collector
         let setup = ControllerSetup(caches, collector, options)
         areas = Self.areas.map { $0.init(setup) }
         loops = setup.loops
-        garbage = Loop("garbage-collector-controller", setup, width: 16, seed: { collector.keys }) {
-            await collector.work($0, $1)
+        garbageLoop = Loop("garbage-collector-controller", setup, width: 16, seed: { collector.keys }) {
+            await collector.reconcile($0, $1)
         }
     }
 
     /// The statistics of each work queue, with the name of its controller.
-    var figures: [(name: String, queue: QueueFigures)] { (loops + [garbage]).map { ($0.name, $0.figures) } }
+    var statistics: [(name: String, queue: WorkQueueStatistics)] { (loops + [garbageLoop]).map { ($0.name, $0.statistics) } }
 
     /// Registers the cache handlers that enqueue keys when objects change.
-    func connect() {
-        for area in areas { area.connect() }
-        collector.start { [garbage] in garbage.enqueue($0) }
+    func registerHandlers() {
+        for area in areas { area.registerHandlers() }
+        collector.start { [garbageLoop] in garbageLoop.enqueue($0) }
     }
 
     func activate(_ leader: ActingLeader) { for loop in loops { loop.activate(leader) } }
 
-    func deactivate() { for loop in loops + [garbage] { loop.deactivate() } }
+    func deactivate() { for loop in loops + [garbageLoop] { loop.deactivate() } }
 
     /// The garbage collector starts once its graph holds every object, which may take longer than filling the other
     /// caches.
-    func collect(_ leader: ActingLeader, _ isCurrent: @Sendable () -> Bool) async {
+    func activateGarbageCollector(_ leader: ActingLeader, _ isCurrent: @Sendable () -> Bool) async {
         await collector.waitForSync()
-        if isCurrent() { garbage.activate(leader) }
+        if isCurrent() { garbageLoop.activate(leader) }
     }
 }

@@ -5,8 +5,8 @@
 import API
 
 struct CloudLoop: ControllerArea {
-    private static let everything = "all"
-    private static let roundMilliseconds: Int64 = 10_000
+    private static let queueKey = "all"
+    private static let periodMilliseconds: Int64 = 10_000
     private let caches: Caches
     /// The control loop; nil if no cloud provider is configured.
     private let loop: Loop?
@@ -14,32 +14,32 @@ struct CloudLoop: ControllerArea {
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        let given = Shared<[String: [String]]>([:])
+        let assigned = Locked<[String: [String]]>([:])
         loop = setup.options.cloud.map { provider in
             Loop(
                 "service-controller", setup, width: 1,
                 seed: {
-                    given.withLock { $0 = [:] }
-                    return [Self.everything]
+                    assigned.withLock { $0 = [:] }
+                    return [Self.queueKey]
                 }
             ) { _, leader in
-                var performed = await CloudRound(provider: provider, caches: caches, leader: leader).run(given)
+                var result = await CloudRound(provider: provider, caches: caches, leader: leader).run(assigned)
                 // A conflict needs no retry, because the next round sees the changed object.
-                performed.failures.removeAll { $0.error.isConflict }
-                performed.again = Self.roundMilliseconds
-                return performed
+                result.failures.removeAll { $0.error.isConflict }
+                result.requeueAfter = Self.periodMilliseconds
+                return result
             }
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         guard let loop else { return }
         caches.services.onChange { _, old, new in
-            if [old, new].contains(where: { $0.map(CloudPlan.concerns) == true }) { loop.enqueue(Self.everything) }
+            if [old, new].contains(where: { $0.map(CloudPlan.mayHaveLoadBalancer) == true }) { loop.enqueue(Self.queueKey) }
         }
         caches.nodes.onChange { _, old, new in
             if let old, let new, CloudPlan.isSame(old, new) { return }
-            loop.enqueue(Self.everything)
+            loop.enqueue(Self.queueKey)
         }
     }
 }
@@ -50,30 +50,30 @@ private struct CloudRound {
     let caches: Caches
     let leader: ActingLeader
 
-    /// `given` holds, by Service key, the addresses that this leader has assigned. The cache of Services may not show
-    /// them yet.
-    func run(_ given: Shared<[String: [String]]>) async -> Performed {
-        var all = Performed()
+    /// `assigned` holds, by Service key, the addresses that this leader has assigned. The cache of Services may not
+    /// show them yet.
+    func run(_ assigned: Locked<[String: [String]]>) async -> ReconcileResult {
+        var total = ReconcileResult()
         let nodes = caches.nodes.all
-        for node in nodes { all.merge(await follow(node)) }
-        let services = caches.services.all.filter(CloudPlan.concerns)
+        for node in nodes { total.merge(await syncNode(node)) }
+        let services = caches.services.all.filter(CloudPlan.mayHaveLoadBalancer)
         let seen = Dictionary(services.map { ($0.key, CloudPlan.addresses(of: $0)) }, uniquingKeysWith: { $1 })
-        var taken = CloudPlan.taken(seen: seen, given: given.withLock { $0 })
-        for service in services { all.merge(await balance(service, nodes.map(\.name), &taken)) }
-        given.withLock { $0 = taken }
+        var taken = CloudPlan.taken(seen: seen, given: assigned.withLock { $0 })
+        for service in services { total.merge(await syncLoadBalancer(service, nodes.map(\.name), &taken)) }
+        assigned.withLock { $0 = taken }
         let routes = nodes.flatMap { node in node.podCIDRs.map { CloudRoute(node: node.name, range: $0) } }
         // A provider that does not answer is asked again in the next round.
         do throws(CloudError) {
             _ = try await provider.ensureRoutes(routes)
         } catch {
             // One call covers all routes, so one node gets the event.
-            guard let node = nodes.min(by: { $0.name < $1.name }) else { return all }
-            all.merge(await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)"))
+            guard let node = nodes.min(by: { $0.name < $1.name }) else { return total }
+            total.merge(await warn(node, "FailedToCreateRoute", "Could not create the routes of the nodes: \(error)"))
         }
-        return all
+        return total
     }
 
-    private func follow(_ node: NodeView) async -> Performed {
+    private func syncNode(_ node: NodeView) async -> ReconcileResult {
         do throws(CloudError) {
             let answer = try await provider.instance(node: node.name, providerID: node.providerID)
             return await leader.perform(CloudPlan.node(node, answer))
@@ -83,21 +83,21 @@ private struct CloudRound {
         }
     }
 
-    private func warn(_ node: NodeView, _ reason: String, _ message: String) async -> Performed {
+    private func warn(_ node: NodeView, _ reason: String, _ message: String) async -> ReconcileResult {
         await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
-    private func balance(_ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]) async -> Performed {
+    private func syncLoadBalancer(_ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]) async -> ReconcileResult {
         do throws(CloudError) {
-            if CloudPlan.wantsBalancer(service) {
+            if CloudPlan.needsLoadBalancer(service) {
                 guard let addresses = try await provider.ensureLoadBalancer(service, nodes: nodes, taken: taken) else {
-                    return Performed()
+                    return ReconcileResult()
                 }
                 taken[service.key] = addresses
                 return await leader.perform(
                     CloudPlan.assign(service, addresses, areAnnounced: provider.isAnnouncedByWorkers))
             }
-            guard service.finalizers.contains(CloudPlan.finalizer) else { return Performed() }
+            guard service.finalizers.contains(CloudPlan.finalizer) else { return ReconcileResult() }
             _ = await leader.perform([.event(service, "DeletingLoadBalancer", "Deleting load balancer")])
             try await provider.deleteLoadBalancer(namespace: service.namespace, name: service.name, uid: service.uid)
             taken[service.key] = nil

@@ -4,21 +4,21 @@
 import API
 
 package enum CloudPlan {
-    static let uninitialized = "node.cloudprovider.kubernetes.io/uninitialized"
-    static let shutdown = "node.cloudprovider.kubernetes.io/shutdown"
+    static let uninitializedTaint = "node.cloudprovider.kubernetes.io/uninitialized"
+    static let shutdownTaint = "node.cloudprovider.kubernetes.io/shutdown"
     /// The finalizer that keeps a Service until its load balancer has been deleted.
     static let finalizer = "service.kubernetes.io/load-balancer-cleanup"
 
-    package static func node(_ node: NodeView, _ answer: CloudAnswer) -> [Change] {
+    package static func node(_ node: NodeView, _ answer: InstanceLookup) -> [Change] {
         switch answer {
-        case .notMine: return []
-        case .gone: return node.ready == "True" ? [] : removal(node)
-        case .found(let instance): return [specification(node, instance), addresses(node, instance)].compactMap { $0 }
+        case .notManaged: return []
+        case .gone: return node.ready == "True" ? [] : deleteNode(node)
+        case .found(let instance): return [nodePatch(node, instance), addressPatch(node, instance)].compactMap { $0 }
         }
     }
 
     /// Deletes the Node, but only in the observed version, so that a node that has posted a new status is kept.
-    private static func removal(_ node: NodeView) -> [Change] {
+    private static func deleteNode(_ node: NodeView) -> [Change] {
         let text = "Deleting node \(node.name) because it does not exist in the cloud provider"
         return [
             .delete(.nodes, node.target, DeleteOptions(uid: node.uid, resourceVersion: node.resourceVersion)),
@@ -26,21 +26,21 @@ package enum CloudPlan {
         ]
     }
 
-    private static func specification(_ node: NodeView, _ instance: CloudInstance) -> Change? {
+    private static func nodePatch(_ node: NodeView, _ instance: CloudInstance) -> Change? {
         var labels: JSON = [:]
         for (key, value) in [
             ("node.kubernetes.io/instance-type", instance.instanceType), ("topology.kubernetes.io/zone", instance.zone),
             ("topology.kubernetes.io/region", instance.region)
         ] where !value.isEmpty && node.labels[key] != value { labels[key] = .string(value) }
         var taints = node.taints.filter {
-            $0.taint.key != uninitialized && ($0.taint.key != shutdown || instance.isShutDown)
+            $0.taint.key != uninitializedTaint && ($0.taint.key != shutdownTaint || instance.isShutDown)
         }
-        if instance.isShutDown && !taints.contains(where: { $0.taint.key == shutdown }) {
-            taints.append(TimedTaint(Taint(key: shutdown, effect: "NoSchedule")))
+        if instance.isShutDown && !taints.contains(where: { $0.taint.key == shutdownTaint }) {
+            taints.append(TimedTaint(Taint(key: shutdownTaint, effect: "NoSchedule")))
         }
         var patch: JSON = [:]
         if labels.object?.isEmpty == false { patch["metadata", "labels"] = labels }
-        if taints != node.taints { patch["spec", "taints"] = taints.isEmpty ? .null : .array(taints.map(\.tree)) }
+        if taints != node.taints { patch["spec", "taints"] = taints.isEmpty ? .null : .array(taints.map(\.json)) }
         if node.providerID.isEmpty && !instance.providerID.isEmpty {
             patch["spec", "providerID"] = .string(instance.providerID)
         }
@@ -49,9 +49,9 @@ package enum CloudPlan {
         return .patch(.nodes, node.target, .merge, patch)
     }
 
-    private static func addresses(_ node: NodeView, _ instance: CloudInstance) -> Change? {
-        guard !instance.addresses.isEmpty, node.reported != instance.addresses else { return nil }
-        let wanted = JSON.array(instance.addresses.map(\.tree))
+    private static func addressPatch(_ node: NodeView, _ instance: CloudInstance) -> Change? {
+        guard !instance.addresses.isEmpty, node.statusAddresses != instance.addresses else { return nil }
+        let wanted = JSON.array(instance.addresses.map(\.json))
         return .patch(.nodes, node.target, subresource: "status", .strategic, ["status": ["addresses": wanted]])
     }
 
@@ -62,12 +62,12 @@ package enum CloudPlan {
     }
 
     /// Whether a Service is of type LoadBalancer, or has a finalizer and so may still have a load balancer to delete.
-    @Sendable static func concerns(_ service: JSON) -> Bool {
+    @Sendable static func mayHaveLoadBalancer(_ service: JSON) -> Bool {
         service["spec", "type"]?.string == "LoadBalancer" || !service.finalizers.isEmpty
     }
 
     /// Whether a Service needs a load balancer from this provider.
-    static func wantsBalancer(_ service: JSON) -> Bool {
+    static func needsLoadBalancer(_ service: JSON) -> Bool {
         service["spec", "type"]?.string == "LoadBalancer" && !service.isBeingDeleted
             && (service["spec", "loadBalancerClass"]?.string ?? "").isEmpty
     }
@@ -94,11 +94,11 @@ package enum CloudPlan {
         if areAnnounced {
             assigned["metadata", "annotations", AnnouncedAddress.annotation] = .string(AnnouncedAddress.text(addresses))
         }
-        let claim: [Change] = assigned == service ? [] : [.update(.services, assigned)]
-        guard Self.addresses(of: service) != addresses else { return claim }
+        let metadataUpdate: [Change] = assigned == service ? [] : [.update(.services, assigned)]
+        guard Self.addresses(of: service) != addresses else { return metadataUpdate }
         let ingress: [JSON] = addresses.map { ["ip": .string($0), "ipMode": "VIP"] }
         assigned["status", "loadBalancer"] = ingress.isEmpty ? [:] : ["ingress": .array(ingress)]
-        return claim + [
+        return metadataUpdate + [
             .event(service, "EnsuringLoadBalancer", "Ensuring load balancer"),
             .updateStatus(.services, assigned),
             .event(service, "EnsuredLoadBalancer", "Ensured load balancer")

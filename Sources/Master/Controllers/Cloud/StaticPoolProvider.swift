@@ -13,9 +13,9 @@ package struct StaticPoolProvider: CloudProvider {
     package var isAnnouncedByWorkers: Bool { true }
 
     /// Each text is an address, a range `a-b` or a CIDR. Returns nil if any text is invalid.
-    package init?(pool texts: [String]) {
+    package init?(pool entries: [String]) {
         var pool: [IPFamily: [String]] = [:]
-        for text in texts {
+        for text in entries {
             guard let addresses = Self.expand(text) else { return nil }
             guard let family = addresses.first?.family else { continue }
             let room = Self.addressesMax - (pool[family]?.count ?? 0)
@@ -26,9 +26,9 @@ package struct StaticPoolProvider: CloudProvider {
 
     /// Lists the addresses of one pool entry, at most `addressesMax`. Returns nil if the entry is invalid.
     private static func expand(_ text: String) -> [IPAddress]? {
-        let ends = text.split(separator: "-", omittingEmptySubsequences: false).map { IPAddress(String($0)) }
-        if ends.count == 2 {
-            guard let first = ends[0], let last = ends[1], first.family == last.family, first <= last else {
+        let bounds = text.split(separator: "-", omittingEmptySubsequences: false).map { IPAddress(String($0)) }
+        if bounds.count == 2 {
+            guard let first = bounds[0], let last = bounds[1], first.family == last.family, first <= last else {
                 return nil
             }
             let count = min(last.number - first.number, UInt128(addressesMax - 1)) + 1
@@ -41,9 +41,9 @@ package struct StaticPoolProvider: CloudProvider {
     }
 
     /// An instance exists as long as its Node does. Nodes of another provider are ignored.
-    package func instance(node: String, providerID: String) async throws(CloudError) -> CloudAnswer {
-        let own = "static://\(node)"
-        return providerID.isEmpty || providerID == own ? .found(CloudInstance(providerID: own)) : .notMine
+    package func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup {
+        let staticID = "static://\(node)"
+        return providerID.isEmpty || providerID == staticID ? .found(CloudInstance(providerID: staticID)) : .notManaged
     }
 
     package func ensureLoadBalancer(
@@ -52,39 +52,39 @@ package struct StaticPoolProvider: CloudProvider {
         async throws(CloudError) -> [String]?
     {
         let key = "\(service.namespace)/\(service.name)"
-        let others = Set(taken.filter { $0.key != key }.values.flatMap { $0 })
+        let usedByOthers = Set(taken.filter { $0.key != key }.values.flatMap { $0 })
         let text = service["spec", "loadBalancerIP"]?.string ?? ""
         let requested = IPAddress(text)?.description ?? text
         let families = (service["spec", "ipFamilies"]?.elements ?? []).compactMap {
             IPFamily(rawValue: $0.string ?? "")
         }
-        let served = (families.isEmpty ? [.v4] : families).filter { pool[$0]?.isEmpty == false }
+        let poolFamilies = (families.isEmpty ? [.v4] : families).filter { pool[$0]?.isEmpty == false }
         if !requested.isEmpty {
             guard let family = IPAddress(requested)?.family, pool[family]?.contains(requested) == true else {
                 throw CloudError("address \(requested) is not in the pool")
             }
-            guard served.contains(family) else { throw CloudError("the Service has no \(family.rawValue) address") }
+            guard poolFamilies.contains(family) else { throw CloudError("the Service has no \(family.rawValue) address") }
         }
-        guard !served.isEmpty else { throw CloudError("no free address in the pool") }
+        guard !poolFamilies.isEmpty else { throw CloudError("no free address in the pool") }
         var addresses: [String] = []
-        for family in served {
-            addresses.append(try choose(family, requested: requested, kept: taken[key] ?? [], others))
+        for family in poolFamilies {
+            addresses.append(try chooseAddress(family, requested: requested, currentAddresses: taken[key] ?? [], usedByOthers))
         }
         return addresses
     }
 
     /// Chooses the Service's address in one family: its `loadBalancerIP`, else its current address, else the first free
     /// address.
-    private func choose(
-        _ family: IPFamily, requested: String, kept: [String], _ others: Set<String>
+    private func chooseAddress(
+        _ family: IPFamily, requested: String, currentAddresses: [String], _ usedByOthers: Set<String>
     ) throws(CloudError) -> String {
         let pool = pool[family] ?? []
         if IPAddress(requested)?.family == family {
-            guard !others.contains(requested) else { throw CloudError("address \(requested) is taken") }
+            guard !usedByOthers.contains(requested) else { throw CloudError("address \(requested) is taken") }
             return requested
         }
-        if let old = kept.first(where: { pool.contains($0) && !others.contains($0) }) { return old }
-        guard let free = pool.first(where: { !others.contains($0) }) else {
+        if let old = currentAddresses.first(where: { pool.contains($0) && !usedByOthers.contains($0) }) { return old }
+        guard let free = pool.first(where: { !usedByOthers.contains($0) }) else {
             throw CloudError("no free address in the pool")
         }
         return free

@@ -4,26 +4,26 @@
 import API
 
 struct DefinitionLoops: ControllerArea {
-    private static let cleanup = "customresourcecleanup.apiextensions.k8s.io"
+    private static let cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io"
     private let caches: Caches
-    private let names: Loop
-    private let removal: Loop
+    private let namingLoop: Loop
+    private let finalizerLoop: Loop
 
     init(_ setup: ControllerSetup) {
         caches = setup.caches
-        names = Self.names(setup)
-        removal = Self.removal(setup)
+        namingLoop = Self.namingLoop(setup)
+        finalizerLoop = Self.finalizerLoop(setup)
     }
 
-    func connect() {
-        caches.definitions.onChange { [names, removal] key, old, new in
-            if let group = (new ?? old)?.group { names.enqueue(group) }
-            if new?.isBeingDeleted == true { removal.enqueue(key) }
+    func registerHandlers() {
+        caches.definitions.onChange { [namingLoop, finalizerLoop] key, old, new in
+            if let group = (new ?? old)?.group { namingLoop.enqueue(group) }
+            if new?.isBeingDeleted == true { finalizerLoop.enqueue(key) }
         }
     }
 
     /// Creates the naming controller. Its queue keys are API groups, because names must be unique within a group.
-    private static func names(_ setup: ControllerSetup) -> Loop {
+    private static func namingLoop(_ setup: ControllerSetup) -> Loop {
         let (caches, canTrust) = (setup.caches, setup.options.canTrust)
         return Loop(
             "crd-naming-controller", setup, width: 4, seed: { Set(caches.definitions.all.map(\.group)).sorted() }
@@ -34,56 +34,57 @@ struct DefinitionLoops: ControllerArea {
         }
     }
 
-    private static func removal(_ setup: ControllerSetup) -> Loop {
+    private static func finalizerLoop(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("crd-finalizer", setup, seed: { caches.definitions.keys }) { key, leader in
             guard let definition = caches.definitions.get(key), definition.isBeingDeleted,
-                definition.finalizers.contains(cleanup)
-            else { return Performed() }
-            return await remove(definition, leader)
+                definition.finalizers.contains(cleanupFinalizer)
+            else { return ReconcileResult() }
+            return await finalize(definition, leader)
         }
     }
 
-    private static func remove(_ definition: DefinitionView, _ leader: ActingLeader) async -> Performed {
-        var ended = ("NeverEstablished", "resource was never established")
-        if definition.holds("Established") {
+    /// Deletes the objects of a terminating CRD, and removes the cleanup finalizer once none is left.
+    private static func finalize(_ definition: DefinitionView, _ leader: ActingLeader) async -> ReconcileResult {
+        var completion = (reason: "NeverEstablished", message: "resource was never established")
+        if definition.isConditionTrue("Established") {
             do throws(StatusError) {
-                let left = try await removeObjects(definition, leader)
-                if left > 0 { return await report(definition, left, leader) }
+                let remainingCount = try await removeObjects(definition, leader)
+                if remainingCount > 0 { return await reportRemainingObjects(definition, leader) }
             } catch {
-                return Performed(again: 500)
+                return ReconcileResult(requeueAfter: 500)
             }
-            ended = ("InstanceDeletionCompleted", "removed all instances")
+            completion = ("InstanceDeletionCompleted", "removed all instances")
         }
-        let left = definition.finalizers.filter { $0 != cleanup }.map { JSON.string($0) }
-        if left.isEmpty {
+        let otherFinalizers = definition.finalizers.filter { $0 != cleanupFinalizer }.map { JSON.string($0) }
+        if otherFinalizers.isEmpty {
             return await leader.perform([definition.patch(["metadata": ["finalizers": nil]], subresource: nil)])
         }
         // Another finalizer keeps the definition. The condition reports that all objects are gone.
-        if definition.holds("Terminating") {
+        if definition.isConditionTrue("Terminating") {
             var conditions = definition.conditions
-            Conditions.set(&conditions, Conditions.make("Terminating", "False", ended.0, ended.1, now: leader.now()))
+            Conditions.set(&conditions, Conditions.make("Terminating", "False", completion.reason, completion.message, now: leader.now()))
             return await leader.perform([
                 definition.patch(["status": ["conditions": .array(conditions)]], subresource: "status")
             ])
         }
-        return await leader.perform([definition.patch(["metadata": ["finalizers": .array(left)]], subresource: nil)])
+        return await leader.perform([definition.patch(["metadata": ["finalizers": .array(otherFinalizers)]], subresource: nil)])
     }
 
     /// Sets the `Terminating` condition while objects of the CRD remain, and checks again soon.
-    private static func report(_ definition: DefinitionView, _ left: Int, _ leader: ActingLeader) async -> Performed {
+    private static func reportRemainingObjects(_ definition: DefinitionView,  _ leader: ActingLeader) async -> ReconcileResult {
         var conditions = definition.conditions
         let text = "CustomResource deletion is in progress"
         Conditions.set(
             &conditions, Conditions.make("Terminating", "True", "InstanceDeletionInProgress", text, now: leader.now()))
-        var performed = Performed()
+        var result = ReconcileResult()
         if conditions != definition.conditions {
-            performed = await leader.perform([
+            result = await leader.perform([
                 definition.patch(["status": ["conditions": .array(conditions)]], subresource: "status")
             ])
         }
-        performed.again = 250
-        return performed
+        result.requeueAfter = 250
+        return result
     }
 
     /// Deletes every object of the kind. Returns how many are left. No new ones are created: the API refuses them while
@@ -93,13 +94,13 @@ struct DefinitionLoops: ControllerArea {
     ) async throws(StatusError) -> Int {
         let resource = GroupVersionResource(definition.group, definition.storageVersion, definition.accepted.plural)
         do throws(StatusError) {
-            let found = try await leader.client.list(resource, namespace: nil, ListOptions()).items
-            let waiting = found.filter { !$0.isBeingDeleted }
-            for namespace in Set(waiting.map(\.namespace)).sorted() {
+            let objects = try await leader.client.list(resource, namespace: nil, ListOptions()).items
+            let notYetDeleted = objects.filter { !$0.isBeingDeleted }
+            for namespace in Set(notYetDeleted.map(\.namespace)).sorted() {
                 try await leader.client.deleteCollection(
                     resource, namespace: namespace.isEmpty ? nil : namespace, ListOptions(), DeleteOptions())
             }
-            if waiting.isEmpty { return found.count }
+            if notYetDeleted.isEmpty { return objects.count }
             return try await leader.client.list(resource, namespace: nil, ListOptions()).items.count
         } catch {
             // The resource is not served, because a built-in resource has the same name. The CRD then has no objects.

@@ -17,7 +17,7 @@ package enum DefinitionNamesPlan {
             let decision = Decision(definition, others)
             accepted[definition.target.uid] = decision.names
             var conditions = definition.conditions
-            let isTrusted = definition.converter.map(canTrust) ?? true
+            let isTrusted = definition.conversionWebhook.map(canTrust) ?? true
             for condition in decision.conditions(definition, isTrusted: isTrusted, now: now) {
                 Conditions.set(&conditions, condition)
             }
@@ -38,29 +38,29 @@ package enum DefinitionNamesPlan {
             let wanted = definition.wanted
             let resources = Set(others.flatMap { [$0.plural, $0.singular] + $0.shortNames })
             let kinds = Set(others.flatMap { [$0.kind, $0.listKind] })
-            take(wanted.plural, \.plural, resources, "PluralConflict")
-            take(wanted.singular, \.singular, resources, "SingularConflict")
+            acceptIfFree(wanted.plural, \.plural, resources, "PluralConflict")
+            acceptIfFree(wanted.singular, \.singular, resources, "SingularConflict")
             let taken = wanted.shortNames.filter { !names.shortNames.contains($0) && resources.contains($0) }
             if taken.isEmpty {
                 names.shortNames = wanted.shortNames
             } else {
-                let texts = taken.map { "\(Go.quote($0)) is already in use" }
-                conflict = ("ShortNamesConflict", texts.count == 1 ? texts[0] : "[\(texts.joined(separator: ", "))]")
+                let messages = taken.map { "\(Go.quote($0)) is already in use" }
+                conflict = ("ShortNamesConflict", messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]")
             }
-            take(wanted.kind, \.kind, kinds, "KindConflict")
-            take(wanted.listKind, \.listKind, kinds, "ListKindConflict")
+            acceptIfFree(wanted.kind, \.kind, kinds, "KindConflict")
+            acceptIfFree(wanted.listKind, \.listKind, kinds, "ListKindConflict")
             names.categories = wanted.categories
         }
 
-        private mutating func take(
-            _ name: String, _ place: WritableKeyPath<DefinitionView.Names, String>, _ taken: Set<String>,
+        private mutating func acceptIfFree(
+            _ name: String, _ field: WritableKeyPath<DefinitionView.Names, String>, _ taken: Set<String>,
             _ reason: String
         ) {
-            if name == names[keyPath: place] { return }
+            if name == names[keyPath: field] { return }
             if taken.contains(name) {
                 conflict = (reason, "\(Go.quote(name)) is already in use")
             } else {
-                names[keyPath: place] = name
+                names[keyPath: field] = name
             }
         }
 
@@ -70,7 +70,7 @@ package enum DefinitionNamesPlan {
                     "NamesAccepted", conflict == nil ? "True" : "False", conflict?.reason ?? "NoConflicts",
                     conflict?.message ?? "no conflicts found", now: now)
             ]
-            if !definition.holds("Established") { list.append(established(isTrusted: isTrusted, now: now)) }
+            if !definition.isConditionTrue("Established") { list.append(established(isTrusted: isTrusted, now: now)) }
             return list
         }
 

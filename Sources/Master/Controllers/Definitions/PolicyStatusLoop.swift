@@ -10,8 +10,8 @@ enum PolicyStatusPlan {
         if policy.generation <= observed { return nil }
         var changed = policy
         changed["status", "observedGeneration"] = .int(policy.generation)
-        let found = warnings(policy)
-        changed["status", "typeChecking"] = found.isEmpty ? [:] : ["expressionWarnings": .array(found)]
+        let expressionWarnings = warnings(policy)
+        changed["status", "typeChecking"] = expressionWarnings.isEmpty ? [:] : ["expressionWarnings": .array(expressionWarnings)]
         return changed
     }
 }
@@ -23,17 +23,17 @@ struct PolicyStatusLoop: ControllerArea {
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        let check = setup.options.checkTypes
+        let checkTypes = setup.options.checkTypes
         loop = Loop("validatingadmissionpolicy-status-controller", setup, seed: { caches.policies.keys }) {
-            key, session in
-            guard let check, let policy = caches.policies.get(key),
-                let changed = PolicyStatusPlan.changed(policy, warnings: check)
-            else { return Performed() }
-            return await session.perform([.updateStatus(.validatingAdmissionPolicies, changed)])
+            key, leader in
+            guard let checkTypes, let policy = caches.policies.get(key),
+                let changed = PolicyStatusPlan.changed(policy, warnings: checkTypes)
+            else { return ReconcileResult() }
+            return await leader.perform([.updateStatus(.validatingAdmissionPolicies, changed)])
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.policies.onChange { [loop] key, _, new in if new != nil { loop.enqueue(key) } }
     }
 }

@@ -6,7 +6,7 @@ package enum DeviceClaimPlan {
     /// The annotation on a generated claim that names the entry of the pod's `spec.resourceClaims` that it belongs to.
     static let annotation = "resource.kubernetes.io/pod-claim-name"
     /// The maximum length of the `generateName` prefix, which leaves room for a hyphen and five random characters.
-    private static let baseBytesMax = 57
+    private static let prefixBytesMax = 57
 
     /// `known` holds the claims that the pod names and `templates` its templates, both by name. `own` holds the claims
     /// that the pod owns.
@@ -14,24 +14,24 @@ package enum DeviceClaimPlan {
         _ pod: PodView, known: [String: JSON], own: [JSON], templates: [String: JSON]
     ) -> [Change] {
         guard !pod.isBeingDeleted, !pod.isFinished else { return [] }
-        var made: [JSON] = []
+        var claimStatuses: [JSON] = []
         var changes: [Change] = []
         for entry in pod.deviceClaims.entries {
             guard let template = entry.template, !hasClaim(entry, pod, known) else { continue }
             if let claim = own.first(where: { $0.annotations[annotation] == entry.name && !$0.isBeingDeleted }) {
-                made.append(["name": .string(entry.name), "resourceClaimName": .string(claim.name)])
-            } else if let found = templates[template] {
-                changes.append(.create(.resourceClaims, claim(entry.name, found, pod)))
+                claimStatuses.append(["name": .string(entry.name), "resourceClaimName": .string(claim.name)])
+            } else if let templateObject = templates[template] {
+                changes.append(.create(.resourceClaims, makeClaim(entry.name, templateObject, pod)))
             } else {
                 let text = "PodResourceClaim \(entry.name): resource claim template \(Go.quote(template)): not found"
                 changes += [
-                    .event(pod, warning: true, "FailedResourceClaimCreation", text), .again(milliseconds: 30_000)
+                    .event(pod, warning: true, "FailedResourceClaimCreation", text), .requeue(milliseconds: 30_000)
                 ]
             }
         }
-        if !made.isEmpty {
+        if !claimStatuses.isEmpty {
             let patch: JSON = [
-                "metadata": ["uid": .string(pod.uid)], "status": ["resourceClaimStatuses": .array(made)]
+                "metadata": ["uid": .string(pod.uid)], "status": ["resourceClaimStatuses": .array(claimStatuses)]
             ]
             changes.append(.patch(.pods, Target(pod), subresource: "status", .strategic, patch))
         }
@@ -39,7 +39,7 @@ package enum DeviceClaimPlan {
     }
 
     private static func hasClaim(_ entry: PodDeviceClaims.Entry, _ pod: PodView, _ known: [String: JSON]) -> Bool {
-        guard entry.isSettled, let name = entry.claim else { return entry.isSettled }
+        guard entry.isResolved, let name = entry.claim else { return entry.isResolved }
         return known[name]?.controllerReference?["uid"]?.string == pod.uid
     }
 
@@ -52,17 +52,17 @@ package enum DeviceClaimPlan {
                 claim["status", "allocation"].map({ !$0.isNull }) ?? false
             else { return nil }
             if entry.template != nil && claim.controllerReference?["uid"]?.string != pod.uid { return nil }
-            let users = claim["status", "reservedFor"]?.elements ?? []
-            if users.contains(where: { $0["uid"]?.string == pod.uid }) { return nil }
-            let user: JSON = ["resource": "pods", "name": .string(pod.name), "uid": .string(pod.uid)]
-            claim["status", "reservedFor"] = .array(users + [user])
+            let consumers = claim["status", "reservedFor"]?.elements ?? []
+            if consumers.contains(where: { $0["uid"]?.string == pod.uid }) { return nil }
+            let consumer: JSON = ["resource": "pods", "name": .string(pod.name), "uid": .string(pod.uid)]
+            claim["status", "reservedFor"] = .array(consumers + [consumer])
             return .updateStatus(.resourceClaims, claim)
         }
     }
 
-    private static func claim(_ entry: String, _ template: JSON, _ pod: PodView) -> JSON {
+    private static func makeClaim(_ entry: String, _ template: JSON, _ pod: PodView) -> JSON {
         var metadata: JSON = [
-            "generateName": .string(base(pod.name, entry)), "namespace": .string(pod.namespace),
+            "generateName": .string(namePrefix(pod.name, entry)), "namespace": .string(pod.namespace),
             "ownerReferences": [
                 [
                     "apiVersion": "v1", "kind": "Pod", "name": .string(pod.name), "uid": .string(pod.uid),
@@ -82,11 +82,11 @@ package enum DeviceClaimPlan {
 
     /// Builds a claim's `generateName` from the names of the pod and the entry. If the result is too long, both names
     /// are truncated in proportion to their lengths.
-    package static func base(_ pod: String, _ entry: String) -> String {
-        let whole = "\(pod)-\(entry)-"
-        let bytes = whole.utf8.count
-        guard bytes > baseBytesMax else { return whole }
-        return "\(pod.prefix(pod.utf8.count * baseBytesMax / bytes))-"
-            + "\(entry.prefix(entry.utf8.count * baseBytesMax / bytes))"
+    package static func namePrefix(_ pod: String, _ entry: String) -> String {
+        let fullName = "\(pod)-\(entry)-"
+        let bytes = fullName.utf8.count
+        guard bytes > prefixBytesMax else { return fullName }
+        return "\(pod.prefix(pod.utf8.count * prefixBytesMax / bytes))-"
+            + "\(entry.prefix(entry.utf8.count * prefixBytesMax / bytes))"
     }
 }

@@ -11,23 +11,23 @@ struct DeviceLoops: ControllerArea {
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        pods = Loop("resource_claim", setup, seed: { Self.users(caches) }) { key, leader in
-            guard let pod = caches.pods.get(key), !pod.deviceClaims.isEmpty else { return Performed() }
-            func found(_ shelf: Shelf<JSON>, _ names: [String?]) -> [String: JSON] {
+        pods = Loop("resource_claim", setup, seed: { Self.keysOfPodsWithClaims(caches) }) { key, leader in
+            guard let pod = caches.pods.get(key), !pod.deviceClaims.isEmpty else { return ReconcileResult() }
+            func lookUp(_ cache: IndexedCache<JSON>, _ names: [String?]) -> [String: JSON] {
                 let pairs = names.compactMap { $0 }.compactMap { name in
-                    shelf.get("\(pod.namespace)/\(name)").map { (name, $0) }
+                    cache.get("\(pod.namespace)/\(name)").map { (name, $0) }
                 }
                 return Dictionary(pairs, uniquingKeysWith: { $1 })
             }
             let entries = pod.deviceClaims.entries
             return await leader.perform(
                 DeviceClaimPlan.changes(
-                    pod, known: found(caches.devices.claims, entries.map(\.claim)),
+                    pod, known: lookUp(caches.devices.claims, entries.map(\.claim)),
                     own: caches.devices.claims.values("owner:\(pod.uid)"),
-                    templates: found(caches.devices.templates, entries.map(\.template))))
+                    templates: lookUp(caches.devices.templates, entries.map(\.template))))
         }
         claims = Loop("resource_claim", setup, seed: { caches.devices.claims.keys }) { key, leader in
-            guard let claim = caches.devices.claims.get(key) else { return Performed() }
+            guard let claim = caches.devices.claims.get(key) else { return ReconcileResult() }
             var names = (claim["status", "reservedFor"]?.elements ?? []).compactMap { $0["name"]?.string }
             names += [claim.controllerReference?["name"]?.string].compactMap { $0 }
             let pairs = names.compactMap { name in caches.pods.get("\(claim.namespace)/\(name)").map { (name, $0) } }
@@ -36,14 +36,14 @@ struct DeviceLoops: ControllerArea {
         }
     }
 
-    private static func users(_ caches: Caches) -> [String] {
+    private static func keysOfPodsWithClaims(_ caches: Caches) -> [String] {
         caches.pods.all { !$0.deviceClaims.isEmpty && $0.isActive }.map(\.key)
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.pods.onChange { [self] key, old, new in
             guard let pod = new ?? old, !pod.deviceClaims.isEmpty else { return }
-            if new?.isActive == true { pods.enqueue(key) } else { release(pod) }
+            if new?.isActive == true { pods.enqueue(key) } else { enqueueClaims(pod) }
         }
         caches.devices.claims.onChange { [self] key, old, new in
             if new != nil { claims.enqueue(key) }
@@ -58,7 +58,7 @@ struct DeviceLoops: ControllerArea {
         }
     }
 
-    private func release(_ pod: PodView) {
+    private func enqueueClaims(_ pod: PodView) {
         for name in pod.deviceClaims.entries.compactMap(\.claim) { claims.enqueue("\(pod.namespace)/\(name)") }
         for claim in caches.devices.claims.values("owner:\(pod.uid)") { claims.enqueue(claim.key) }
     }

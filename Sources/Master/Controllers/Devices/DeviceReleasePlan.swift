@@ -9,12 +9,12 @@ package enum DeviceReleasePlan {
 
     /// `pods` holds the cached pods that reserve or own the claim, by name.
     package static func changes(_ claim: JSON, pods: [String: PodView]) -> [Change] {
-        let users = claim["status", "reservedFor"]?.elements ?? []
+        let consumers = claim["status", "reservedFor"]?.elements ?? []
         var changes: [Change] = []
-        let rest = users.filter { user in
-            guard user["resource"] == "pods", user["apiGroup"]?.string?.isEmpty ?? true else { return true }
-            let name = user["name"]?.string ?? ""
-            let uid = user["uid"]?.string ?? ""
+        let remainingConsumers = consumers.filter { consumer in
+            guard consumer["resource"] == "pods", consumer["apiGroup"]?.string?.isEmpty ?? true else { return true }
+            let name = consumer["name"]?.string ?? ""
+            let uid = consumer["uid"]?.string ?? ""
             if let pod = pods[name], pod.uid == uid { return !pod.needsNoDevices }
             // Have the API server confirm that the pod is gone, because the cache may lack a new pod or still have an
             // older pod of the same name.
@@ -22,28 +22,29 @@ package enum DeviceReleasePlan {
             return false
         }
         let hasFinalizer = claim.finalizers.contains(finalizer)
-        let isOver = rest.isEmpty && (rest.count < users.count || claim.isBeingDeleted)
+        let hasLostConsumers = remainingConsumers.count < consumers.count
+        let isReleased = remainingConsumers.isEmpty && (hasLostConsumers || claim.isBeingDeleted)
         var changed = claim
         let isAllocated = claim["status", "allocation"].map { !$0.isNull } ?? false
-        if rest.count < users.count || (isOver && hasFinalizer && isAllocated) {
-            changed["status", "reservedFor"] = rest.isEmpty ? nil : .array(rest)
-            if isOver && hasFinalizer {
+        if hasLostConsumers || (isReleased && hasFinalizer && isAllocated) {
+            changed["status", "reservedFor"] = remainingConsumers.isEmpty ? nil : .array(remainingConsumers)
+            if isReleased && hasFinalizer {
                 changed["status", "allocation"] = nil
                 changed["status", "devices"] = nil
             }
             changes.append(.updateStatus(.resourceClaims, changed))
         }
-        if isOver && hasFinalizer {
-            let others = claim.finalizers.filter { $0 != finalizer }
-            changed["metadata", "finalizers"] = others.isEmpty ? nil : .array(others.map(JSON.string))
+        if isReleased && hasFinalizer {
+            let otherFinalizers = claim.finalizers.filter { $0 != finalizer }
+            changed["metadata", "finalizers"] = otherFinalizers.isEmpty ? nil : .array(otherFinalizers.map(JSON.string))
             changes.append(.update(.resourceClaims, changed))
         }
-        return rest.isEmpty ? changes + end(of: claim, pods) : changes
+        return remainingConsumers.isEmpty ? changes + deleteGeneratedClaim(of: claim, pods) : changes
     }
 
     /// Deletes a generated claim once its pod has finished. The garbage collector would wait until the pod is deleted,
     /// which may be much later.
-    private static func end(of claim: JSON, _ pods: [String: PodView]) -> [Change] {
+    private static func deleteGeneratedClaim(of claim: JSON, _ pods: [String: PodView]) -> [Change] {
         guard !claim.isBeingDeleted, let owner = claim.controllerReference, owner["kind"] == "Pod",
             let pod = pods[owner["name"]?.string ?? ""], let uid = owner["uid"]?.string
         else { return [] }

@@ -7,22 +7,22 @@ import API
 /// Deletes objects whose owners are gone, and completes foreground and orphan deletions.
 package final class GarbageCollector: Sendable {
     private let sources: OwnershipSources
-    private let graph: Shared<OwnerGraph>
-    private let handlers: Shared<Handlers>
+    private let graph: Locked<OwnerGraph>
+    private let handlers: Locked<Handlers>
 
     /// The closures are wrapped in a struct to avoid a slowdown. If a closure is itself the value of a lock, Swift adds
     /// a wrapper around it at every access, so that each call is slower than the previous one.
     private struct Handlers {
         var enqueue: @Sendable (String) -> Void = { _ in }
-        var gone: @Sendable (OwnedObject) -> Void = { _ in }
+        var onDelete: @Sendable (OwnedObject) -> Void = { _ in }
     }
 
     package init(_ client: any ObjectClient, _ served: ServedResources) {
-        let (graph, handlers) = (Shared(OwnerGraph()), Shared(Handlers()))
+        let (graph, handlers) = (Locked(OwnerGraph()), Locked(Handlers()))
         (self.graph, self.handlers) = (graph, handlers)
         sources = OwnershipSources(client, served) { change in
             let current = handlers.withLock { $0 }
-            if case .deleted(_, let object) = change { current.gone(object) }
+            if case .deleted(_, let object) = change { current.onDelete(object) }
             for uid in Self.apply(change, graph) { current.enqueue(uid) }
         }
     }
@@ -37,7 +37,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Calls the handler for each object that is deleted.
-    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { handlers.withLock { $0.gone = handler } }
+    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { handlers.withLock { $0.onDelete = handler } }
 
     func stop() { sources.stop() }
 
@@ -49,7 +49,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Applies a change to the graph, and returns the UIDs of the objects to recheck.
-    private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Shared<OwnerGraph>) -> [String] {
+    private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Locked<OwnerGraph>) -> [String] {
         graph.withLock { graph in
             switch change {
             case .added(_, let object): graph.set(object)
@@ -60,42 +60,42 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    func work(_ uid: String, _ leader: ActingLeader) async -> Performed {
-        guard let object = graph.withLock({ $0.object(uid) }) else { return Performed() }
+    func reconcile(_ uid: String, _ leader: ActingLeader) async -> ReconcileResult {
+        guard let object = graph.withLock({ $0.object(uid) }) else { return ReconcileResult() }
         if object.isBeingDeleted {
-            if object.orphans { return await orphan(object, leader) }
-            if object.isForeground { return await finishForeground(object, leader) }
-            return Performed()
+            if object.hasOrphanFinalizer { return await orphan(object, leader) }
+            if object.hasForegroundFinalizer { return await finishForeground(object, leader) }
+            return ReconcileResult()
         }
         // Most objects have a live owner. The cached graph is enough for them, because nothing is deleted.
-        if graph.withLock({ $0.verdict(object) }) == .keep { return Performed() }
+        if graph.withLock({ $0.verdict(object) }) == .keep { return ReconcileResult() }
         do throws(StatusError) {
-            let tree = try await leader.client.get(
+            let json = try await leader.client.get(
                 object.resource, namespace: object.target.scope, name: object.target.name)
-            guard tree.uid == uid else { return Performed() }
-            return await judge(OwnedObject(object.resource, tree), leader)
+            guard json.uid == uid else { return ReconcileResult() }
+            return await evaluate(OwnedObject(object.resource, json), leader)
         } catch {
-            return error.isNotFound ? Performed() : Performed(again: 1000)
+            return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond
         }
     }
 
     /// Evaluates an object as freshly read from the API server.
-    private func judge(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
-        var answers: OwnerAnswers = [:]
+    private func evaluate(_ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
+        var lookups: OwnerLookups = [:]
         while true {
-            switch graph.withLock({ $0.verdict(object, answers) }) {
-            case .keep: return Performed()
+            switch graph.withLock({ $0.verdict(object, lookups) }) {
+            case .keep: return ReconcileResult()
             case .lookUp(let owners):
                 for owner in owners {
-                    guard let exists = await exists(owner, for: object, leader) else { return Performed(again: 1000) }
-                    answers[owner.uid] = exists
+                    guard let exists = await exists(owner, for: object, leader) else { return ReconcileResult.retryInOneSecond }
+                    lookups[owner.uid] = exists
                 }
-            case .dropReferences(let owners): return await release([object], from: owners, leader)
+            case .dropReferences(let owners): return await removeOwnerReferences([object], from: owners, leader)
             case .delete(let policy):
                 let options = DeleteOptions(
                     propagationPolicy: policy, uid: object.target.uid, resourceVersion: object.resourceVersion)
                 return await leader.perform(
-                    events(about: object) + [.delete(object.resource, object.target, options)])
+                    invalidNamespaceEvents(about: object) + [.delete(object.resource, object.target, options)])
             }
         }
     }
@@ -108,9 +108,9 @@ package final class GarbageCollector: Sendable {
         guard let served = sources.resource(of: kind) else { return true }
         if served.isNamespaced && object.target.namespace.isEmpty { return true }
         do throws(StatusError) {
-            let found = try await leader.client.get(
+            let storedOwner = try await leader.client.get(
                 served.resource, namespace: served.isNamespaced ? object.target.namespace : nil, name: owner.name)
-            return found.uid == owner.uid
+            return storedOwner.uid == owner.uid
         } catch {
             return error.isNotFound ? false : nil
         }
@@ -118,9 +118,9 @@ package final class GarbageCollector: Sendable {
 
     /// Returns a warning event if an owner is in another namespace. Without the event, the user could not see why that
     /// owner counts as missing.
-    private func events(about object: OwnedObject) -> [Change] {
-        let strangers = graph.withLock { $0.strangers(among: object.owners, of: object) }
-        guard let owner = strangers.first else { return [] }
+    private func invalidNamespaceEvents(about object: OwnedObject) -> [Change] {
+        let foreignOwners = graph.withLock { $0.ownersInOtherNamespaces(among: object.owners, of: object) }
+        guard let owner = foreignOwners.first else { return [] }
         let kind = sources.kind(of: object.resource)
         let about = ObjectReference(
             apiVersion: kind?.apiVersion ?? "", kind: kind?.kind ?? "", namespace: object.target.namespace,
@@ -133,32 +133,33 @@ package final class GarbageCollector: Sendable {
 
     /// Removes the `foregroundDeletion` finalizer once no dependent blocks the deletion. If blocking references form a
     /// cycle, breaks the cycle by clearing `blockOwnerDeletion`.
-    private func finishForeground(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
+    private func finishForeground(_ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
         let uid = object.target.uid
-        let (isBlocked, circle) = graph.withLock { ($0.isBlocked(uid), $0.ownersInCircle(with: uid)) }
+        let (isBlocked, cycle) = graph.withLock { ($0.isBlocked(uid), $0.ownersInCycle(with: uid)) }
         guard isBlocked else {
-            guard let late = await lateDependents(of: object, leader),
-                !late.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocks } }),
+            guard let unseenDependents = await listUnseenDependents(of: object, leader),
+                !unseenDependents.contains(where: { $0.owners.contains { $0.uid == uid && $0.blocksOwnerDeletion } }),
                 !graph.withLock({ $0.isBlocked(uid) })
-            else { return Performed(again: 100) }
+            else { return ReconcileResult(requeueAfter: 100) }
             return await removeFinalizer("foregroundDeletion", object, leader)
         }
-        guard !circle.isEmpty else { return Performed() }
+        guard !cycle.isEmpty else { return ReconcileResult() }
         return await rewriteOwners([object], leader) { reference in
-            guard circle.contains(reference["uid"]?.string ?? "") else { return reference }
-            var free = reference
-            free["blockOwnerDeletion"] = false
-            return free
+            guard cycle.contains(reference["uid"]?.string ?? "") else { return reference }
+            var unblocked = reference
+            unblocked["blockOwnerDeletion"] = false
+            return unblocked
         }
     }
 
     /// Removes the references to `object` from its dependents, and then its `orphan` finalizer.
-    private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
+    private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
         let uid = object.target.uid
-        guard let late = await lateDependents(of: object, leader) else { return Performed(again: 100) }
-        let known = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
-        let seen = Set(known.map(\.target.uid))
-        let released = await release(known + late.filter { !seen.contains($0.target.uid) }, from: [uid], leader)
+        guard let unseenDependents = await listUnseenDependents(of: object, leader) else { return ReconcileResult(requeueAfter: 100) }
+        let cachedDependents = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
+        let cachedUIDs = Set(cachedDependents.map(\.target.uid))
+        let dependents = cachedDependents + unseenDependents.filter { !cachedUIDs.contains($0.target.uid) }
+        let released = await removeOwnerReferences(dependents, from: [uid], leader)
         guard released.failures.isEmpty else { return released }
         return await removeFinalizer("orphan", object, leader)
     }
@@ -166,46 +167,46 @@ package final class GarbageCollector: Sendable {
     /// Lists dependents from the API server, because the graph may lack those that were created just before the owner's
     /// deletion. Only kinds whose informer is behind that deletion are listed. An informer may catch up meanwhile, so
     /// the caller must read the graph afterwards. Returns nil if a list fails.
-    private func lateDependents(of owner: OwnedObject, _ leader: ActingLeader) async -> [OwnedObject]? {
-        let deletion = UInt64(owner.resourceVersion) ?? 0
+    private func listUnseenDependents(of owner: OwnedObject, _ leader: ActingLeader) async -> [OwnedObject]? {
+        let deletionRevision = UInt64(owner.resourceVersion) ?? 0
         let namespace = owner.target.scope
-        var found: [OwnedObject] = []
+        var dependents: [OwnedObject] = []
         for source in sources.all where source.served.isNamespaced || namespace == nil {
-            guard (UInt64(source.informer.resourceVersion) ?? 0) < deletion else { continue }
+            guard (UInt64(source.informer.resourceVersion) ?? 0) < deletionRevision else { continue }
             let resource = source.served.resource
             do throws(StatusError) {
                 let list = try await leader.client.list(resource, namespace: namespace, ListOptions())
-                found += list.items.filter { item in
+                dependents += list.items.filter { item in
                     item.ownerReferences.contains { $0["uid"]?.string == owner.target.uid }
                 }.map { OwnedObject(resource, $0) }
             } catch {
                 guard error.isNotFound else { return nil }
             }
         }
-        return found
+        return dependents
     }
 
     /// Removes the references to `owners` from the objects.
-    private func release(_ objects: [OwnedObject], from owners: [String], _ leader: ActingLeader) async -> Performed {
+    private func removeOwnerReferences(_ objects: [OwnedObject], from owners: [String], _ leader: ActingLeader) async -> ReconcileResult {
         await rewriteOwners(objects, leader) { owners.contains($0["uid"]?.string ?? "") ? JSON?.none : $0 }
     }
 
     private func rewriteOwners(
         _ objects: [OwnedObject], _ leader: ActingLeader, _ change: @escaping @Sendable (JSON) -> JSON?
-    ) async -> Performed {
-        await withTaskGroup(of: Performed.self) { tasks in
-            var all = Performed()
+    ) async -> ReconcileResult {
+        await withTaskGroup(of: ReconcileResult.self) { tasks in
+            var total = ReconcileResult()
             for (i, object) in objects.enumerated() {
-                if i >= Self.patchesMax, let done = await tasks.next() { all.merge(done) }
-                tasks.addTask { await self.rewrite("ownerReferences", of: object, leader, change) }
+                if i >= Self.patchesMax, let finished = await tasks.next() { total.merge(finished) }
+                tasks.addTask { await self.patchMetadataList("ownerReferences", of: object, leader, change) }
             }
-            for await done in tasks { all.merge(done) }
-            return all
+            for await finished in tasks { total.merge(finished) }
+            return total
         }
     }
 
-    private func removeFinalizer(_ name: String, _ object: OwnedObject, _ leader: ActingLeader) async -> Performed {
-        await rewrite("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
+    private func removeFinalizer(_ name: String, _ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
+        await patchMetadataList("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
     }
 
     /// The maximum number of concurrent patches for one owner.
@@ -217,27 +218,27 @@ package final class GarbageCollector: Sendable {
     /// Reads the object, applies `change` to each entry of a metadata list, and patches the list with the
     /// resourceVersion as a precondition. To remove an entry, `change` must return `JSON?.none`; a bare `nil` would
     /// mean JSON null.
-    private func rewrite(
+    private func patchMetadataList(
         _ list: String, of object: OwnedObject, _ leader: ActingLeader, _ change: @Sendable (JSON) -> JSON?
-    ) async -> Performed {
-        var performed = Performed()
+    ) async -> ReconcileResult {
+        var result = ReconcileResult()
         for _ in 0..<Self.attemptsMax {
             do throws(StatusError) {
-                let tree = try await leader.client.get(
+                let json = try await leader.client.get(
                     object.resource, namespace: object.target.scope, name: object.target.name)
-                let old = tree["metadata", list]?.elements ?? []
+                let old = json["metadata", list]?.elements ?? []
                 let new = old.compactMap(change)
-                guard tree.uid == object.target.uid, new != old else { return Performed() }
-                var patch: JSON = ["metadata": ["resourceVersion": .string(tree.resourceVersion)]]
+                guard json.uid == object.target.uid, new != old else { return ReconcileResult() }
+                var patch: JSON = ["metadata": ["resourceVersion": .string(json.resourceVersion)]]
                 patch["metadata", list] = new.isEmpty ? .null : .array(new)
-                performed = await leader.perform([.patch(object.resource, object.target, .merge, patch)])
-                guard performed.failures.contains(where: \.error.isConflict) else { return performed }
+                result = await leader.perform([.patch(object.resource, object.target, .merge, patch)])
+                guard result.failures.contains(where: \.error.isConflict) else { return result }
             } catch {
-                if error.isNotFound { return Performed() }
+                if error.isNotFound { return ReconcileResult() }
                 let change = Change.patch(object.resource, object.target, .merge, [:])
-                return Performed(failures: [.init(change: change, error: error)])
+                return ReconcileResult(failures: [.init(change: change, error: error)])
             }
         }
-        return performed
+        return result
     }
 }

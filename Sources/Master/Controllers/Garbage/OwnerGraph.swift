@@ -12,35 +12,35 @@ package final class OwnedObject: Sendable {
         package var kind: String
         package var name: String
         package var uid: String
-        package var blocks: Bool
+        package var blocksOwnerDeletion: Bool
     }
 
     package let resource: GroupVersionResource
     package let target: Target
     package let owners: [Reference]
     package let isBeingDeleted: Bool
-    let isForeground: Bool
+    let hasForegroundFinalizer: Bool
     /// Whether the object has the `orphan` finalizer.
-    package let orphans: Bool
+    package let hasOrphanFinalizer: Bool
     package let resourceVersion: String
 
-    package init(_ resource: GroupVersionResource, _ tree: JSON) {
+    package init(_ resource: GroupVersionResource, _ json: JSON) {
         self.resource = resource
-        target = Target(tree)
-        owners = tree.ownerReferences.map {
+        target = Target(json)
+        owners = json.ownerReferences.map {
             Reference(
                 apiVersion: $0["apiVersion"]?.string ?? "", kind: $0["kind"]?.string ?? "",
                 name: $0["name"]?.string ?? "",
-                uid: $0["uid"]?.string ?? "", blocks: $0["blockOwnerDeletion"]?.bool ?? false)
+                uid: $0["uid"]?.string ?? "", blocksOwnerDeletion: $0["blockOwnerDeletion"]?.bool ?? false)
         }
-        isBeingDeleted = tree.isBeingDeleted
-        isForeground = tree.finalizers.contains("foregroundDeletion")
-        orphans = tree.finalizers.contains("orphan")
-        resourceVersion = tree.resourceVersion
+        isBeingDeleted = json.isBeingDeleted
+        hasForegroundFinalizer = json.finalizers.contains("foregroundDeletion")
+        hasOrphanFinalizer = json.finalizers.contains("orphan")
+        resourceVersion = json.resourceVersion
     }
 
     /// Whether the object is in foreground deletion, and so stays until its blocking dependents are gone.
-    var waitsForDependents: Bool { isBeingDeleted && isForeground }
+    var waitsForDependents: Bool { isBeingDeleted && hasForegroundFinalizer }
 }
 
 /// The collector's decision about an object, by the state of its owners.
@@ -56,7 +56,7 @@ package enum OwnerVerdict: Sendable, Hashable {
 }
 
 /// The results of looking up owners that are not in the graph: whether each exists in the API server, by UID.
-package typealias OwnerAnswers = [String: Bool]
+package typealias OwnerLookups = [String: Bool]
 
 /// All objects and their owner references, by UID.
 package struct OwnerGraph: Sendable {
@@ -76,8 +76,8 @@ package struct OwnerGraph: Sendable {
     package func dependents(ofKind kind: GroupVersionKind) -> [String] {
         objects.values.filter { object in
             object.owners.contains { owner in
-                let named = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
-                return named.kind == kind.kind && named.group == kind.group
+                let ownerKind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
+                return ownerKind.kind == kind.kind && ownerKind.group == kind.group
             }
         }.map(\.target.uid).sorted()
     }
@@ -90,20 +90,20 @@ package struct OwnerGraph: Sendable {
         let new = Set(object.owners.map(\.uid))
         for owner in old.subtracting(new) { unlink(uid, from: owner) }
         for owner in new.subtracting(old) { dependents[owner, default: []].insert(uid) }
-        var touched: [String] = []
-        if !object.owners.isEmpty || object.isBeingDeleted { touched.append(uid) }
+        var toRecheck: [String] = []
+        if !object.owners.isEmpty || object.isBeingDeleted { toRecheck.append(uid) }
         // Recheck the dependents only when foreground deletion begins. Doing so on every update of the owner could
         // enqueue thousands of objects each time.
-        if object.waitsForDependents && before?.waitsForDependents != true { touched += dependents(of: uid) }
+        if object.waitsForDependents && before?.waitsForDependents != true { toRecheck += dependents(of: uid) }
         // Recheck a terminating owner when this object no longer blocks its deletion.
-        let released = Self.blocked(before).subtracting(Self.blocked(object))
-        touched += released.sorted().filter { objects[$0]?.isBeingDeleted == true }
-        return touched
+        let released = Self.blockedOwners(before).subtracting(Self.blockedOwners(object))
+        toRecheck += released.sorted().filter { objects[$0]?.isBeingDeleted == true }
+        return toRecheck
     }
 
     /// The owners whose foreground deletion waits for this object.
-    private static func blocked(_ object: OwnedObject?) -> Set<String> {
-        Set(object?.owners.filter(\.blocks).map(\.uid) ?? [])
+    private static func blockedOwners(_ object: OwnedObject?) -> Set<String> {
+        Set(object?.owners.filter(\.blocksOwnerDeletion).map(\.uid) ?? [])
     }
 
     /// Removes a deleted object, and returns the UIDs of the objects to recheck.
@@ -119,65 +119,65 @@ package struct OwnerGraph: Sendable {
         if dependents[owner]?.isEmpty == true { dependents[owner] = nil }
     }
 
-    /// Decides what to do with an object, which may come from the graph or from a fresh read. `answers` holds the
+    /// Decides what to do with an object, which may come from the graph or from a fresh read. `lookups` holds the
     /// results of earlier `lookUp` verdicts.
-    package func verdict(_ object: OwnedObject, _ answers: OwnerAnswers = [:]) -> OwnerVerdict {
+    package func verdict(_ object: OwnedObject, _ lookups: OwnerLookups = [:]) -> OwnerVerdict {
         guard !object.isBeingDeleted, !object.owners.isEmpty else { return .keep }
         let uid = object.target.uid
-        var solid: [String] = []
+        var live: [String] = []
         var dangling: [String] = []
         var waiting: [String] = []
         var unknown: [OwnedObject.Reference] = []
         for owner in object.owners {
-            if let known = objects[owner.uid], reaches(known, object), known.target.name == owner.name {
-                if known.waitsForDependents { waiting.append(owner.uid) } else { solid.append(owner.uid) }
+            if let cachedOwner = objects[owner.uid], canOwn(cachedOwner, object), cachedOwner.target.name == owner.name {
+                if cachedOwner.waitsForDependents { waiting.append(owner.uid) } else { live.append(owner.uid) }
             } else {
-                switch answers[owner.uid] {
-                case true?: solid.append(owner.uid)
+                switch lookups[owner.uid] {
+                case true?: live.append(owner.uid)
                 case false?: dangling.append(owner.uid)
                 case nil: unknown.append(owner)
                 }
             }
         }
         if !unknown.isEmpty { return .lookUp(unknown) }
-        if !solid.isEmpty { return dangling.isEmpty && waiting.isEmpty ? .keep : .dropReferences(dangling + waiting) }
-        if object.orphans { return .delete(policy: "Orphan") }
-        let blocksItself = !waiting.isEmpty && !(dependents[uid] ?? []).isEmpty
-        return .delete(policy: object.isForeground || blocksItself ? "Foreground" : "Background")
+        if !live.isEmpty { return dangling.isEmpty && waiting.isEmpty ? .keep : .dropReferences(dangling + waiting) }
+        if object.hasOrphanFinalizer { return .delete(policy: "Orphan") }
+        let mustWaitForDependents = !waiting.isEmpty && !(dependents[uid] ?? []).isEmpty
+        return .delete(policy: object.hasForegroundFinalizer || mustWaitForDependents ? "Foreground" : "Background")
     }
 
     /// Whether `owner` can own `object`: it must be cluster-scoped or in the same namespace.
-    private func reaches(_ owner: OwnedObject, _ object: OwnedObject) -> Bool {
+    private func canOwn(_ owner: OwnedObject, _ object: OwnedObject) -> Bool {
         owner.target.namespace.isEmpty || owner.target.namespace == object.target.namespace
     }
 
     /// Whether dependents still block the object's foreground deletion.
     package func isBlocked(_ uid: String) -> Bool {
         (dependents[uid] ?? []).contains { dependent in
-            objects[dependent]?.owners.contains { $0.uid == uid && $0.blocks } ?? false
+            objects[dependent]?.owners.contains { $0.uid == uid && $0.blocksOwnerDeletion } ?? false
         }
     }
 
     /// The owners that form a cycle with an object in foreground deletion. Each waits for the next, so none would ever
     /// be deleted.
-    package func ownersInCircle(with uid: String) -> [String] {
+    package func ownersInCycle(with uid: String) -> [String] {
         waitingOwners(of: uid).filter { owner in
             var seen: Set<String> = [owner]
-            var rest = [owner]
-            while let next = rest.popLast() {
+            var stack = [owner]
+            while let next = stack.popLast() {
                 if next == uid { return true }
-                rest += waitingOwners(of: next).filter { seen.insert($0).inserted }
+                stack += waitingOwners(of: next).filter { seen.insert($0).inserted }
             }
             return false
         }
     }
 
     private func waitingOwners(of uid: String) -> [String] {
-        Self.blocked(objects[uid]).sorted().filter { objects[$0]?.waitsForDependents == true }
+        Self.blockedOwners(objects[uid]).sorted().filter { objects[$0]?.waitsForDependents == true }
     }
 
     /// References to owners that exist only in another namespace, which is invalid.
-    package func strangers(among owners: [OwnedObject.Reference], of object: OwnedObject) -> [OwnedObject.Reference] {
-        owners.filter { owner in objects[owner.uid].map { !reaches($0, object) } ?? false }
+    package func ownersInOtherNamespaces(among owners: [OwnedObject.Reference], of object: OwnedObject) -> [OwnedObject.Reference] {
+        owners.filter { owner in objects[owner.uid].map { !canOwn($0, object) } ?? false }
     }
 }

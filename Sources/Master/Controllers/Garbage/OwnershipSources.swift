@@ -31,18 +31,19 @@ final class OwnershipSources: Sendable {
         self.handler = handler
     }
 
-    /// Starts the informers. For each kind that becomes served later, calls `appeared` once its informer has synced.
-    func start(appeared: @escaping @Sendable (ServedResource) -> Void) {
+    /// Starts the informers. For each kind that becomes served later, calls `onNewResource` once its informer has
+    /// synced.
+    func start(onNewResource: @escaping @Sendable (ServedResource) -> Void) {
         // One task follows the changes, so that an older list never replaces a newer one.
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         served.onChange { signal.yield() }
-        _ = follow()
+        _ = syncInformers()
         let task = Task { [weak self] in
             for await _ in changes {
-                for source in self?.follow() ?? [] {
+                for source in self?.syncInformers() ?? [] {
                     Task {
                         await source.informer.waitForSync()
-                        appeared(source.served)
+                        onNewResource(source.served)
                     }
                 }
             }
@@ -51,47 +52,47 @@ final class OwnershipSources: Sendable {
     }
 
     func stop() {
-        let ended = state.withLock { state in
+        let running = state.withLock { state in
             state.isStopped = true
             state.task?.cancel()
             return Array(state.sources.values)
         }
-        for source in ended { source.informer.stop() }
+        for source in running { source.informer.stop() }
     }
 
     /// Starts and stops informers to match the served resources. Returns the newly started ones.
-    private func follow() -> [Source] {
-        let wanted = served.withoutTwins.filter {
+    private func syncInformers() -> [Source] {
+        let wanted = served.oneVersionEach.filter {
             $0.allows("list") && $0.allows("watch") && $0.resource.resource != "events"
         }
         let all = served.current()
-        let (fresh, gone) = state.withLock { state -> ([Source], [Source]) in
+        let (started, obsolete) = state.withLock { state -> ([Source], [Source]) in
             if state.isStopped { return ([], []) }
             state.kinds = Dictionary(all.map { ($0.kind, $0) }, uniquingKeysWith: { first, _ in first })
-            var left = state.sources
+            var unmatched = state.sources
             state.sources = [:]
-            var fresh: [Source] = []
-            for one in wanted {
-                var source = left.removeValue(forKey: one.resource.groupResource)
-                if source?.served != one {
-                    if let source { left[one.resource.groupResource] = source }
-                    let made = self.source(one)
-                    fresh.append(made)
-                    source = made
+            var started: [Source] = []
+            for wantedResource in wanted {
+                var source = unmatched.removeValue(forKey: wantedResource.resource.groupResource)
+                if source?.served != wantedResource {
+                    if let source { unmatched[wantedResource.resource.groupResource] = source }
+                    let newSource = self.makeSource(wantedResource)
+                    started.append(newSource)
+                    source = newSource
                 }
-                state.sources[one.resource.groupResource] = source
+                state.sources[wantedResource.resource.groupResource] = source
             }
-            return (fresh, Array(left.values))
+            return (started, Array(unmatched.values))
         }
-        for source in gone { end(source) }
-        for source in fresh {
+        for source in obsolete { retire(source) }
+        for source in started {
             source.informer.onChange(handler)
             source.informer.start()
         }
-        return fresh
+        return started
     }
 
-    private func source(_ served: ServedResource) -> Source {
+    private func makeSource(_ served: ServedResource) -> Source {
         let resource = served.resource
         return Source(
             served: served, informer: Informer(client, InformerScope(resource)) { OwnedObject(resource, $0) })
@@ -99,7 +100,7 @@ final class OwnershipSources: Sendable {
 
     /// Stops an informer and reports its objects as deleted. If the resource is still served in another version, that
     /// version's informer adds them again.
-    private func end(_ source: Source) {
+    private func retire(_ source: Source) {
         source.informer.stop()
         for key in source.informer.keys {
             if let object = source.informer.get(key) { handler(.deleted(key: key, object)) }

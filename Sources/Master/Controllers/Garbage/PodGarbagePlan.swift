@@ -22,17 +22,18 @@ package struct PodGarbagePlan: Sendable {
             }.map(\.name))
         let excess = pods.count(where: \.isFinished) - finishedMax
         if excess > 0 {
+            // Evicted pods are deleted first, then the oldest.
             func rank(_ pod: PodView) -> (Int, Int64, String) {
                 (pod.phase == "Failed" && pod.reason == "Evicted" ? 0 : 1, pod.createdAt, pod.key)
             }
-            changes += pods.filter(\.isFinished).sorted { rank($0) < rank($1) }.prefix(excess).map { [remove($0)] }
+            changes += pods.filter(\.isFinished).sorted { rank($0) < rank($1) }.prefix(excess).map { [forceDelete($0)] }
         }
         for pod in pods {
             if let since = missingSince[pod.nodeName], since &+ Self.quarantineMilliseconds <= now {
                 let node = Target(namespace: "", name: pod.nodeName, uid: "")
-                changes.append([.require(.missing(.nodes, node))] + fail(pod, Self.lost(now)) + [remove(pod)])
+                changes.append([.require(.missing(.nodes, node))] + markFailed(pod, Self.nodeGoneCondition(now)) + [forceDelete(pod)])
             } else if pod.isBeingDeleted && (pod.nodeName.isEmpty || outOfService.contains(pod.nodeName)) {
-                changes.append(fail(pod, nil) + [remove(pod)])
+                changes.append(markFailed(pod, nil) + [forceDelete(pod)])
             }
         }
         return changes
@@ -40,17 +41,17 @@ package struct PodGarbagePlan: Sendable {
 
     /// Deletes a pod without a grace period. Only the cached version is deleted, because a kubelet may have started the
     /// pod since.
-    private func remove(_ pod: PodView) -> Change {
+    private func forceDelete(_ pod: PodView) -> Change {
         let options = DeleteOptions(gracePeriodSeconds: 0, uid: pod.uid, resourceVersion: pod.resourceVersion)
         return .delete(.pods, Target(pod), options)
     }
 
-    private static func lost(_ now: Int64) -> JSON {
+    private static func nodeGoneCondition(_ now: Int64) -> JSON {
         Conditions.make("DisruptionTarget", "True", "DeletionByPodGC", "PodGC: node no longer exists", now: now)
     }
 
     /// Sets the phase to Failed, since no kubelet will report the end of the pod.
-    private func fail(_ pod: PodView, _ condition: JSON?) -> [Change] {
+    private func markFailed(_ pod: PodView, _ condition: JSON?) -> [Change] {
         guard !pod.isFinished else { return [] }
         var patch: JSON = [
             "metadata": ["resourceVersion": .string(pod.resourceVersion)], "status": ["phase": "Failed"]

@@ -37,7 +37,7 @@ package struct ServedResources: Sendable {
     }
 
     /// The served resources with only one version of each, because all versions of a resource contain the same objects.
-    var withoutTwins: [ServedResource] {
+    var oneVersionEach: [ServedResource] {
         var seen: Set<String> = []
         return current().filter { seen.insert($0.resource.groupResource).inserted }
     }

@@ -63,18 +63,19 @@ struct AccountTokenLoop: ControllerArea {
             "serviceaccount-token-controller", setup,
             seed: { options.signToken == nil ? [] : caches.accountTokens.keys }
         ) { key, leader in
-            guard let sign = options.signToken else { return Performed() }
+            guard let sign = options.signToken else { return ReconcileResult() }
             return await AccountTokenController(
                 caches: caches, authority: options.rootCA, headers: options.tokenHeaders, sign: sign
-            ).work(key, leader)
+            ).reconcile(key, leader)
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.accountTokens.onChange { [loop] key, old, new in
             if new != nil { return loop.enqueue(key) }
             if let old {
-                loop.enqueue("\(AccountTokenController.gone)\(old.target.namespace)/\(old.account)/\(old.target.name)")
+                let path = "\(old.target.namespace)/\(old.account)/\(old.target.name)"
+                loop.enqueue(AccountTokenController.deletedKeyPrefix + path)
             }
         }
         caches.serviceAccounts.onChange { [loop, caches] key, old, new in
@@ -87,7 +88,7 @@ struct AccountTokenLoop: ControllerArea {
 /// The controller loop. Its cache may lag, so it rereads a Secret from the API server before deleting or filling it.
 struct AccountTokenController: Sendable {
     /// The prefix of the queue key for a deleted Secret: `gone:namespace/account/secret`.
-    static let gone = "gone:"
+    static let deletedKeyPrefix = "gone:"
     private static let retryMilliseconds: Int64 = 1000
 
     let caches: Caches
@@ -95,30 +96,30 @@ struct AccountTokenController: Sendable {
     let headers: Set<String>
     let sign: @Sendable (_ claims: JSON) throws -> String
 
-    func work(_ key: String, _ leader: ActingLeader) async -> Performed {
+    func reconcile(_ key: String, _ leader: ActingLeader) async -> ReconcileResult {
         do throws(StatusError) {
-            if key.hasPrefix(Self.gone) { return try await forget(key.dropFirst(Self.gone.count), leader) }
-            guard let token = caches.accountTokens.get(key) else { return Performed() }
+            if key.hasPrefix(Self.deletedKeyPrefix) { return try await removeSecretReference(key.dropFirst(Self.deletedKeyPrefix.count), leader) }
+            guard let token = caches.accountTokens.get(key) else { return ReconcileResult() }
             guard let account = try await account(of: token, leader) else {
                 return await leader.perform([.delete(.secrets, token.target, DeleteOptions(uid: token.target.uid))])
             }
-            if token.isFilled(authority: authority, headers: headers) { return Performed() }
+            if token.isFilled(authority: authority, headers: headers) { return ReconcileResult() }
             return try await fill(token, account, leader)
         } catch {
-            return Performed(again: error.isNotFound ? nil : Self.retryMilliseconds)
+            return ReconcileResult(requeueAfter: error.isNotFound ? nil : Self.retryMilliseconds)
         }
     }
 
     private func account(of token: AccountToken, _ leader: ActingLeader) async throws(StatusError) -> Target? {
-        func isMeant(_ account: Target) -> Bool { token.accountUID.isEmpty || token.accountUID == account.uid }
-        if let known = caches.serviceAccounts.get("\(token.target.namespace)/\(token.account)"), isMeant(known) {
-            return known
+        func matchesToken(_ account: Target) -> Bool { token.accountUID.isEmpty || token.accountUID == account.uid }
+        if let cached = caches.serviceAccounts.get("\(token.target.namespace)/\(token.account)"), matchesToken(cached) {
+            return cached
         }
         do throws(StatusError) {
-            let found = Target(
+            let stored = Target(
                 try await leader.client.get(
                     .serviceAccounts, namespace: token.target.namespace, name: token.account))
-            return isMeant(found) ? found : nil
+            return matchesToken(stored) ? stored : nil
         } catch {
             if error.isNotFound { return nil }
             throw error
@@ -127,10 +128,10 @@ struct AccountTokenController: Sendable {
 
     private func fill(
         _ token: AccountToken, _ account: Target, _ leader: ActingLeader
-    ) async throws(StatusError) -> Performed {
+    ) async throws(StatusError) -> ReconcileResult {
         let secret = try await leader.client.get(
             .secrets, namespace: token.target.namespace, name: token.target.name)
-        guard secret.uid == token.target.uid else { return Performed() }
+        guard secret.uid == token.target.uid else { return ReconcileResult() }
         let filled: JSON
         do {
             filled = try AccountTokenPlan.filled(
@@ -141,11 +142,11 @@ struct AccountTokenController: Sendable {
         return await leader.perform([.update(.secrets, filled)])
     }
 
-    private func forget(_ key: Substring, _ leader: ActingLeader) async throws(StatusError) -> Performed {
+    private func removeSecretReference(_ key: Substring, _ leader: ActingLeader) async throws(StatusError) -> ReconcileResult {
         let parts = key.split(separator: "/").map(String.init)
-        guard parts.count == 3 else { return Performed() }
+        guard parts.count == 3 else { return ReconcileResult() }
         let account = try await leader.client.get(.serviceAccounts, namespace: parts[0], name: parts[1])
-        guard let changed = AccountTokenPlan.withoutReference(account, to: parts[2]) else { return Performed() }
+        guard let changed = AccountTokenPlan.withoutReference(account, to: parts[2]) else { return ReconcileResult() }
         return await leader.perform([.update(.serviceAccounts, changed)])
     }
 }

@@ -10,7 +10,7 @@ package enum CertificatePlan {
     static let signers: Set<String> = [clientSigner, servingSigner, apiClientSigner]
 
     /// The subresource whose permission lets a joining machine request the client certificate of any node.
-    static let joining = "nodeclient"
+    static let joinSubresource = "nodeclient"
 
     /// An automatic decision about a request. With `ask`, the request is approved only if a SubjectAccessReview for the
     /// subresource allows it; with `now`, it is approved at once.
@@ -32,18 +32,18 @@ package enum CertificatePlan {
         guard signer == clientSigner || signer == servingSigner,
             SignerRules.refusal(of: identity, usages: usages(request), signer: signer) == nil
         else { return nil }
-        let isOwn = request["spec", "username"]?.string == identity.commonName
+        let isSelfRequest = request["spec", "username"]?.string == identity.commonName
         if signer == clientSigner {
-            let who = isOwn ? "self kubelet" : "kubelet"
+            let requester = isSelfRequest ? "self kubelet" : "kubelet"
             return .ask(
-                subresource: isOwn ? "selfnodeclient" : joining,
-                message: "Auto approving \(who) client certificate after SubjectAccessReview.")
+                subresource: isSelfRequest ? "selfnodeclient" : joinSubresource,
+                message: "Auto approving \(requester) client certificate after SubjectAccessReview.")
         }
         let node = node(identity)
-        guard approvesServing, isOwn, !node.isEmpty, !taken.names.contains(node.lowercased()),
+        guard approvesServing, isSelfRequest, !node.isEmpty, !taken.names.contains(node.lowercased()),
             identity.dnsNames.allSatisfy({ $0 == node })
         else { return nil }
-        guard let problem = foreignAddress(identity, node, taken, nodesAt) else {
+        guard let problem = foreignAddressError(identity, node, taken, nodesAt) else {
             return .now(message: "Auto approving kubelet serving certificate of the node itself.")
         }
         // Deny a joining machine, which is waiting for a decision. Leave a registered node's request pending, so that
@@ -53,7 +53,7 @@ package enum CertificatePlan {
 
     /// Returns an error message if a requested address belongs to another server or node. A certificate with that
     /// address would let the node impersonate the server.
-    private static func foreignAddress(
+    private static func foreignAddressError(
         _ identity: RequestedIdentity, _ node: String, _ taken: TakenNames, _ nodesAt: (String) -> [String]
     ) -> String? {
         for address in identity.addresses {
@@ -99,14 +99,14 @@ package enum CertificatePlan {
     }
 
     package static func approve(_ request: JSON, _ message: String, now: Int64) -> Change {
-        verdict("Approved", "AutoApproved", request, message, now)
+        recordDecision("Approved", "AutoApproved", request, message, now)
     }
 
     package static func deny(_ request: JSON, _ message: String, now: Int64) -> Change {
-        verdict("Denied", "AutoDenied", request, message, now)
+        recordDecision("Denied", "AutoDenied", request, message, now)
     }
 
-    private static func verdict(
+    private static func recordDecision(
         _ type: String, _ reason: String, _ request: JSON, _ message: String, _ now: Int64
     ) -> Change {
         var object = request
@@ -119,32 +119,33 @@ package enum CertificatePlan {
     }
 
     /// Whether the request is approved, for one of this controller's signers, and has no certificate yet.
-    static func wantsSignature(_ request: JSON) -> Bool {
+    static func needsSignature(_ request: JSON) -> Bool {
         signers.contains(request["spec", "signerName"]?.string ?? "") && request.condition("Approved") != nil
             && request.condition("Denied") == nil && request.condition("Failed") == nil
             && (request["status", "certificate"]?.string ?? "").isEmpty
     }
 
-    static let decidedMilliseconds: Int64 = 3_600_000
+    static let decidedLifetimeMilliseconds: Int64 = 3_600_000
+    private static let pendingLifetimeMilliseconds: Int64 = 86_400_000
 
     /// The age in milliseconds at which a request is deleted: a day if it is pending, and an hour if it is decided.
     package static func lifetime(_ request: JSON) -> Int64 {
         let isDecided =
             request.condition("Approved") != nil || request.condition("Denied") != nil
             || request.condition("Failed") != nil
-        return isDecided ? decidedMilliseconds : 86_400_000
+        return isDecided ? decidedLifetimeMilliseconds : pendingLifetimeMilliseconds
     }
 }
 
 /// The controller loop that reviews, approves and signs requests.
 struct CertificateController: Sendable {
     /// The interval between checks of an undecided request.
-    private static let openMilliseconds: Int64 = 60_000
+    private static let recheckMilliseconds: Int64 = 60_000
 
     let authority: CertificateAuthority
     let joins: JoinReview
 
-    func work(_ request: JSON, _ leader: ActingLeader) async -> Performed {
+    func reconcile(_ request: JSON, _ leader: ActingLeader) async -> ReconcileResult {
         let age = leader.now() &- request.createdAt
         let lifetime = CertificatePlan.lifetime(request)
         if age > lifetime {
@@ -152,9 +153,9 @@ struct CertificateController: Sendable {
                 .delete(.certificateSigningRequests, Target(request), DeleteOptions(uid: request.uid))
             ])
         }
-        let body = request["spec", "request"]?.string ?? ""
-        let identity = authority.inspect(body)
-        let joining = identity.flatMap { CertificatePlan.joiningNode(request, $0) }
+        let encodedRequest = request["spec", "request"]?.string ?? ""
+        let identity = authority.inspect(encodedRequest)
+        let joiningNodeName = identity.flatMap { CertificatePlan.joiningNode(request, $0) }
         let now = leader.now()
         let approval = CertificatePlan.approval(
             request, identity, approvesServing: authority.approvesServing, taken: authority.taken(),
@@ -163,19 +164,19 @@ struct CertificateController: Sendable {
         case .now(let message):
             return await leader.perform([CertificatePlan.approve(request, message, now: leader.now())])
         case .ask(let subresource, let message):
-            guard await isAllowed(request, subresource, leader) else { return Performed(again: Self.openMilliseconds) }
-            if let joining { return await joins.decide(request, joining, authority, message, leader) }
+            guard await isAllowed(request, subresource, leader) else { return ReconcileResult(requeueAfter: Self.recheckMilliseconds) }
+            if let joiningNodeName { return await joins.decide(request, joiningNodeName, authority, message, leader) }
             return await leader.perform([CertificatePlan.approve(request, message, now: leader.now())])
         case .deny(let message):
             return await leader.perform([CertificatePlan.deny(request, message, now: leader.now())])
         case nil: break
         }
-        guard CertificatePlan.wantsSignature(request) else {
+        guard CertificatePlan.needsSignature(request) else {
             // Recheck a pending request regularly, because the requested address may become free.
-            let isOpen = lifetime > CertificatePlan.decidedMilliseconds
-            return Performed(again: min(lifetime - age + 1000, isOpen ? Self.openMilliseconds : .max))
+            let isPending = lifetime > CertificatePlan.decidedLifetimeMilliseconds
+            return ReconcileResult(requeueAfter: min(lifetime - age + 1000, isPending ? Self.recheckMilliseconds : .max))
         }
-        return await sign(request, body, leader)
+        return await sign(request, encodedRequest, leader)
     }
 
     private func isAllowed(_ request: JSON, _ subresource: String, _ leader: ActingLeader) async -> Bool {
@@ -189,12 +190,12 @@ struct CertificateController: Sendable {
         }
     }
 
-    private func sign(_ request: JSON, _ body: String, _ leader: ActingLeader) async -> Performed {
+    private func sign(_ request: JSON, _ encodedRequest: String, _ leader: ActingLeader) async -> ReconcileResult {
         let usages = CertificatePlan.usages(request)
         var object = request
         do {
             let certificate = try await authority.sign(
-                body, request["spec", "signerName"]?.string ?? "", usages, request["spec", "expirationSeconds"]?.int)
+                encodedRequest, request["spec", "signerName"]?.string ?? "", usages, request["spec", "expirationSeconds"]?.int)
             object["status", "certificate"] = .string(certificate)
         } catch {
             var conditions = request["status", "conditions"]?.elements ?? []

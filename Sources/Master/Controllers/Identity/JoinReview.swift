@@ -6,14 +6,14 @@ import API
 struct JoinReview: Sendable {
     private static let userPrefix = "system:bootstrap:"
     /// The retry delay while another request for the same name is being decided.
-    private static let openMilliseconds: Int64 = 100
+    private static let busyRetryMilliseconds: Int64 = 100
     private static let retryMilliseconds: Int64 = 1000
     /// The interval between checks of a request that waits for an administrator.
     private static let pendingMilliseconds: Int64 = 60_000
 
     let caches: Caches
-    let health: Shared<NodeHealth>
-    let names = Shared(GrantedNames())
+    let health: Locked<NodeHealth>
+    let names = Locked(GrantedNames())
 
     init(_ setup: ControllerSetup) {
         caches = setup.caches
@@ -23,7 +23,7 @@ struct JoinReview: Sendable {
     /// Resets the state when this master becomes leader.
     func reset() { names.withLock { $0 = GrantedNames() } }
 
-    func connect() {
+    func registerHandlers() {
         caches.nodes.onChange { [names] key, _, new in
             if new == nil { names.withLock { $0.forget(node: key) } }
         }
@@ -41,54 +41,54 @@ struct JoinReview: Sendable {
     /// The live nodes that have this address, oldest first. The address belongs to the oldest.
     func nodes(at address: String, now: Int64) -> [String] {
         caches.nodes.values("ip:\(IPAddress(address)?.description ?? address)")
-            .filter { known($0, now)?.isKept == true }
+            .filter { liveness($0, now)?.holdsItsName == true }
             .sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map(\.name)
     }
 
     /// Returns the node's liveness, or nil if no kubelet has ever reported for this Node, so that no machine holds its
     /// name.
-    private func known(_ node: NodeView, _ now: Int64) -> KnownNode? {
+    private func liveness(_ node: NodeView, _ now: Int64) -> KnownNode? {
         guard let ready = node.conditions["Ready"], ready.reason != NodeLifecyclePlan.neverReported else { return nil }
         // A new leader has no heartbeats from before its term, so the age of the `unreachable` taint also counts as
         // silence.
         let taint = node.taints.first { $0.taint.key == NodeLifecyclePlan.unreachable }
-        let marked = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
+        let taintAge = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
         return KnownNode(
             name: node.name, address: node.internalAddress, isReady: ready.status == "True",
-            silence: max(marked ?? 0, health.withLock { $0.silence(of: node.name, now: SteadyTime.milliseconds) }))
+            silence: max(taintAge ?? 0, health.withLock { $0.silence(of: node.name, now: MonotonicClock.milliseconds) }))
     }
 
     /// Approves or denies the request of a machine for the client certificate of the node `name`.
     func decide(
         _ request: JSON, _ name: String, _ authority: CertificateAuthority, _ message: String, _ leader: ActingLeader
-    ) async -> Performed {
-        guard names.withLock({ $0.begin(name) }) else { return Performed(again: Self.openMilliseconds) }
+    ) async -> ReconcileResult {
+        guard names.withLock({ $0.begin(name) }) else { return ReconcileResult(requeueAfter: Self.busyRetryMilliseconds) }
         defer { names.withLock { $0.end(name) } }
         do throws(StatusError) {
-            try await recall(authority, leader)
+            try await loadEarlierGrants(authority, leader)
             let now = leader.now()
-            let node = caches.nodes.get(name).flatMap { known($0, now) }
+            let node = caches.nodes.get(name).flatMap { liveness($0, now) }
             let grant = names.withLock { $0.grant(for: name, now: now) }
             var refusal = NodeNamePlan.refusal(
                 name, for: request, node: node, grant: grant, taken: authority.taken(), now: now)
-            if refusal == nil { refusal = try await use(request, name, authority, leader) }
+            if refusal == nil { refusal = try await consumeToken(request, name, authority, leader) }
             if let refusal {
                 // Deny only requests that used a bootstrap token. Others stay pending, so that an administrator can
                 // approve them.
-                guard Self.token(of: request) != nil else { return Performed(again: Self.pendingMilliseconds) }
+                guard Self.token(of: request) != nil else { return ReconcileResult(requeueAfter: Self.pendingMilliseconds) }
                 return await leader.perform([CertificatePlan.deny(request, refusal, now: now)])
             }
-            names.withLock { $0.note(GrantedNames.Grant(request, at: now), for: name) }
+            names.withLock { $0.record(GrantedNames.Grant(request, at: now), for: name) }
             return await leader.perform([CertificatePlan.approve(request, message, now: now)])
         } catch {
-            return Performed(again: Self.retryMilliseconds)
+            return ReconcileResult(requeueAfter: Self.retryMilliseconds)
         }
     }
 
     /// Loads the certificates that earlier leaders issued.
-    private func recall(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError) {
-        if names.withLock({ $0.isComplete }) { return }
-        let since = leader.now() &- KnownNode.keptMilliseconds
+    private func loadEarlierGrants(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError) {
+        if names.withLock({ $0.hasLoadedEarlierGrants }) { return }
+        let since = leader.now() &- KnownNode.reservationMilliseconds
         let all = try await leader.client.list(.certificateSigningRequests, namespace: nil, ListOptions()).items
         let grants = all.compactMap { request -> (node: String, grant: GrantedNames.Grant)? in
             guard request.createdAt > since, request.condition("Approved") != nil,
@@ -97,12 +97,12 @@ struct JoinReview: Sendable {
             else { return nil }
             return (node, GrantedNames.Grant(request, at: request.createdAt))
         }
-        names.withLock { $0.noteEarlier(grants) }
+        names.withLock { $0.recordEarlier(grants) }
     }
 
     /// Checks the request's bootstrap token, and records the use if the token has a limited number of uses. Returns the
     /// reason for a denial, or nil if the token allows the request.
-    private func use(
+    private func consumeToken(
         _ request: JSON, _ name: String, _ authority: CertificateAuthority, _ leader: ActingLeader
     ) async throws(StatusError) -> String? {
         guard let id = Self.token(of: request) else { return nil }
@@ -111,9 +111,9 @@ struct JoinReview: Sendable {
             return "the token is for masters: 'tern token create --join worker' on a master prints a worker's command"
         }
         let limits = TokenLimits(secret)
-        if let why = limits.refusal(of: request.uid, for: name) { return why }
-        if let noted = limits.noting(request.uid, in: secret) {
-            _ = try await leader.client.update(.secrets, namespace: noted.namespace, name: noted.name, noted)
+        if let refusal = limits.refusal(of: request.uid, for: name) { return refusal }
+        if let updatedSecret = limits.recordingUse(request.uid, in: secret) {
+            _ = try await leader.client.update(.secrets, namespace: updatedSecret.namespace, name: updatedSecret.name, updatedSecret)
         }
         return nil
     }

@@ -6,7 +6,7 @@ import API
 /// An existing node, with the facts that the check of a joining machine needs.
 package struct KnownNode: Sendable, Hashable {
     /// How long a silent node keeps its name and its addresses, in milliseconds.
-    package static let keptMilliseconds: Int64 = 300_000
+    package static let reservationMilliseconds: Int64 = 300_000
 
     package var name: String
     package var address: String
@@ -22,7 +22,7 @@ package struct KnownNode: Sendable, Hashable {
     }
 
     /// Whether the node still holds its name and addresses.
-    package var isKept: Bool { isReady || silence < Self.keptMilliseconds }
+    package var holdsItsName: Bool { isReady || silence < Self.reservationMilliseconds }
 
     /// A phrase for messages, such as `at 10.0.0.4 and is Ready`.
     fileprivate var state: String {
@@ -47,29 +47,29 @@ package struct GrantedNames: Sendable {
     }
     private var grants: [String: Grant] = [:]
     /// Names about which a decision is in progress.
-    private var open: Set<String> = []
+    private var beingDecided: Set<String> = []
     /// Whether the certificates that earlier leaders approved have been loaded.
-    package private(set) var isComplete = false
+    package private(set) var hasLoadedEarlierGrants = false
 
     package init() {}
 
     /// Marks a node name as being decided. Returns false if another request for the name is already being decided.
-    package mutating func begin(_ node: String) -> Bool { open.insert(node).inserted }
-    package mutating func end(_ node: String) { open.remove(node) }
+    package mutating func begin(_ node: String) -> Bool { beingDecided.insert(node).inserted }
+    package mutating func end(_ node: String) { beingDecided.remove(node) }
 
-    package mutating func note(_ grant: Grant, for node: String) {
-        if let known = grants[node], known.at > grant.at { return }
+    package mutating func record(_ grant: Grant, for node: String) {
+        if let existing = grants[node], existing.at > grant.at { return }
         grants[node] = grant
     }
 
-    mutating func noteEarlier(_ all: [(node: String, grant: Grant)]) {
-        for one in all { note(one.grant, for: one.node) }
-        isComplete = true
+    mutating func recordEarlier(_ all: [(node: String, grant: Grant)]) {
+        for entry in all { record(entry.grant, for: entry.node) }
+        hasLoadedEarlierGrants = true
     }
 
-    /// The latest grant for a node name; nil if there is none within `KnownNode.keptMilliseconds`.
+    /// The latest grant for a node name; nil if there is none within `KnownNode.reservationMilliseconds`.
     package mutating func grant(for node: String, now: Int64) -> Grant? {
-        grants = grants.filter { now &- $0.value.at < KnownNode.keptMilliseconds }
+        grants = grants.filter { now &- $0.value.at < KnownNode.reservationMilliseconds }
         return grants[node]
     }
 
@@ -80,30 +80,35 @@ package struct GrantedNames: Sendable {
 
 /// Decides whether a joining machine may use a node name. The messages are shown to the machine's operator.
 package enum NodeNamePlan {
-    private static let another = "choose another --name for this machine"
+    private static let renameAdvice = "choose another --name for this machine"
 
     /// Returns the reason why the machine may not use `name`, or nil if it may. `grant` is the latest certificate for
     /// the name, whose Node may not be registered yet.
     package static func refusal(
         _ name: String, for request: JSON, node: KnownNode?, grant: GrantedNames.Grant?, taken: TakenNames, now: Int64
     ) -> String? {
-        let isName = name.utf8.allSatisfy { $0 == 0x2d || $0 == 0x2e || $0.isSmallLetterOrDigit }
-        if name.isEmpty || !isName { return "'\(name)' is no name of a node: \(another)" }
-        if taken.names.contains(name) { return "clients find other servers under the name \(name): \(another)" }
+        let isValidName = name.utf8.allSatisfy { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ".") || $0.isLowercaseLetterOrDigit }
+        if name.isEmpty || !isValidName { return "'\(name)' is no name of a node: \(renameAdvice)" }
+        if taken.names.contains(name) { return "clients find other servers under the name \(name): \(renameAdvice)" }
         if taken.masters.keys.contains(where: { $0.lowercased() == name }) {
-            return "a master \(name) exists: \(another). On the master itself, run 'tern worker --identity-dir PKI' "
-                + "without a token, where PKI is the master's identity directory, or 'tern master --worker'"
+            return "a master \(name) exists: \(renameAdvice). On the master itself, run "
+                + "'tern worker --identity-dir PKI' without a token, where PKI is the master's identity directory, "
+                + "or 'tern master --worker'"
         }
-        if let node, node.isKept {
-            return "a node \(name) exists \(node.state): \(another). If this machine is that node, set up anew, or "
-                + "replaces it, run 'kubectl delete node \(name)' first"
+        if let node, node.holdsItsName {
+            return "a node \(name) exists \(node.state): \(renameAdvice). If this machine is that node, "
+                + "set up anew, or replaces it, run 'kubectl delete node \(name)' first"
         }
         guard let grant, grant.uid != request.uid else { return nil }
-        return "a machine got the certificate of the node \(name) \(max(0, now &- grant.at) / 1000) s ago: \(another). "
-            + "If it was this machine, run 'kubectl delete csr \(grant.request)' first"
+        return "a machine got the certificate of the node \(name) \(max(0, now &- grant.at) / 1000) s ago: "
+            + "\(renameAdvice). If it was this machine, run 'kubectl delete csr \(grant.request)' first"
     }
 }
 
 extension UInt8 {
-    fileprivate var isSmallLetterOrDigit: Bool { (0x30...0x39).contains(self) || (0x61...0x7a).contains(self) }
+    fileprivate var isLowercaseLetterOrDigit: Bool {
+        let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+        let letters = UInt8(ascii: "a")...UInt8(ascii: "z")
+        return digits.contains(self) || letters.contains(self)
+    }
 }

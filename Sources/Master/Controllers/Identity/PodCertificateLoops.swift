@@ -21,12 +21,12 @@ enum ServingBundlePlan {
                 changes.append(.update(.clusterTrustBundles, bundle))
             }
         } else {
-            let made: JSON = [
+            let newBundle: JSON = [
                 "apiVersion": "certificates.k8s.io/v1beta1", "kind": "ClusterTrustBundle",
                 "metadata": ["name": .string(name)],
                 "spec": ["signerName": .string(signer), "trustBundle": .string(ca)]
             ]
-            changes.append(.create(.clusterTrustBundles, made))
+            changes.append(.create(.clusterTrustBundles, newBundle))
         }
         return changes
             + existing.filter { $0.name != name }.map {
@@ -37,7 +37,7 @@ enum ServingBundlePlan {
 
 struct PodCertificateLoops: ControllerArea {
     /// Milliseconds after which a request is deleted, answered or not (as in Kubernetes).
-    static let lifetime: Int64 = 15 * 60_000
+    static let lifetimeMilliseconds: Int64 = 15 * 60_000
 
     private let caches: Caches
     private let bundles: Loop
@@ -51,21 +51,21 @@ struct PodCertificateLoops: ControllerArea {
             "kube-apiserver-serving-clustertrustbundle-publisher-controller", setup, width: 1,
             seed: { ca.isEmpty ? [] : [ServingBundlePlan.signer] }
         ) { _, leader in
-            guard !ca.isEmpty else { return Performed() }
+            guard !ca.isEmpty else { return ReconcileResult() }
             return await leader.perform(ServingBundlePlan.changes(caches.servingBundles.all, ca: ca))
         }
         requests = Loop("podcertificaterequest-cleaner-controller", setup, seed: { caches.podCertificates.keys }) {
             key, leader in
-            guard let request = caches.podCertificates.get(key) else { return Performed() }
-            let rest = Self.lifetime - (leader.now() &- request.createdAt)
-            if rest > 0 { return Performed(again: rest) }
+            guard let request = caches.podCertificates.get(key) else { return ReconcileResult() }
+            let remainingMilliseconds = Self.lifetimeMilliseconds - (leader.now() &- request.createdAt)
+            if remainingMilliseconds > 0 { return ReconcileResult(requeueAfter: remainingMilliseconds) }
             return await leader.perform([
                 .delete(.podCertificateRequests, request.target, DeleteOptions(uid: request.target.uid))
             ])
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.servingBundles.onChange { [bundles] _, _, _ in bundles.enqueue(ServingBundlePlan.signer) }
         caches.podCertificates.onChange { [requests] key, _, new in if new != nil { requests.enqueue(key) } }
     }

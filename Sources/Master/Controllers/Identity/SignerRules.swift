@@ -9,43 +9,43 @@ package enum SignerRules {
     /// Returns the reason why a signer rejects a request, or nil if the request is acceptable.
     package static func refusal(of identity: RequestedIdentity, usages: [String], signer: String) -> String? {
         switch signer {
-        case CertificatePlan.servingSigner: serving(identity, Set(usages))
-        case CertificatePlan.clientSigner: nodeClient(identity, Set(usages))
-        case CertificatePlan.apiClientSigner: client(identity, usages)
+        case CertificatePlan.servingSigner: validateServing(identity, Set(usages))
+        case CertificatePlan.clientSigner: validateNodeClient(identity, Set(usages))
+        case CertificatePlan.apiClientSigner: validateClient(identity, usages)
         default: "unrecognized signerName: \"\(signer)\""
         }
     }
 
-    private static func serving(_ identity: RequestedIdentity, _ usages: Set<String>) -> String? {
+    private static func validateServing(_ identity: RequestedIdentity, _ usages: Set<String>) -> String? {
         if identity.organizations != ["system:nodes"] { return "subject organization is not system:nodes" }
         if identity.dnsNames.isEmpty && identity.addresses.isEmpty { return "DNS or IP subjectAltName is required" }
         if identity.hasOtherNames { return "URI subjectAltNames are not allowed" }
-        if let problem = mismatch(usages, with: "server auth") { return problem }
-        return nodeName(identity)
+        if let problem = validateUsages(usages, with: "server auth") { return problem }
+        return validateNodeName(identity)
     }
 
-    private static func nodeClient(_ identity: RequestedIdentity, _ usages: Set<String>) -> String? {
+    private static func validateNodeClient(_ identity: RequestedIdentity, _ usages: Set<String>) -> String? {
         if identity.organizations != ["system:nodes"] { return "subject organization is not system:nodes" }
         if !identity.dnsNames.isEmpty { return "DNS subjectAltNames are not allowed" }
         if !identity.addresses.isEmpty { return "IP subjectAltNames are not allowed" }
         if identity.hasOtherNames { return "URI subjectAltNames are not allowed" }
-        return nodeName(identity) ?? mismatch(usages, with: "client auth")
+        return validateNodeName(identity) ?? validateUsages(usages, with: "client auth")
     }
 
-    private static func nodeName(_ identity: RequestedIdentity) -> String? {
+    private static func validateNodeName(_ identity: RequestedIdentity) -> String? {
         identity.commonName.hasPrefix(nodePrefix) ? nil : "subject common name does not begin with system:node:"
     }
 
     /// Returns an error unless the usages are exactly `digital signature` and `purpose`. The usage `key encipherment`,
     /// which is for RSA keys, is optional.
-    private static func mismatch(_ usages: Set<String>, with purpose: String) -> String? {
+    private static func validateUsages(_ usages: Set<String>, with purpose: String) -> String? {
         let wanted: Set<String> = ["digital signature", "key encipherment", purpose]
         if usages.union(["key encipherment"]) == wanted { return nil }
         return "usages did not match [\(wanted.sorted().joined(separator: " "))]"
     }
 
     /// Any client certificate, except for the group `system:masters`: no request may obtain that group.
-    private static func client(_ identity: RequestedIdentity, _ usages: [String]) -> String? {
+    private static func validateClient(_ identity: RequestedIdentity, _ usages: [String]) -> String? {
         let allowed: Set<String> = ["digital signature", "key encipherment", "client auth"]
         if let other = usages.first(where: { !allowed.contains($0) }) {
             return "invalid usage for client certificate: \(other)"

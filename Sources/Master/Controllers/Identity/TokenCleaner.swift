@@ -3,9 +3,11 @@
 import API
 
 package enum TokenCleaner {
+    private static let oneDayMilliseconds: Int64 = 86_400_000
+
     package static func changes(_ token: BootstrapToken, now: Int64) -> [Change] {
         guard let expiration = token.expiration else { return [] }
-        if expiration > now { return [.again(milliseconds: min(expiration - now, 86_400_000))] }
+        if expiration > now { return [.requeue(milliseconds: min(expiration - now, oneDayMilliseconds))] }
         return [.delete(.secrets, token.target, DeleteOptions(uid: token.target.uid))]
     }
 }

@@ -4,7 +4,7 @@
 import API
 
 package struct TokenLimits: Sendable, Hashable {
-    private static let members = (node: "tern-node", uses: "tern-uses", users: "tern-used-by")
+    private static let secretKeys = (node: "tern-node", uses: "tern-uses", users: "tern-used-by")
     package static let usesMax = 1000
 
     /// The only node that may join with the token; nil allows any node.
@@ -21,26 +21,26 @@ package struct TokenLimits: Sendable, Hashable {
 
     /// Reads the limits from the token's Secret. An invalid number of uses counts as 0.
     package init(_ secret: JSON) {
-        func value(_ member: String) -> String? {
-            secret["data", member]?.string.map { String(decoding: Base64.bytes($0) ?? [], as: UTF8.self) }
+        func value(_ key: String) -> String? {
+            secret["data", key]?.string.map { String(decoding: Base64.bytes($0) ?? [], as: UTF8.self) }
         }
-        node = value(Self.members.node)
-        uses = value(Self.members.uses).map { Int($0) ?? 0 }
-        users = (value(Self.members.users) ?? "").split(separator: ",").map(String.init)
+        node = value(Self.secretKeys.node)
+        uses = value(Self.secretKeys.uses).map { Int($0) ?? 0 }
+        users = (value(Self.secretKeys.users) ?? "").split(separator: ",").map(String.init)
     }
 
     /// The members for the Secret's `stringData`.
     package var data: [String: String] {
         var data: [String: String] = [:]
-        data[Self.members.node] = node
-        data[Self.members.uses] = uses.map { "\($0)" }
+        data[Self.secretKeys.node] = node
+        data[Self.secretKeys.uses] = uses.map { "\($0)" }
         return data
     }
 
     /// The limits as shown in token listings, such as `node w1, 1 of 1 uses left`; "" if there are none.
     package var text: String {
-        let left = uses.map { "\(max(0, $0 - users.count)) of \($0) uses left" }
-        return [node.map { "node \($0)" }, left].compactMap(\.self).joined(separator: ", ")
+        let usesLeft = uses.map { "\(max(0, $0 - users.count)) of \($0) uses left" }
+        return [node.map { "node \($0)" }, usesLeft].compactMap(\.self).joined(separator: ", ")
     }
 
     /// Returns the reason why the limits forbid a certificate request, or nil if they allow it. `request` is the
@@ -53,10 +53,10 @@ package struct TokenLimits: Sendable, Hashable {
     }
 
     /// Returns the Secret with this use recorded, or nil if uses are unlimited or this request is already recorded.
-    package func noting(_ request: String, in secret: JSON) -> JSON? {
+    package func recordingUse(_ request: String, in secret: JSON) -> JSON? {
         guard uses != nil, !users.contains(request) else { return nil }
         var secret = secret
-        secret["data", Self.members.users] = .string(
+        secret["data", Self.secretKeys.users] = .string(
             Base64.encode(Array((users + [request]).joined(separator: ",").utf8)))
         return secret
     }

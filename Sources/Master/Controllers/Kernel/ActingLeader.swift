@@ -3,29 +3,33 @@
 
 import API
 
-/// The result of carrying out a list of changes.
-package struct Performed: Sendable {
+/// The result of carrying out a list of changes, or of reconciling one key. `ReconcileResult()` means that there is
+/// nothing more to do.
+package struct ReconcileResult: Sendable {
     /// The successful writes, which the caches must show before the same key is planned again.
-    package var written: [Awaited] = []
+    package var written: [ExpectedWrite] = []
     package var failures: [Failure] = []
     /// Names of pods that were created.
     package var created: [String] = []
     /// The delay in milliseconds after which the key should be reconciled again; nil if that is not needed.
-    package var again: Int64?
+    package var requeueAfter: Int64?
+
+    /// The result after a failed read from the API server.
+    static let retryInOneSecond = ReconcileResult(requeueAfter: 1000)
 
     package struct Failure: Sendable {
         package var change: Change
         package var error: StatusError
 
-        /// The write timed out, so its outcome is unknown.
-        var isInDoubt: Bool { error.code == 504 }
+        /// The write timed out (504 Gateway Timeout), so its outcome is unknown.
+        var isOutcomeUnknown: Bool { error.code == 504 }
     }
 
-    mutating func merge(_ other: Performed) {
+    mutating func merge(_ other: ReconcileResult) {
         written += other.written
         failures += other.failures
         created += other.created
-        if let other = other.again { again = min(again ?? other, other) }
+        if let other = other.requeueAfter { requeueAfter = min(requeueAfter ?? other, other) }
     }
 }
 
@@ -35,11 +39,11 @@ package struct ActingLeader: Sendable {
     let recorder: EventRecorder
     let component: String
     let now: @Sendable () -> Int64
-    let measure: @Sendable (Measure) -> Void
+    let measure: @Sendable (MetricObservation) -> Void
 
     package init(
         client: any ObjectClient, recorder: EventRecorder, component: String, now: @escaping @Sendable () -> Int64,
-        measure: @escaping @Sendable (Measure) -> Void = { _ in }
+        measure: @escaping @Sendable (MetricObservation) -> Void = { _ in }
     ) {
         self.client = client
         self.recorder = recorder
@@ -48,105 +52,110 @@ package struct ActingLeader: Sendable {
         self.measure = measure
     }
 
-    func named(_ component: String) -> ActingLeader {
+    /// A copy whose events name this controller as their source.
+    func forComponent(_ component: String) -> ActingLeader {
         ActingLeader(client: client, recorder: recorder, component: component, now: now, measure: measure)
     }
 
     /// Carries out changes in order. A failed change ends the list; to delete or patch an object that is already gone
     /// is no failure.
-    package func perform(_ changes: [Change]) async -> Performed {
-        var all = Performed()
+    package func perform(_ changes: [Change]) async -> ReconcileResult {
+        var total = ReconcileResult()
         var versions: [String: JSON] = [:]
         for change in changes {
-            let one = await perform(change, &versions)
-            all.merge(one)
-            if !one.failures.isEmpty { break }
+            let result = await perform(change, &versions)
+            total.merge(result)
+            if !result.failures.isEmpty { break }
         }
-        return all
+        return total
     }
 
     /// The maximum number of independent lists of changes that run concurrently.
-    private static let apartMax = 16
+    private static let concurrentListsMax = 16
+    /// The size at which the batches of `slowStart` stop doubling.
+    private static let batchSizeMax = 64
 
-    /// Carries out independent lists of changes concurrently. A failure in one list does not stop the others.
-    package func perform(apart groups: [[Change]]) async -> Performed {
-        var all = Performed()
-        for one in await performEach(groups) { all.merge(one) }
-        return all
+    /// Carries out lists of changes concurrently and independently ("apart"). A failure in one list does not stop the
+    /// others.
+    package func perform(apart groups: [[Change]]) async -> ReconcileResult {
+        var total = ReconcileResult()
+        for result in await performEach(groups) { total.merge(result) }
+        return total
     }
 
     /// Like `perform(apart:)`, but returns a separate result for each list, in the order given.
-    func performEach(_ groups: [[Change]]) async -> [Performed] {
-        var answers = [Performed](repeating: Performed(), count: groups.count)
-        await withTaskGroup(of: (Int, Performed).self) { tasks in
+    func performEach(_ groups: [[Change]]) async -> [ReconcileResult] {
+        var results = [ReconcileResult](repeating: ReconcileResult(), count: groups.count)
+        await withTaskGroup(of: (Int, ReconcileResult).self) { tasks in
             for (i, group) in groups.enumerated() {
-                if i >= Self.apartMax, let (done, answer) = await tasks.next() { answers[done] = answer }
+                if i >= Self.concurrentListsMax, let (index, result) = await tasks.next() { results[index] = result }
                 tasks.addTask { (i, await self.perform(group)) }
             }
-            for await (done, answer) in tasks { answers[done] = answer }
+            for await (index, result) in tasks { results[index] = result }
         }
-        return answers
+        return results
     }
 
-    private func perform(_ change: Change, _ versions: inout [String: JSON]) async -> Performed {
+    private func perform(_ change: Change, _ versions: inout [String: JSON]) async -> ReconcileResult {
         switch change {
         case .event(let event):
             recorder.record(
                 event.about, warning: event.isWarning, reason: event.reason, message: event.message,
                 component: component,
                 through: client)
-            return Performed()
-        case .again(let milliseconds): return Performed(again: milliseconds)
-        case .many(let list): return await slowStart(list)
+            return ReconcileResult()
+        case .requeue(let milliseconds): return ReconcileResult(requeueAfter: milliseconds)
+        case .inParallel(let changes): return await slowStart(changes)
         case .require(let requirement): return await confirm(requirement)
-        case .measure(let one):
-            measure(one)
-            return Performed()
+        case .measure(let observation):
+            measure(observation)
+            return ReconcileResult()
         default: break
         }
         do throws(StatusError) {
             let (written, name) = try await write(change, &versions)
-            if case .create(.pods, _) = change { return Performed(written: written, created: [name]) }
-            return Performed(written: written)
+            if case .create(.pods, _) = change { return ReconcileResult(written: written, created: [name]) }
+            return ReconcileResult(written: written)
         } catch {
-            if error.isNotFound && change.isMootWithoutObject { return Performed() }
-            if case .create = change, error.isNamespaceEnding { return Performed() }
-            return Performed(failures: [.init(change: change, error: error)])
+            if error.isNotFound && change.ignoresNotFound { return ReconcileResult() }
+            if case .create = change, error.isNamespaceTerminating { return ReconcileResult() }
+            return ReconcileResult(failures: [.init(change: change, error: error)])
         }
     }
 
     /// Waits until every earlier write of this leader has its final outcome and the caches show it. It does so by
     /// renewing the controllers' Lease: the log is ordered, so that write succeeds only after all earlier ones. A read
     /// would not do, because it does not wait for uncommitted entries.
-    func settleWrites(_ copies: [any LocalCopy]) async {
+    func waitForPendingWrites(_ copies: [any LocalCopy]) async {
         while true {
             let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
             let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")
             let failure = await perform([.patch(.leases, lease, .merge, renewal)]).failures.first
             guard let failure else { return await client.bringUpToDate(copies) }
             // Any other error ends the wait: above all, the term is over, and the next leader waits by itself.
-            guard failure.isInDoubt else { return }
+            guard failure.isOutcomeUnknown else { return }
         }
     }
 
-    private func confirm(_ requirement: Requirement) async -> Performed {
+    /// Reads the object from the API server. An unmet requirement is reported as a conflict.
+    private func confirm(_ requirement: Requirement) async -> ReconcileResult {
         let (resource, target) = requirement.subject
-        func fails(_ error: StatusError) -> Performed {
-            Performed(failures: [.init(change: .require(requirement), error: error)])
+        func failure(_ error: StatusError) -> ReconcileResult {
+            ReconcileResult(failures: [.init(change: .require(requirement), error: error)])
         }
         do throws(StatusError) {
-            let found = try await client.get(resource, namespace: target.scope, name: target.name)
-            if case .alive = requirement, found.uid == target.uid, !found.isBeingDeleted { return Performed() }
-            if case .missing = requirement, !target.uid.isEmpty, found.uid != target.uid { return Performed() }
-            if case .holding(_, _, let finalizer) = requirement, found.uid == target.uid,
-                found.finalizers.contains(finalizer)
+            let object = try await client.get(resource, namespace: target.scope, name: target.name)
+            if case .alive = requirement, object.uid == target.uid, !object.isBeingDeleted { return ReconcileResult() }
+            if case .missing = requirement, !target.uid.isEmpty, object.uid != target.uid { return ReconcileResult() }
+            if case .hasFinalizer(_, _, let finalizer) = requirement, object.uid == target.uid,
+                object.finalizers.contains(finalizer)
             {
-                return Performed()
+                return ReconcileResult()
             }
-            return fails(Status.conflict(resource, target.name))
+            return failure(Status.conflict(resource, target.name))
         } catch {
-            if case .missing = requirement, error.isNotFound { return Performed() }
-            return fails(error)
+            if case .missing = requirement, error.isNotFound { return ReconcileResult() }
+            return failure(error)
         }
     }
 
@@ -155,61 +164,61 @@ package struct ActingLeader: Sendable {
     private func write(
         _ change: Change, _ versions: inout [String: JSON]
     ) async throws(StatusError) -> (
-        [Awaited], name: String
+        [ExpectedWrite], name: String
     ) {
         switch change {
         case .create(let resource, let object):
-            let made = try await client.create(resource, namespace: object.scope, object)
-            return ([.revision(resource, UInt64(made.resourceVersion) ?? 0)], made.name)
+            let stored = try await client.create(resource, namespace: object.scope, object)
+            return ([.revision(resource, UInt64(stored.resourceVersion) ?? 0)], stored.name)
         case .update(let resource, var object, let subresource):
             let key = "\(resource) \(object.key)"
             if let version = versions[key] { object["metadata", "resourceVersion"] = version }
-            let made = try await client.update(
+            let stored = try await client.update(
                 resource, namespace: object.scope, name: object.name, subresource: subresource, object)
-            versions[key] = made["metadata", "resourceVersion"]
-            return ([.revision(resource, UInt64(made.resourceVersion) ?? 0)], made.name)
+            versions[key] = stored["metadata", "resourceVersion"]
+            return ([.revision(resource, UInt64(stored.resourceVersion) ?? 0)], stored.name)
         case .patch(let resource, let target, let subresource, let type, let patch):
-            let made = try await client.patch(
+            let stored = try await client.patch(
                 resource, namespace: target.scope, name: target.name, subresource: subresource, type: type, patch)
-            versions["\(resource) \(target.key)"] = made["metadata", "resourceVersion"]
-            return ([.revision(resource, UInt64(made.resourceVersion) ?? 0)], made.name)
+            versions["\(resource) \(target.key)"] = stored["metadata", "resourceVersion"]
+            return ([.revision(resource, UInt64(stored.resourceVersion) ?? 0)], stored.name)
         case .delete(let resource, let target, var options):
             if options.resourceVersion != nil, let version = versions["\(resource) \(target.key)"]?.string {
                 options.resourceVersion = version
             }
             try await client.delete(resource, namespace: target.scope, name: target.name, options)
             return ([.gone(resource, target)], target.name)
-        case .event, .again, .many, .require, .measure: return ([], "")
+        case .event, .requeue, .inParallel, .require, .measure: return ([], "")
         }
     }
 
     /// Runs the changes in batches of 1, 2, 4 and so on, like Kubernetes' slow start. It stops after the first batch
     /// with a failure, so that an exhausted quota does not reject every change in turn.
-    private func slowStart(_ list: [Change]) async -> Performed {
-        var all = Performed()
-        var rest = list[...]
-        var size = 1
-        while !rest.isEmpty && all.failures.isEmpty {
-            let batch = rest.prefix(size)
-            rest = rest.dropFirst(size)
-            let done = await withTaskGroup(of: Performed.self) { group in
+    private func slowStart(_ changes: [Change]) async -> ReconcileResult {
+        var total = ReconcileResult()
+        var remaining = changes[...]
+        var batchSize = 1
+        while !remaining.isEmpty && total.failures.isEmpty {
+            let batch = remaining.prefix(batchSize)
+            remaining = remaining.dropFirst(batchSize)
+            let batchResult = await withTaskGroup(of: ReconcileResult.self) { group in
                 for change in batch {
                     group.addTask { await self.perform([change]) }
                 }
-                var done = Performed()
-                for await one in group { done.merge(one) }
-                return done
+                var batchResult = ReconcileResult()
+                for await result in group { batchResult.merge(result) }
+                return batchResult
             }
-            all.merge(done)
-            size = min(size * 2, 64)
+            total.merge(batchResult)
+            batchSize = min(batchSize * 2, Self.batchSizeMax)
         }
-        return all
+        return total
     }
 }
 
 extension Change {
     /// Whether the change needs no retry when its object is gone.
-    var isMootWithoutObject: Bool {
+    var ignoresNotFound: Bool {
         switch self {
         case .delete, .patch: true
         default: false
@@ -224,7 +233,7 @@ extension Target {
 
 extension StatusError {
     /// Whether the request was rejected because the namespace is being deleted.
-    var isNamespaceEnding: Bool {
+    var isNamespaceTerminating: Bool {
         (status["details", "causes"]?.elements ?? []).contains { $0["reason"]?.string == "NamespaceTerminating" }
     }
 }

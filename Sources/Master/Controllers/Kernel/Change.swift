@@ -13,14 +13,14 @@ package enum Change: Sendable, Hashable {
     case delete(GroupVersionResource, Target, DeleteOptions)
     case event(NewEvent)
     /// Many similar changes, run in parallel: first one, then batches that double while all changes succeed.
-    case many([Change])
+    case inParallel([Change])
     /// Reconciles the same key again after this delay.
-    case again(milliseconds: Int64)
+    case requeue(milliseconds: Int64)
     /// Checks a condition in the API server, because the plan's cache may be stale. If the condition does not hold, the
     /// remaining changes are skipped and the list fails.
     case require(Requirement)
     /// Records a metric.
-    case measure(Measure)
+    case measure(MetricObservation)
 
     package static func updateStatus(_ resource: GroupVersionResource, _ object: JSON) -> Change {
         .update(resource, object, subresource: "status")
@@ -34,12 +34,12 @@ package enum Requirement: Sendable, Hashable {
     /// No object has this name, or the object with this name has a different UID.
     case missing(GroupVersionResource, Target)
     /// The object exists, has this uid and this finalizer.
-    case holding(GroupVersionResource, Target, finalizer: String)
+    case hasFinalizer(GroupVersionResource, Target, finalizer: String)
 
     var subject: (GroupVersionResource, Target) {
         switch self {
         case .alive(let resource, let target), .missing(let resource, let target),
-            .holding(let resource, let target, _):
+            .hasFinalizer(let resource, let target, _):
             (resource, target)
         }
     }

@@ -5,7 +5,7 @@
 import API
 
 /// A write that a cache may not show yet.
-package enum Awaited: Sendable, Hashable {
+package enum ExpectedWrite: Sendable, Hashable {
     case revision(GroupVersionResource, UInt64)
     case gone(GroupVersionResource, Target)
 }
@@ -16,25 +16,25 @@ package struct Expectations: Sendable {
     static let millisecondsMax: Int64 = 60_000
 
     private struct Pending: Sendable {
-        var list: [Awaited]
+        var writes: [ExpectedWrite]
         var since: Int64
     }
     private var pending: [String: Pending] = [:]
 
     package init() {}
 
-    package mutating func expect(_ list: [Awaited], for key: String, now: Int64) {
-        if !list.isEmpty { pending[key] = Pending(list: list, since: now) }
+    package mutating func expect(_ writes: [ExpectedWrite], for key: String, now: Int64) {
+        if !writes.isEmpty { pending[key] = Pending(writes: writes, since: now) }
     }
 
     /// The writes that the caches may not show yet; empty when the loop no longer waits for any.
-    package mutating func open(for key: String, now: Int64) -> [Awaited] {
+    package mutating func unobservedWrites(for key: String, now: Int64) -> [ExpectedWrite] {
         guard let waiting = pending[key] else { return [] }
-        if waiting.since &+ Self.millisecondsMax >= now { return waiting.list }
+        if waiting.since &+ Self.millisecondsMax >= now { return waiting.writes }
         pending[key] = nil
         return []
     }
 
     /// Clears a key's expectations once the caches show all its writes.
-    package mutating func met(for key: String) { pending[key] = nil }
+    package mutating func clear(for key: String) { pending[key] = nil }
 }

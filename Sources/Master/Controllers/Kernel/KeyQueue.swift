@@ -6,6 +6,7 @@ package struct KeyQueue: Sendable {
     package static let backoffMillisecondsMin: Int64 = 10
     package static let backoffMillisecondsMax: Int64 = 10_000
 
+    /// The keys in the order of arrival. Those before `head` have been taken.
     private var order: [String] = []
     private var head = 0
     /// The queued keys, each with the time at which it was added.
@@ -15,6 +16,7 @@ package struct KeyQueue: Sendable {
     private var running: Set<String> = []
     /// The keys that were added while being processed. `done` queues them again.
     private var dirty: Set<String> = []
+    /// The number of consecutive failures of each key.
     private var failures: [String: Int] = [:]
 
     package init() {}
@@ -38,6 +40,7 @@ package struct KeyQueue: Sendable {
         guard head < order.count else { return nil }
         let key = order[head]
         head += 1
+        // Drop the taken keys only once they make up most of the array, so that `take` is amortized O(1).
         if head > 1024 && head * 2 > order.count {
             order.removeFirst(head)
             head = 0
@@ -58,6 +61,7 @@ package struct KeyQueue: Sendable {
         }
         let count = failures[key, default: 0]
         failures[key] = count + 1
+        // The back-off doubles with each failure. The shift is limited so that it cannot overflow.
         return min(Self.backoffMillisecondsMax, Self.backoffMillisecondsMin << Int64(min(count, 20)))
     }
 }

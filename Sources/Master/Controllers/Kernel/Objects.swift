@@ -3,11 +3,13 @@
 import API
 
 extension JSON {
-    /// A whole number at a path, or a fallback.
-    func number(_ path: String..., or fallback: Int64 = 0) -> Int64 { value(at: path)?.int ?? fallback }
+    /// The integer at a path, or `defaultValue` if there is none.
+    func number(_ path: String..., or defaultValue: Int64 = 0) -> Int64 { value(at: path)?.int ?? defaultValue }
 
+    /// The cache key: `namespace/name`, or only the name for a cluster-scoped object.
     var key: String { namespace.isEmpty ? name : "\(namespace)/\(name)" }
 
+    /// The creation time in milliseconds since 1970; 0 if it is missing.
     var createdAt: Int64 { Timestamp.milliseconds(self["metadata", "creationTimestamp"]?.string ?? "") ?? 0 }
 
     /// An owner reference to this object that makes it the controller.
@@ -19,21 +21,21 @@ extension JSON {
         ]
     }
 
-    /// The condition of a type.
+    /// The condition of a type. The receiver is an object or its `status`.
     func condition(_ type: String) -> JSON? {
         (self["conditions"] ?? self["status", "conditions"])?.elements.first { $0["type"]?.string == type }
     }
 
-    /// The tree without members that are null, empty objects or empty arrays. Comparing these forms ignores differences
+    /// The JSON without members that are null, empty objects or empty arrays. Comparing these forms ignores differences
     /// that have no meaning.
-    var essential: JSON {
+    var withoutEmptyFields: JSON {
         switch self {
-        case .array(let values): .array(values.map(\.essential))
+        case .array(let values): .array(values.map(\.withoutEmptyFields))
         case .object(let object):
             .object(
                 JSONObject(
                     uniqueMembers: object.members.compactMap { member in
-                        let value = member.value.essential
+                        let value = member.value.withoutEmptyFields
                         switch value {
                         case .null, .array([]): return nil
                         case .object(let inner) where inner.isEmpty: return nil
@@ -60,6 +62,7 @@ enum Conditions {
 
     static func remove(_ list: inout [JSON], _ type: String) { list.removeAll { $0["type"]?.string == type } }
 
+    /// Builds a condition. With `updated`, it also has a `lastUpdateTime`.
     static func make(
         _ type: String, _ status: String, _ reason: String, _ message: String, now: Int64, updated: Bool = false
     ) -> JSON {
@@ -73,7 +76,8 @@ enum Conditions {
 }
 
 /// A number or a percentage (`maxSurge`, `maxUnavailable`).
-enum Portion {
+enum IntOrPercent {
+    /// Returns the number itself, or that percentage of `total`. A missing, invalid or negative value counts as 0.
     static func resolve(_ value: JSON?, of total: Int64, roundUp: Bool) -> Int64 {
         if let number = value?.int { return max(0, number) }
         guard let text = value?.string, text.hasSuffix("%"), let percent = Int64(text.dropLast()), percent >= 0 else {
@@ -85,45 +89,47 @@ enum Portion {
     }
 }
 
-/// Content hashes for use in object names.
-enum Hash {
+/// Content hashes (32-bit FNV-1a) for use in object names.
+enum NameHash {
+    private static let fnvOffsetBasis: UInt32 = 2_166_136_261
+    private static let fnvPrime: UInt32 = 16_777_619
     private static let alphabet = Array("bcdfghjklmnpqrstvwxz2456789")
 
     /// Returns a short hash of a pod template. The order of the template's members does not affect the hash.
     static func template(_ template: JSON, collisions: Int64?) -> String {
-        var hash: UInt32 = 2_166_136_261
-        feed(template.essential, &hash)
-        if let collisions { feed(.int(collisions), &hash) }
-        return safe(hash)
+        var hash = fnvOffsetBasis
+        mix(template.withoutEmptyFields, &hash)
+        if let collisions { mix(.int(collisions), &hash) }
+        return encodeWithoutVowels(hash)
     }
 
     /// Encodes a hash with consonants and digits only, so that it cannot spell a word.
-    static func safe(_ hash: UInt32) -> String { String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] }) }
+    static func encodeWithoutVowels(_ hash: UInt32) -> String { String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] }) }
 
-    private static func feed(_ tree: JSON, _ hash: inout UInt32) {
-        switch tree {
-        case .null: feed("n", &hash)
-        case .bool(let value): feed(value ? "t" : "f", &hash)
-        case .int(let value): feed("i\(value)", &hash)
-        case .double(let value): feed("d\(value)", &hash)
-        case .string(let value): feed("s\(value)\u{0}", &hash)
+    private static func mix(_ json: JSON, _ hash: inout UInt32) {
+        switch json {
+        case .null: mix("n", &hash)
+        case .bool(let value): mix(value ? "t" : "f", &hash)
+        case .int(let value): mix("i\(value)", &hash)
+        case .double(let value): mix("d\(value)", &hash)
+        case .string(let value): mix("s\(value)\u{0}", &hash)
         case .array(let values):
-            feed("[", &hash)
-            for value in values { feed(value, &hash) }
-            feed("]", &hash)
+            mix("[", &hash)
+            for value in values { mix(value, &hash) }
+            mix("]", &hash)
         case .object(let object):
-            feed("{", &hash)
+            mix("{", &hash)
             // Keep this exact order, which differs from that of `JSON.sorted`: existing ReplicaSets have the hash in
             // their names.
             for member in object.members.sorted(by: { $0.key < $1.key }) {
-                feed("\(member.key)\u{0}", &hash)
-                feed(member.value, &hash)
+                mix("\(member.key)\u{0}", &hash)
+                mix(member.value, &hash)
             }
-            feed("}", &hash)
+            mix("}", &hash)
         }
     }
 
-    private static func feed(_ text: String, _ hash: inout UInt32) {
-        for byte in text.utf8 { hash = (hash ^ UInt32(byte)) &* 16_777_619 }
+    private static func mix(_ text: String, _ hash: inout UInt32) {
+        for byte in text.utf8 { hash = (hash ^ UInt32(byte)) &* fnvPrime }
     }
 }

@@ -28,7 +28,7 @@ struct NamespaceLoops: ControllerArea {
         let caches = setup.caches
         let sweep = NamespaceSweep(setup.options.served)
         return Loop("namespace-controller", setup, seed: { caches.namespaces.keys }) { key, leader in
-            guard caches.namespaces.get(key)?.isBeingDeleted == true else { return Performed() }
+            guard caches.namespaces.get(key)?.isBeingDeleted == true else { return ReconcileResult() }
             return await sweep.run(key, leader)
         }
     }
@@ -38,7 +38,7 @@ struct NamespaceLoops: ControllerArea {
         return Loop("service-account-controller", setup, seed: { caches.namespaces.keys }) { key, leader in
             let changes = ServiceAccountPlan.changes(
                 caches.namespaces.get(key), exists: caches.serviceAccounts.get("\(key)/default") != nil)
-            return tolerant(await leader.perform(changes))
+            return ignoringRaces(await leader.perform(changes))
         }
     }
 
@@ -47,9 +47,9 @@ struct NamespaceLoops: ControllerArea {
         let ca = setup.options.rootCA
         return Loop("root-ca-certificate-publisher", setup, seed: { ca.isEmpty ? [] : caches.namespaces.keys }) {
             key, leader in
-            guard !ca.isEmpty else { return Performed() }
+            guard !ca.isEmpty else { return ReconcileResult() }
             let existing = caches.rootCAs.get("\(key)/\(RootCAPublisher.name)")
-            return tolerant(
+            return ignoringRaces(
                 await leader.perform(RootCAPublisher.changes(caches.namespaces.get(key), existing: existing, ca: ca)))
         }
     }
@@ -58,7 +58,7 @@ struct NamespaceLoops: ControllerArea {
         let caches = setup.caches
         return Loop("clusterrole-aggregation-controller", setup, width: 1, seed: { caches.clusterRoles.keys }) {
             key, leader in
-            guard let role = caches.clusterRoles.get(key) else { return Performed() }
+            guard let role = caches.clusterRoles.get(key) else { return ReconcileResult() }
             return await leader.perform(ClusterRoleAggregation.changes(role, all: caches.clusterRoles.all))
         }
     }
@@ -73,20 +73,20 @@ struct NamespaceLoops: ControllerArea {
                 return caches.signingRequests.keys
             }
         ) { key, leader in
-            guard let authority, let request = caches.signingRequests.get(key) else { return Performed() }
-            return await CertificateController(authority: authority, joins: joins).work(request, leader)
+            guard let authority, let request = caches.signingRequests.get(key) else { return ReconcileResult() }
+            return await CertificateController(authority: authority, joins: joins).reconcile(request, leader)
         }
     }
 
     private static func tokens(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("token-cleaner", setup, width: 1, seed: { caches.bootstrapTokens.keys }) { key, leader in
-            guard let token = caches.bootstrapTokens.get(key) else { return Performed() }
+            guard let token = caches.bootstrapTokens.get(key) else { return ReconcileResult() }
             return await leader.perform(TokenCleaner.changes(token, now: leader.now()))
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.namespaces.onChange { [namespaces, serviceAccounts, rootCAs] key, _, _ in
             namespaces.enqueue(key)
             serviceAccounts.enqueue(key)
@@ -104,7 +104,7 @@ struct NamespaceLoops: ControllerArea {
         caches.bootstrapTokens.onChange { [tokens] key, _, new in
             if new != nil { tokens.enqueue(key) }
         }
-        joins.connect()
+        joins.registerHandlers()
         caches.signingRequests.onChange { [certificates] key, _, new in
             if new != nil { certificates.enqueue(key) }
         }
@@ -112,9 +112,9 @@ struct NamespaceLoops: ControllerArea {
 
     /// Drops AlreadyExists and NotFound failures: another client may have created the object, or the namespace may be
     /// gone.
-    private static func tolerant(_ performed: Performed) -> Performed {
-        var performed = performed
-        performed.failures.removeAll { $0.error.isAlreadyExists || $0.error.isNotFound }
-        return performed
+    private static func ignoringRaces(_ result: ReconcileResult) -> ReconcileResult {
+        var result = result
+        result.failures.removeAll { $0.error.isAlreadyExists || $0.error.isNotFound }
+        return result
     }
 }

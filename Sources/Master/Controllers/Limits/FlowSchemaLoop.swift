@@ -10,8 +10,8 @@ enum FlowSchemaPlan {
         let conditions = schema["status", "conditions"]?.elements ?? []
         let old = conditions.first { $0["type"] == "Dangling" }
         if old?["status"]?.string == status { return nil }
-        let end = hasLevel ? "and it exists" : "but there is no such object"
-        let text = "This FlowSchema references the PriorityLevelConfiguration object named \(Go.quote(level)) \(end)"
+        let suffix = hasLevel ? "and it exists" : "but there is no such object"
+        let text = "This FlowSchema references the PriorityLevelConfiguration object named \(Go.quote(level)) \(suffix)"
         let condition: JSON = [
             "type": "Dangling", "status": .string(status), "lastTransitionTime": .string(Timestamp.seconds(now)),
             "reason": hasLevel ? "Found" : "NotFound", "message": .string(text)
@@ -30,17 +30,17 @@ struct FlowSchemaLoop: ControllerArea {
         let caches = setup.caches
         self.caches = caches
         loop = Loop("flowschema-controller", setup, seed: { caches.flowSchemas.keys }) { key, leader in
-            guard let schema = caches.flowSchemas.get(key) else { return Performed() }
+            guard let schema = caches.flowSchemas.get(key) else { return ReconcileResult() }
             let level = schema["spec", "priorityLevelConfiguration", "name"]?.string ?? ""
             let hasLevel = caches.priorityLevels.get(level) != nil
             guard let changed = FlowSchemaPlan.changed(schema, hasLevel: hasLevel, now: leader.now()) else {
-                return Performed()
+                return ReconcileResult()
             }
             return await leader.perform([.updateStatus(.flowSchemas, changed)])
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.flowSchemas.onChange { [loop] key, _, new in if new != nil { loop.enqueue(key) } }
         caches.priorityLevels.onChange { [loop, caches] _, old, new in
             guard (old == nil) != (new == nil) else { return }

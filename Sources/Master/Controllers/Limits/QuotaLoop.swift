@@ -8,7 +8,7 @@ struct QuotaLoop: ControllerArea {
     private static let pauseMilliseconds: Int64 = 250
     private static let periodMilliseconds: Int64 = 300_000
     private let caches: Caches
-    private let quotas: Shelf<JSON>
+    private let quotas: IndexedCache<JSON>
     private let collector: GarbageCollector
     private let loop: Loop
 
@@ -18,56 +18,56 @@ struct QuotaLoop: ControllerArea {
         let quotas = setup.caches.quotas
         self.quotas = quotas
         let served = setup.options.served
-        let lastCounts = Shared<[String: Int64]>([:])
+        let lastRecountTimes = Locked<[String: Int64]>([:])
         loop = Loop("resourcequota-controller", setup, seed: { quotas.keys }) { key, leader in
-            guard let known = quotas.get(key) else {
-                lastCounts.withLock { $0[key] = nil }
-                return Performed()
+            guard let cachedQuota = quotas.get(key) else {
+                lastRecountTimes.withLock { $0[key] = nil }
+                return ReconcileResult()
             }
             let now = leader.now()
-            let wait = lastCounts.withLock { counts -> Int64 in
-                let rest = (counts[key] ?? 0) &+ Self.pauseMilliseconds &- now
-                if rest <= 0 { counts[key] = now }
-                return rest
+            let wait = lastRecountTimes.withLock { times -> Int64 in
+                let remainingPause = (times[key] ?? 0) &+ Self.pauseMilliseconds &- now
+                if remainingPause <= 0 { times[key] = now }
+                return remainingPause
             }
-            if wait > 0 { return Performed(again: wait) }
-            return await Self.count(known, served.current(), leader)
+            if wait > 0 { return ReconcileResult(requeueAfter: wait) }
+            return await Self.recount(cachedQuota, served.current(), leader)
         }
     }
 
     /// Recounts a quota's usage. The quota is read before the objects are listed: an object that is created later
     /// changes the quota, so the update with the outdated count fails with a conflict.
-    private static func count(_ known: JSON, _ served: [ServedResource], _ leader: ActingLeader) async -> Performed {
+    private static func recount(_ cachedQuota: JSON, _ served: [ServedResource], _ leader: ActingLeader) async -> ReconcileResult {
         do throws(StatusError) {
-            let quota = try await leader.client.get(.resourceQuotas, namespace: known.namespace, name: known.name)
+            let quota = try await leader.client.get(.resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
             var objects: [GroupVersionResource: [JSON]] = [:]
             for resource in QuotaPlan.resources(quota, served) {
                 let list = try await leader.client.list(resource, namespace: quota.namespace, ListOptions())
                 objects[resource] = list.items
             }
             let seconds = Double(leader.now()) / 1000
-            var performed = Performed(again: periodMilliseconds)
-            guard let changed = QuotaPlan.changes(quota, objects, now: seconds) else { return performed }
-            performed.merge(await leader.perform([.updateStatus(.resourceQuotas, changed)]))
-            return performed
-        } catch { return error.isNotFound ? Performed() : Performed(again: 1000) }
+            var result = ReconcileResult(requeueAfter: periodMilliseconds)
+            guard let changed = QuotaPlan.changes(quota, objects, now: seconds) else { return result }
+            result.merge(await leader.perform([.updateStatus(.resourceQuotas, changed)]))
+            return result
+        } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
     }
 
-    func connect() {
+    func registerHandlers() {
         quotas.onChange { [loop] key, old, new in
             guard let new else { return }
             if old?["spec"] != new["spec"] || old?["status", "hard"] != new["status", "hard"] { loop.enqueue(key) }
         }
-        collector.onDelete { [self] object in wake(object.target.namespace) }
+        collector.onDelete { [self] object in enqueueQuotas(object.target.namespace) }
         caches.pods.onChange { [self] _, old, new in
-            if let old, let new, old.isFinished != new.isFinished { wake(new.namespace) }
+            if let old, let new, old.isFinished != new.isFinished { enqueueQuotas(new.namespace) }
         }
         caches.services.onChange { [self] _, old, new in
-            if let old, let new, old["spec", "type"] != new["spec", "type"] { wake(new.namespace) }
+            if let old, let new, old["spec", "type"] != new["spec", "type"] { enqueueQuotas(new.namespace) }
         }
     }
 
-    private func wake(_ namespace: String) {
+    private func enqueueQuotas(_ namespace: String) {
         if namespace.isEmpty { return }
         for quota in quotas.values("ns:\(namespace)") { loop.enqueue(quota.key) }
     }

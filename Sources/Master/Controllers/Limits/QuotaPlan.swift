@@ -40,14 +40,14 @@ enum QuotaPlan {
     /// The resources that must be listed to count a quota.
     static func resources(_ quota: JSON, _ served: [ServedResource]) -> [GroupVersionResource] {
         let names = (quota["spec", "hard"]?.object ?? [:]).map(\.key)
-        var found: [GroupVersionResource: GroupVersionResource] = [:]
-        for one in served where one.isNamespaced && one.allows("list") {
+        var listedVersions: [GroupVersionResource: GroupVersionResource] = [:]
+        for candidate in served where candidate.isNamespaced && candidate.allows("list") {
             // List only one version of each resource, because all versions contain the same objects.
-            let stored = GroupVersionResource(one.resource.group, "", one.resource.resource)
-            if found[stored] == nil && names.contains(where: { QuotaUsage.canUse($0, stored) }) {
-                found[stored] = one.resource
+            let versionless = GroupVersionResource(candidate.resource.group, "", candidate.resource.resource)
+            if listedVersions[versionless] == nil && names.contains(where: { QuotaUsage.canUse($0, versionless) }) {
+                listedVersions[versionless] = candidate.resource
             }
         }
-        return found.values.sorted { $0.description < $1.description }
+        return listedVersions.values.sorted { $0.description < $1.description }
     }
 }

@@ -12,23 +12,23 @@ package enum EndpointSliceMirrorPlan {
 
     /// `slices` are the EndpointSlices that are labelled with the Service's name.
     package static func changes(_ endpoints: JSON?, service: JSON?, slices: [JSON]) -> [Change] {
-        let own = slices.filter { $0.labels[EndpointSlicePlan.managedBy] == manager && !$0.isBeingDeleted }
+        let managedSlices = slices.filter { $0.labels[EndpointSlicePlan.managedByLabel] == manager && !$0.isBeingDeleted }
         guard let endpoints, !endpoints.isBeingDeleted, isMirrored(endpoints), let service,
             service["spec", "selector"]?.stringMap.isEmpty ?? true
-        else { return own.map(remove) }
+        else { return managedSlices.map(remove) }
         let (wanted, events) = wantedSlices(endpoints)
-        var rest = own.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }
+        var unpaired = managedSlices.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }
         // Pair each wanted slice with an existing slice that has the same ports and address family. Then reuse any
         // remaining slice of the same family for the wanted slices that have no partner.
         var pairs = wanted.map { slice -> (old: JSON?, new: JSON) in
-            let i = rest.firstIndex { hasSamePorts($0, slice) && $0["addressType"] == slice["addressType"] }
-            return (i.map { rest.remove(at: $0) }, slice)
+            let i = unpaired.firstIndex { hasSamePorts($0, slice) && $0["addressType"] == slice["addressType"] }
+            return (i.map { unpaired.remove(at: $0) }, slice)
         }
         for i in pairs.indices where pairs[i].old == nil {
-            let free = rest.firstIndex { $0["addressType"] == pairs[i].new["addressType"] }
-            pairs[i].old = free.map { rest.remove(at: $0) }
+            let reusable = unpaired.firstIndex { $0["addressType"] == pairs[i].new["addressType"] }
+            pairs[i].old = reusable.map { unpaired.remove(at: $0) }
         }
-        return events + pairs.compactMap(write) + rest.map(remove)
+        return events + pairs.compactMap(createOrUpdate) + unpaired.map(remove)
     }
 
     private static func isMirrored(_ endpoints: JSON) -> Bool {
@@ -41,13 +41,13 @@ package enum EndpointSliceMirrorPlan {
     }
 
     private static func hasSamePorts(_ left: JSON, _ right: JSON) -> Bool {
-        Set((left["ports"] ?? []).elements.map(\.essential)) == Set((right["ports"] ?? []).elements.map(\.essential))
+        Set((left["ports"] ?? []).elements.map(\.withoutEmptyFields)) == Set((right["ports"] ?? []).elements.map(\.withoutEmptyFields))
     }
 
-    private static func write(_ old: JSON?, _ new: JSON) -> Change? {
+    private static func createOrUpdate(_ old: JSON?, _ new: JSON) -> Change? {
         guard let old else { return .create(.endpointSlices, new) }
         let isSame =
-            (old["endpoints"] ?? []).essential == (new["endpoints"] ?? []).essential && hasSamePorts(old, new)
+            (old["endpoints"] ?? []).withoutEmptyFields == (new["endpoints"] ?? []).withoutEmptyFields && hasSamePorts(old, new)
             && old.labels == new.labels && old.annotations == new.annotations
             && old.controllerReference?["uid"] == new.controllerReference?["uid"]
         if isSame { return nil }
@@ -101,27 +101,27 @@ package enum EndpointSliceMirrorPlan {
     }
 
     private static func port(_ port: JSON) -> JSON {
-        var tree: JSON = [
+        var json: JSON = [
             "name": port["name"] ?? "", "port": port["port"] ?? .null, "protocol": port["protocol"] ?? "TCP"
         ]
-        tree["appProtocol"] = port["appProtocol"]
-        return tree
+        json["appProtocol"] = port["appProtocol"]
+        return json
     }
 
     private static func endpoint(_ address: AddressGroup.Address) -> JSON {
         var endpoint: JSON = [
             "addresses": [.string(address.ip)], "conditions": ["ready": .bool(address.isReady)]
         ]
-        for field in ["hostname", "targetRef", "nodeName"] { endpoint[field] = address.tree[field] }
+        for field in ["hostname", "targetRef", "nodeName"] { endpoint[field] = address.json[field] }
         return endpoint
     }
 
     private static func slice(_ endpoints: JSON, _ family: String, _ ports: JSON, _ list: [JSON]) -> JSON {
         var labels = endpoints.labels
-        labels[EndpointSlicePlan.serviceName] = endpoints.name
-        labels[EndpointSlicePlan.managedBy] = manager
+        labels[EndpointSlicePlan.serviceNameLabel] = endpoints.name
+        labels[EndpointSlicePlan.managedByLabel] = manager
         var annotations = endpoints.annotations
-        for key in [EndpointSlicePlan.trigger, "kubectl.kubernetes.io/last-applied-configuration"] {
+        for key in [EndpointSlicePlan.triggerTimeAnnotation, "kubectl.kubernetes.io/last-applied-configuration"] {
             annotations[key] = nil
         }
         var slice: JSON = [
@@ -143,7 +143,7 @@ struct AddressGroup {
         var ip: String
         var uid: String
         var isReady: Bool
-        var tree: JSON
+        var json: JSON
     }
     var ports: [JSON]
     var addresses: [Address]
@@ -156,10 +156,10 @@ struct AddressGroup {
             let ports = subset["ports"]?.elements ?? []
             for port in ports.isEmpty ? [.null] : ports {
                 for (list, isReady) in [("addresses", true), ("notReadyAddresses", false)] {
-                    for tree in subset[list]?.elements ?? [] {
+                    for json in subset[list]?.elements ?? [] {
                         let address = Address(
-                            ip: tree["ip"]?.string ?? "", uid: tree["targetRef", "uid"]?.string ?? "",
-                            isReady: isReady, tree: tree)
+                            ip: json["ip"]?.string ?? "", uid: json["targetRef", "uid"]?.string ?? "",
+                            isReady: isReady, json: json)
                         let key = "\(address.ip) \(address.uid)"
                         if byPort[port]?[key]?.isReady != false { byPort[port, default: [:]][key] = address }
                     }
@@ -169,12 +169,12 @@ struct AddressGroup {
         let groups = Dictionary(grouping: byPort.keys, by: { byPort[$0] ?? [:] })
         return groups.map { addresses, ports in
             AddressGroup(
-                ports: ports.filter { !$0.isNull }.sorted { order($0) < order($1) },
+                ports: ports.filter { !$0.isNull }.sorted { sortKey($0) < sortKey($1) },
                 addresses: addresses.sorted { $0.key < $1.key }.map(\.value))
-        }.sorted { $0.ports.map(order).lexicographicallyPrecedes($1.ports.map(order)) }
+        }.sorted { $0.ports.map(sortKey).lexicographicallyPrecedes($1.ports.map(sortKey)) }
     }
 
-    private static func order(_ port: JSON) -> String {
+    private static func sortKey(_ port: JSON) -> String {
         "\(port["name"]?.string ?? "") \(port["port"]?.int ?? 0) \(port["protocol"]?.string ?? "")"
     }
 }

@@ -6,11 +6,11 @@ import API
 package enum EndpointSlicePlan {
     /// `--max-endpoints-per-slice`.
     package static let endpointsMax = 100
-    static let serviceName = "kubernetes.io/service-name"
-    static let managedBy = "endpointslice.kubernetes.io/managed-by"
+    static let serviceNameLabel = "kubernetes.io/service-name"
+    static let managedByLabel = "endpointslice.kubernetes.io/managed-by"
     private static let manager = "endpointslice-controller.k8s.io"
-    private static let headless = "service.kubernetes.io/headless"
-    static let trigger = "endpoints.kubernetes.io/last-change-trigger-time"
+    private static let headlessLabel = "service.kubernetes.io/headless"
+    static let triggerTimeAnnotation = "endpoints.kubernetes.io/last-change-trigger-time"
 
     /// `slices` are the EndpointSlices that are labelled with the Service's name. `zones` maps node names to zones.
     package static func changes(
@@ -18,42 +18,43 @@ package enum EndpointSlicePlan {
     )
         -> [Change]
     {
-        let own = slices.filter { $0.labels[managedBy] == manager && !$0.isBeingDeleted }
+        let managedSlices = slices.filter { $0.labels[managedByLabel] == manager && !$0.isBeingDeleted }
         guard let service, !service.isBeingDeleted, ServiceEndpoints(service, pods: []) != nil else {
             guard service == nil || service?.isBeingDeleted == true else { return [] }
-            return own.map { .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid)) }
+            return managedSlices.map { .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid)) }
         }
         var changes: [Change] = []
-        var used: Set<String> = []
+        var handledUIDs: Set<String> = []
         for family in ServiceEndpoints.families(of: service) {
             guard let wanted = ServiceEndpoints(service, pods: pods, family: family) else { continue }
-            let present = own.filter { $0["addressType"]?.string == family.rawValue }
-            changes += Self.changes(wanted, family, present, &used, zones, now)
+            let familySlices = managedSlices.filter { $0["addressType"]?.string == family.rawValue }
+            changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, now)
         }
-        changes += own.filter { !used.contains($0.uid) }.map {
+        changes += managedSlices.filter { !handledUIDs.contains($0.uid) }.map {
             .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid))
         }
         return changes
     }
 
-    /// Plans the slices of one address family. Adds the UIDs of the slices that it has dealt with to `used`; the caller
-    /// deletes all others.
+    /// Plans the slices of one address family. Adds the UIDs of the slices that it has dealt with to `handledUIDs`; the
+    /// caller deletes all others.
     private static func changes(
-        _ wanted: ServiceEndpoints, _ family: IPFamily, _ own: [JSON], _ used: inout Set<String>,
+        _ wanted: ServiceEndpoints, _ family: IPFamily, _ managedSlices: [JSON], _ handledUIDs: inout Set<String>,
         _ zones: [String: String], _ now: Int64
     ) -> [Change] {
         var groups = Dictionary(
             grouping: wanted.backends.filter { !$0.ports.isEmpty || wanted.isHeadless }, by: \.ports)
+        // A Service without backends gets one empty slice without ports.
         if groups.isEmpty { groups = [[]: []] }
         var changes: [Change] = []
-        for (ports, backends) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key, by: EndpointPort.before) }
+        for (ports, backends) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key, by: EndpointPort.isOrderedBefore) }
         ) {
-            let portTrees = JSON.array(ports.map(\.tree))
-            let same = own.filter { samePorts($0["ports"], portTrees) }
-            used.formUnion(same.map(\.uid))
+            let portsJSON = JSON.array(ports.map(\.json))
+            let slicesWithPorts = managedSlices.filter { samePorts($0["ports"], portsJSON) }
+            handledUIDs.formUnion(slicesWithPorts.map(\.uid))
             let endpoints = backends.map { endpoint($0, wanted, zones) }.sorted { address($0) < address($1) }
-            changes += fill(same, endpoints) { existing, list in
-                slice(wanted.service, existing, family.rawValue, portTrees, list, wanted.isHeadless, now)
+            changes += distribute(slicesWithPorts, endpoints) { existing, list in
+                slice(wanted.service, existing, family.rawValue, portsJSON, list, wanted.isHeadless, now)
             }
         }
         return changes
@@ -63,7 +64,7 @@ package enum EndpointSlicePlan {
         func canonical(_ list: JSON) -> Set<JSON> {
             Set(
                 list.elements.map { port in
-                    var port = port.essential
+                    var port = port.withoutEmptyFields
                     if port["name"]?.string == "" { port["name"] = nil }
                     return port
                 })
@@ -107,30 +108,30 @@ package enum EndpointSlicePlan {
 
     /// Distributes the endpoints over the existing slices, and creates more slices if needed. One empty slice is kept
     /// if there are no endpoints. `make` builds a slice from an existing one (or nil) and its endpoints.
-    private static func fill(_ slices: [JSON], _ endpoints: [JSON], _ make: (JSON?, [JSON]) -> JSON) -> [Change] {
-        var rest = Dictionary(endpoints.map { (identity($0), $0) }, uniquingKeysWith: { $1 })
+    private static func distribute(_ slices: [JSON], _ endpoints: [JSON], _ make: (JSON?, [JSON]) -> JSON) -> [Change] {
+        var unplaced = Dictionary(endpoints.map { (identity($0), $0) }, uniquingKeysWith: { $1 })
         var contents = slices.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map { slice in
-            (slice, (slice["endpoints"]?.elements ?? []).compactMap { rest.removeValue(forKey: identity($0)) })
+            (slice: slice, endpoints: (slice["endpoints"]?.elements ?? []).compactMap { unplaced.removeValue(forKey: identity($0)) })
         }
-        var queue = endpoints.filter { rest[identity($0)] != nil }[...]
-        for i in contents.indices where contents[i].1.count < endpointsMax {
-            let more = queue.prefix(endpointsMax - contents[i].1.count)
-            contents[i].1 += more
+        var queue = endpoints.filter { unplaced[identity($0)] != nil }[...]
+        for i in contents.indices where contents[i].endpoints.count < endpointsMax {
+            let more = queue.prefix(endpointsMax - contents[i].endpoints.count)
+            contents[i].endpoints += more
             queue = queue.dropFirst(more.count)
         }
         var changes: [Change] = []
-        var isFirst = true
+        var hasNoSliceYet = true
         for (slice, list) in contents {
-            if list.isEmpty && !(isFirst && endpoints.isEmpty) {
+            if list.isEmpty && !(hasNoSliceYet && endpoints.isEmpty) {
                 changes.append(.delete(.endpointSlices, Target(slice), DeleteOptions(uid: slice.uid)))
                 continue
             }
-            isFirst = false
+            hasNoSliceYet = false
             let new = make(slice, list)
             if differs(slice, new) { changes.append(.update(.endpointSlices, new)) }
         }
-        while !queue.isEmpty || (contents.isEmpty && isFirst) {
-            isFirst = false
+        while !queue.isEmpty || (contents.isEmpty && hasNoSliceYet) {
+            hasNoSliceYet = false
             changes.append(.create(.endpointSlices, make(nil, Array(queue.prefix(endpointsMax)))))
             queue = queue.dropFirst(endpointsMax)
         }
@@ -142,7 +143,7 @@ package enum EndpointSlicePlan {
     }
 
     private static func differs(_ old: JSON, _ new: JSON) -> Bool {
-        (old["endpoints"] ?? []).essential != (new["endpoints"] ?? []).essential || old.labels != new.labels
+        (old["endpoints"] ?? []).withoutEmptyFields != (new["endpoints"] ?? []).withoutEmptyFields || old.labels != new.labels
     }
 
     private static func slice(
@@ -150,9 +151,9 @@ package enum EndpointSlicePlan {
         _ now: Int64
     ) -> JSON {
         var labels = service.labels
-        labels[serviceName] = service.name
-        labels[managedBy] = manager
-        if isHeadless { labels[headless] = "" }
+        labels[serviceNameLabel] = service.name
+        labels[managedByLabel] = manager
+        if isHeadless { labels[headlessLabel] = "" }
         var slice: JSON =
             existing ?? [
                 "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
@@ -163,7 +164,7 @@ package enum EndpointSlicePlan {
                 "addressType": .string(family)
             ]
         slice["metadata", "labels"] = JSON(labels)
-        slice["metadata", "annotations", trigger] = .string(Timestamp.seconds(now))
+        slice["metadata", "annotations", triggerTimeAnnotation] = .string(Timestamp.seconds(now))
         slice["endpoints"] = .array(endpoints)
         slice["ports"] = ports
         return slice

@@ -4,10 +4,10 @@ import API
 
 package enum EndpointsPlan {
     static let addressesMax = 1000
-    private static let managed = "endpoints.kubernetes.io/managed-by"
-    private static let trigger = "endpoints.kubernetes.io/last-change-trigger-time"
-    private static let overCapacity = "endpoints.kubernetes.io/over-capacity"
-    private static let headless = "service.kubernetes.io/headless"
+    private static let managedByLabel = "endpoints.kubernetes.io/managed-by"
+    private static let triggerTimeAnnotation = "endpoints.kubernetes.io/last-change-trigger-time"
+    private static let overCapacityAnnotation = "endpoints.kubernetes.io/over-capacity"
+    private static let headlessLabel = "service.kubernetes.io/headless"
 
     /// `service` is nil if the Service does not exist, and `existing` is the Endpoints object of the same name.
     /// `isLeft` means that `existing` belonged to a deleted Service; it is then deleted even if this controller did not
@@ -16,33 +16,33 @@ package enum EndpointsPlan {
         _ service: JSON?, pods: [PodView], existing: JSON?, isLeft: Bool = false, now: Int64
     ) -> [Change] {
         guard let service, !service.isBeingDeleted else {
-            guard let existing, existing.labels[managed] != nil || (service == nil && isLeft) else { return [] }
+            guard let existing, existing.labels[managedByLabel] != nil || (service == nil && isLeft) else { return [] }
             return [.delete(.endpoints, Target(existing), DeleteOptions(uid: existing.uid))]
         }
         guard let wanted = ServiceEndpoints(service, pods: pods) else { return [] }
-        let (subsets, isCut) = subsets(wanted)
+        let (subsets, isTruncated) = subsets(wanted)
         var labels = service.labels
-        labels[managed] = "endpoint-controller"
-        if wanted.isHeadless { labels[headless] = "" }
+        labels[managedByLabel] = "endpoint-controller"
+        if wanted.isHeadless { labels[headlessLabel] = "" }
         // Annotations of the Service are not copied; those that another client wrote on the Endpoints stay.
         var annotations = existing?.annotations ?? [:]
-        annotations[overCapacity] = isCut ? "truncated" : nil
+        annotations[overCapacityAnnotation] = isTruncated ? "truncated" : nil
         guard var object = existing else {
-            annotations[trigger] = Timestamp.seconds(now)
-            return [.create(.endpoints, make(service, labels, annotations, subsets))]
+            annotations[triggerTimeAnnotation] = Timestamp.seconds(now)
+            return [.create(.endpoints, makeEndpoints(service, labels, annotations, subsets))]
         }
-        let isSame = object.labels == labels && object.annotations == annotations
-        if isSame && equal(object["subsets"], subsets) { return [] }
-        annotations[trigger] = Timestamp.seconds(now)
+        let hasSameMetadata = object.labels == labels && object.annotations == annotations
+        if hasSameMetadata && areEquivalent(object["subsets"], subsets) { return [] }
+        annotations[triggerTimeAnnotation] = Timestamp.seconds(now)
         object["metadata", "labels"] = JSON(labels)
         object["metadata", "annotations"] = JSON(annotations)
         object["subsets"] = subsets
         return [.update(.endpoints, object)]
     }
 
-    private static func equal(_ old: JSON?, _ new: JSON) -> Bool { (old ?? []).essential == new.essential }
+    private static func areEquivalent(_ old: JSON?, _ new: JSON) -> Bool { (old ?? []).withoutEmptyFields == new.withoutEmptyFields }
 
-    private static func make(
+    private static func makeEndpoints(
         _ service: JSON, _ labels: [String: String], _ annotations: [String: String], _ subsets: JSON
     ) -> JSON {
         [
@@ -58,25 +58,26 @@ package enum EndpointsPlan {
     /// The subsets, and whether some addresses had to be left out.
     private static func subsets(_ wanted: ServiceEndpoints) -> (JSON, Bool) {
         let backends = wanted.backends.filter { wanted.publishesNotReady || !$0.pod.isBeingDeleted }
+        // If there are too many addresses, the ready ones are kept first.
         let kept = backends.sorted { ($0.pod.isReady ? 0 : 1, $0.pod.key) < ($1.pod.isReady ? 0 : 1, $1.pod.key) }
             .prefix(addressesMax)
         let groups = Dictionary(grouping: kept, by: \.ports)
         let ordered = groups.sorted { left, right in
-            left.key.lexicographicallyPrecedes(right.key, by: EndpointPort.before)
+            left.key.lexicographicallyPrecedes(right.key, by: EndpointPort.isOrderedBefore)
         }
         let subsets = ordered.compactMap { ports, backends -> JSON? in
             if ports.isEmpty && !wanted.isHeadless { return nil }
             var subset: JSON = [:]
             let ready = backends.filter { $0.pod.isReady || wanted.publishesNotReady }
-            let waiting = backends.filter { !($0.pod.isReady || wanted.publishesNotReady) }
+            let notReady = backends.filter { !($0.pod.isReady || wanted.publishesNotReady) }
             if !ready.isEmpty { subset["addresses"] = addresses(ready, wanted.service) }
-            if !waiting.isEmpty { subset["notReadyAddresses"] = addresses(waiting, wanted.service) }
+            if !notReady.isEmpty { subset["notReadyAddresses"] = addresses(notReady, wanted.service) }
             if !ports.isEmpty {
                 subset["ports"] = .array(
                     ports.map { port in
-                        var tree = port.tree
-                        if port.name.isEmpty { tree["name"] = nil }
-                        return tree
+                        var json = port.json
+                        if port.name.isEmpty { json["name"] = nil }
+                        return json
                     })
             }
             return subset

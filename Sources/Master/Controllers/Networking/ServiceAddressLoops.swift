@@ -12,38 +12,38 @@ struct ServiceAddressLoops: ControllerArea {
         let caches = setup.caches
         self.caches = caches
         ranges = Loop("service-cidr-controller", setup, width: 1, seed: { caches.serviceRanges.keys }) { key, leader in
-            guard let object = caches.serviceRanges.get(key) else { return Performed() }
-            let addresses = object.isBeingDeleted ? await Self.inUse(caches, leader) : []
+            guard let object = caches.serviceRanges.get(key) else { return ReconcileResult() }
+            let addresses = object.isBeingDeleted ? await Self.addressesInUse(caches, leader) : []
             return await leader.perform(
                 ServiceRangePlan.changes(
                     object, others: caches.serviceRanges.all, addresses: addresses, now: leader.now()))
         }
         services = Loop("ipallocator-repair-controller", setup, seed: { caches.services.keys }) { key, leader in
-            guard let service = caches.services.get(key) else { return Performed() }
-            return await leader.perform(ServiceAddressPlan.changes(of: service, Self.known(caches, leader)))
+            guard let service = caches.services.get(key) else { return ReconcileResult() }
+            return await leader.perform(ServiceAddressPlan.changes(of: service, Self.snapshot(caches, leader)))
         }
         addresses = Loop("ipaddress-repair-controller", setup, seed: { caches.serviceAddresses.keys }) { key, leader in
-            guard let address = caches.serviceAddresses.get(key) else { return Performed() }
-            return await leader.perform(ServiceAddressPlan.changes(of: address, Self.known(caches, leader)))
+            guard let address = caches.serviceAddresses.get(key) else { return ReconcileResult() }
+            return await leader.perform(ServiceAddressPlan.changes(of: address, Self.snapshot(caches, leader)))
         }
     }
 
     /// Returns the addresses of all Services, after bringing the caches up to date: an address may have been allocated
     /// just before the ServiceCIDR's deletion began.
-    private static func inUse(_ caches: Caches, _ leader: ActingLeader) async -> [IPAddress] {
+    private static func addressesInUse(_ caches: Caches, _ leader: ActingLeader) async -> [IPAddress] {
         await leader.client.bringUpToDate([caches.services.copy, caches.serviceAddresses.copy])
         let objects = caches.serviceAddresses.all.filter(\.isAllocated).map(\.target.name)
         return (objects + caches.services.all.flatMap { ServiceAddress.all(of: $0) }).compactMap { IPAddress($0) }
     }
 
-    private static func known(_ caches: Caches, _ leader: ActingLeader) -> ServiceAddressPlan.Known {
+    private static func snapshot(_ caches: Caches, _ leader: ActingLeader) -> ServiceAddressPlan.Snapshot {
         let ranges = caches.serviceRanges.all.flatMap { $0["spec", "cidrs"]?.elements ?? [] }
-        return ServiceAddressPlan.Known(
+        return ServiceAddressPlan.Snapshot(
             ranges: ranges.compactMap { CIDR($0.string ?? "") }, address: { caches.serviceAddresses.get($0) },
             service: { caches.services.get($0) }, now: leader.now())
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.serviceRanges.onChange { [ranges, services, caches] key, old, new in
             ranges.enqueue(key)
             // Recheck all Services when the ranges change, because an address may now be inside or outside them.

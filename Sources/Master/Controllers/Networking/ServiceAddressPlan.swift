@@ -7,29 +7,30 @@ import API
 enum ServiceAddressPlan {
     /// The minimum age at which an object is repaired. A Service and its IPAddress are written together, but one cache
     /// may show its object before the other does.
-    static let settleMilliseconds: Int64 = 2000
+    static let minimumAgeMilliseconds: Int64 = 2000
 
     /// The cached objects that the plan reads.
-    struct Known {
+    struct Snapshot {
         var ranges: [CIDR]
         var address: (String) -> AddressView?
         /// Looks up a Service by `namespace/name`.
         var service: (String) -> JSON?
         var now: Int64
 
-        func isSettled(_ createdAt: Int64) -> Bool { now - createdAt >= settleMilliseconds }
+        func isOldEnough(_ createdAt: Int64) -> Bool { now - createdAt >= minimumAgeMilliseconds }
     }
 
-    static func changes(of service: JSON, _ known: Known) -> [Change] {
+    /// Checks that each cluster IP of a Service is in range and has an IPAddress that refers to the Service.
+    static func changes(of service: JSON, _ snapshot: Snapshot) -> [Change] {
         // Do nothing until a ServiceCIDR exists, because every address would seem to be out of range.
-        if service.isBeingDeleted || known.ranges.isEmpty { return [] }
+        if service.isBeingDeleted || snapshot.ranges.isEmpty { return [] }
         return ServiceAddress.all(of: service).flatMap { text -> [Change] in
             guard let address = IPAddress(text) else { return [] }
             let family = address.isV4 ? "IPv4" : "IPv6"
             func warning(_ reason: String, _ message: String) -> Change {
                 .event(service, warning: true, reason, message)
             }
-            guard known.ranges.contains(where: { $0.contains(address) }) else {
+            guard snapshot.ranges.contains(where: { $0.contains(address) }) else {
                 return [
                     warning(
                         "ClusterIPOutOfRange",
@@ -38,8 +39,8 @@ enum ServiceAddressPlan {
                 ]
             }
             let name = address.description
-            guard let found = known.address(name) else {
-                guard known.isSettled(service.createdAt) else { return [.again(milliseconds: settleMilliseconds)] }
+            guard let ipAddress = snapshot.address(name) else {
+                guard snapshot.isOldEnough(service.createdAt) else { return [.requeue(milliseconds: minimumAgeMilliseconds)] }
                 let target = Target(namespace: "", name: name, uid: "")
                 return [
                     .require(.missing(.ipAddresses, target)), .require(.alive(.services, Target(service))),
@@ -48,7 +49,7 @@ enum ServiceAddressPlan {
                     create(name, service)
                 ]
             }
-            return repair(found, family, service, known, warning)
+            return repair(ipAddress, family, service, snapshot, warning)
         }
     }
 
@@ -57,14 +58,14 @@ enum ServiceAddressPlan {
     }
 
     private static func repair(
-        _ found: AddressView, _ family: String, _ service: JSON, _ known: Known, _ warning: (String, String) -> Change
+        _ ipAddress: AddressView, _ family: String, _ service: JSON, _ snapshot: Snapshot, _ warning: (String, String) -> Change
     ) -> [Change] {
-        let name = found.target.name
+        let name = ipAddress.target.name
         let replace: [Change] = [
-            .delete(.ipAddresses, found.target, DeleteOptions(uid: found.target.uid)), create(name, service)
+            .delete(.ipAddresses, ipAddress.target, DeleteOptions(uid: ipAddress.target.uid)), create(name, service)
         ]
-        guard found.service != service.key else { return found.hasLabels ? [] : replace }
-        if let other = found.service.flatMap(known.service), ServiceAddress.all(of: other).contains(name) {
+        guard ipAddress.service != service.key else { return ipAddress.hasLabels ? [] : replace }
+        if let other = ipAddress.service.flatMap(snapshot.service), ServiceAddress.all(of: other).contains(name) {
             let text = "Cluster IP [\(family)]:\(name) was assigned to multiple services; please recreate service"
             return [warning("ClusterIPAlreadyAllocated", text)]
         }
@@ -73,29 +74,30 @@ enum ServiceAddressPlan {
         return [warning("ClusterIPNotAllocated", text)] + replace
     }
 
-    static func changes(of address: AddressView, _ known: Known) -> [Change] {
+    /// Deletes an IPAddress that its Service does not use.
+    static func changes(of address: AddressView, _ snapshot: Snapshot) -> [Change] {
         guard address.isAllocated else { return [] }
         let name = address.target.name
-        func clean(_ reason: String, _ text: String, after requirement: Requirement? = nil) -> [Change] {
+        func cleanUp(_ reason: String, _ text: String, after requirement: Requirement? = nil) -> [Change] {
             [requirement.map { .require($0) }].compactMap { $0 } + [
                 .event(NewEvent(address.reference, warning: true, reason, text)),
                 .delete(.ipAddresses, address.target, DeleteOptions(uid: address.target.uid))
             ]
         }
         guard let key = address.service else {
-            return clean(
+            return cleanUp(
                 "IPAddressNotAllocated",
                 "IPAddress \(name) appears to have been modified, not referencing a Service: cleaning up")
         }
-        if let service = known.service(key), ServiceAddress.all(of: service).contains(name) { return [] }
-        guard known.isSettled(address.createdAt) else { return [.again(milliseconds: settleMilliseconds)] }
-        guard known.service(key) == nil else {
-            return clean(
+        if let service = snapshot.service(key), ServiceAddress.all(of: service).contains(name) { return [] }
+        guard snapshot.isOldEnough(address.createdAt) else { return [.requeue(milliseconds: minimumAgeMilliseconds)] }
+        guard snapshot.service(key) == nil else {
+            return cleanUp(
                 "IPAddressWrongReference", "IPAddress: \(name) for Service \(key) has a wrong reference; cleaning up")
         }
         let parts = key.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         let target = Target(namespace: parts[0], name: parts[1], uid: "")
-        return clean(
+        return cleanUp(
             "IPAddressNotAllocated", "IPAddress: \(name) for Service \(key) appears to have leaked: cleaning up",
             after: .missing(.services, target))
     }

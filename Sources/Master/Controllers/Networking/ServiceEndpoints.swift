@@ -10,15 +10,15 @@ struct EndpointPort: Sendable, Hashable {
     var transport: String
     var appProtocol: String
 
-    static func before(_ left: EndpointPort, _ right: EndpointPort) -> Bool {
+    static func isOrderedBefore(_ left: EndpointPort, _ right: EndpointPort) -> Bool {
         (left.name, left.number, left.transport) < (right.name, right.number, right.transport)
     }
 
-    var tree: JSON {
-        var tree: JSON = ["port": .int(number), "protocol": .string(transport)]
-        tree["name"] = .string(name)
-        if !appProtocol.isEmpty { tree["appProtocol"] = .string(appProtocol) }
-        return tree
+    var json: JSON {
+        var json: JSON = ["port": .int(number), "protocol": .string(transport)]
+        json["name"] = .string(name)
+        if !appProtocol.isEmpty { json["appProtocol"] = .string(appProtocol) }
+        return json
     }
 }
 
@@ -60,7 +60,7 @@ struct ServiceEndpoints: Sendable {
             else { return nil }
             return ServiceBackend(
                 pod: pod, address: address,
-                ports: ports.compactMap { Self.resolve($0, pod) }.sorted(by: EndpointPort.before))
+                ports: ports.compactMap { Self.resolve($0, pod) }.sorted(by: EndpointPort.isOrderedBefore))
         }
     }
 
@@ -71,10 +71,10 @@ struct ServiceEndpoints: Sendable {
         let target = port["targetPort"]
         var number = target?.int ?? (target?.string).flatMap { Int64($0) }
         if number == nil, let name = target?.string {
-            guard let found = pod.ports.first(where: { $0.name == name && $0.transport == transport }) else {
+            guard let containerPort = pod.ports.first(where: { $0.name == name && $0.transport == transport }) else {
                 return nil
             }
-            number = found.number
+            number = containerPort.number
         }
         return EndpointPort(
             name: port["name"]?.string ?? "", number: number ?? port.number("port"), transport: transport,

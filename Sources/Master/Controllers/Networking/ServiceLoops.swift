@@ -4,19 +4,19 @@ import API
 
 struct ServiceLoops: ControllerArea {
     private let caches: Caches
-    private let ended = Shared(EndedServices())
+    private let deletedServices = Locked(DeletedServices())
     private let endpoints: Loop
     private let endpointSlices: Loop
     private let endpointSliceMirrors: Loop
 
     init(_ setup: ControllerSetup) {
         caches = setup.caches
-        endpoints = Self.endpoints(setup, ended)
+        endpoints = Self.endpoints(setup, deletedServices)
         endpointSlices = Self.slices(setup)
         endpointSliceMirrors = Self.mirrors(setup)
     }
 
-    private static func endpoints(_ setup: ControllerSetup, _ ended: Shared<EndedServices>) -> Loop {
+    private static func endpoints(_ setup: ControllerSetup, _ deletedServices: Locked<DeletedServices>) -> Loop {
         let caches = setup.caches
         return Loop(
             "endpoint-controller", setup, seed: { Set(caches.services.keys).union(caches.endpoints.keys).sorted() }
@@ -25,7 +25,7 @@ struct ServiceLoops: ControllerArea {
             let service = caches.services.get(key)
             let pods = service.map { Self.pods(of: $0, caches) } ?? []
             let existing = caches.endpoints.get(key)
-            let isLeft = existing.map { existing in ended.withLock { $0.left(existing) } } ?? false
+            let isLeft = existing.map { existing in deletedServices.withLock { $0.isLeftover(existing) } } ?? false
             let changes = EndpointsPlan.changes(
                 service, pods: pods, existing: existing, isLeft: isLeft, now: leader.now())
             return await leader.perform(changes)
@@ -33,7 +33,7 @@ struct ServiceLoops: ControllerArea {
     }
 
     private static func pods(of service: JSON, _ caches: Caches) -> [PodView] {
-        caches.pods.picked(by: LabelIndex.plain(service["spec", "selector"]), in: service.namespace)
+        caches.pods.selected(by: LabelIndex.labelMapSelector(service["spec", "selector"]), in: service.namespace)
     }
 
     private static func slices(_ setup: ControllerSetup) -> Loop {
@@ -60,29 +60,29 @@ struct ServiceLoops: ControllerArea {
         }
     }
 
-    func connect() {
-        let both: @Sendable (String) -> Void = { [endpoints, endpointSlices] in
+    func registerHandlers() {
+        let enqueueEndpointsAndSlices: @Sendable (String) -> Void = { [endpoints, endpointSlices] in
             endpoints.enqueue($0)
             endpointSlices.enqueue($0)
         }
-        caches.services.onChange { [caches, ended, endpointSliceMirrors] key, _, new in
+        caches.services.onChange { [caches, deletedServices, endpointSliceMirrors] key, _, new in
             if new == nil {
                 let (revision, endpoints) = (caches.services.revision, caches.endpoints.get(key))
-                ended.withLock { $0.ended(key, at: revision, endpoints: endpoints) }
+                deletedServices.withLock { $0.serviceDeleted(key, at: revision, endpoints: endpoints) }
             } else {
-                ended.withLock { $0.began(key) }
+                deletedServices.withLock { $0.serviceCreated(key) }
             }
-            both(key)
+            enqueueEndpointsAndSlices(key)
             endpointSliceMirrors.enqueue(key)
         }
-        caches.endpoints.onChange { [ended, endpoints, endpointSliceMirrors] key, old, new in
-            if let old, new == nil { ended.withLock { $0.removed(old) } }
+        caches.endpoints.onChange { [deletedServices, endpoints, endpointSliceMirrors] key, old, new in
+            if let old, new == nil { deletedServices.withLock { $0.endpointsDeleted(old) } }
             endpoints.enqueue(key)
             endpointSliceMirrors.enqueue(key)
         }
         caches.endpointSlices.onChange { [endpointSlices, endpointSliceMirrors] _, old, new in
             for slice in [old, new].compactMap({ $0 }) {
-                if let name = slice.labels[EndpointSlicePlan.serviceName] {
+                if let name = slice.labels[EndpointSlicePlan.serviceNameLabel] {
                     endpointSlices.enqueue("\(slice.namespace)/\(name)")
                     endpointSliceMirrors.enqueue("\(slice.namespace)/\(name)")
                 }
@@ -93,16 +93,16 @@ struct ServiceLoops: ControllerArea {
             for key in caches.services.keys { endpointSlices.enqueue(key) }
         }
         caches.pods.onChange { [caches] _, old, new in
-            if Self.areAlike(old, new) { return }
+            if Self.isIrrelevantUpdate(old, new) { return }
             for pod in [old, new].compactMap({ $0 }) {
-                for service in caches.services.picking(pod.labels, in: pod.namespace)
-                where LabelIndex.plain(service["spec", "selector"]).matches(pod.labels) { both(service.key) }
+                for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)
+                where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) { enqueueEndpointsAndSlices(service.key) }
             }
         }
     }
 
     /// Whether a pod update changes none of the fields that affect endpoints.
-    private static func areAlike(_ old: PodView?, _ new: PodView?) -> Bool {
+    private static func isIrrelevantUpdate(_ old: PodView?, _ new: PodView?) -> Bool {
         guard let old, let new else { return false }
         return old.uid == new.uid && old.labels == new.labels && old.isReady == new.isReady
             && old.addresses == new.addresses

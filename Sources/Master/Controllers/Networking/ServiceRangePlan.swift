@@ -6,46 +6,46 @@ import API
 enum ServiceRangePlan {
     static let finalizer = "networking.k8s.io/service-cidr-finalizer"
     /// The interval between checks of a terminating ServiceCIDR.
-    static let lookAgainMilliseconds: Int64 = 1000
+    static let recheckMilliseconds: Int64 = 1000
 
     /// `addresses` are the addresses that Services use.
     static func changes(_ object: JSON, others: [JSON], addresses: [IPAddress], now: Int64) -> [Change] {
-        guard object.isBeingDeleted else { return keep(object, now) }
+        guard object.isBeingDeleted else { return ensureFinalizerAndReady(object, now) }
         guard object.finalizers.contains(finalizer) else { return [] }
-        if isNeeded(object, others: others, addresses) {
+        if isStillInUse(object, others: others, addresses) {
             let text =
                 "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new "
                 + "ServiceCIDR"
-            return ready(object, "False", "Terminating", text, now) + [.again(milliseconds: lookAgainMilliseconds)]
+            return setReadyCondition(object, "False", "Terminating", text, now) + [.requeue(milliseconds: recheckMilliseconds)]
         }
         var released = object
-        let rest = object.finalizers.filter { $0 != finalizer }
-        released["metadata", "finalizers"] = rest.isEmpty ? JSON?.none : .array(rest.map { .string($0) })
+        let otherFinalizers = object.finalizers.filter { $0 != finalizer }
+        released["metadata", "finalizers"] = otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
         return [.update(.serviceCIDRs, released)]
     }
 
-    private static func keep(_ object: JSON, _ now: Int64) -> [Change] {
+    private static func ensureFinalizerAndReady(_ object: JSON, _ now: Int64) -> [Change] {
         guard object.finalizers.contains(finalizer) else {
             var protected = object
             protected["metadata", "finalizers"] = .array((object.finalizers + [finalizer]).map { .string($0) })
             return [.update(.serviceCIDRs, protected)]
         }
-        return ready(object, "True", "", "Kubernetes Service CIDR is ready", now)
+        return setReadyCondition(object, "True", "", "Kubernetes Service CIDR is ready", now)
     }
 
     private static func ranges(_ object: JSON) -> [CIDR] {
         (object["spec", "cidrs"]?.elements ?? []).compactMap { CIDR($0.string ?? "") }
     }
 
-    private static func isNeeded(_ object: JSON, others: [JSON], _ addresses: [IPAddress]) -> Bool {
-        let own = ranges(object)
-        let rest = others.filter { !$0.isBeingDeleted && $0.name != object.name }.flatMap(ranges)
+    private static func isStillInUse(_ object: JSON, others: [JSON], _ addresses: [IPAddress]) -> Bool {
+        let ownRanges = ranges(object)
+        let otherRanges = others.filter { !$0.isBeingDeleted && $0.name != object.name }.flatMap(ranges)
         return addresses.contains { address in
-            own.contains { $0.contains(address) } && !rest.contains { $0.contains(address) }
+            ownRanges.contains { $0.contains(address) } && !otherRanges.contains { $0.contains(address) }
         }
     }
 
-    private static func ready(
+    private static func setReadyCondition(
         _ object: JSON, _ status: String, _ reason: String, _ message: String, _ now: Int64
     ) -> [Change] {
         let conditions = object["status", "conditions"]?.elements ?? []

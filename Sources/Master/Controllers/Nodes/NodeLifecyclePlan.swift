@@ -12,41 +12,41 @@ package struct NodeChanges: Sendable, Hashable {
 
 /// The state that the leader keeps about nodes between rounds. No I/O.
 package struct NodeMemory: Sendable {
-    package var pace = EvictionPace()
+    package var evictionLimiter = EvictionRateLimiter()
     /// The nodes that were ready in the previous round.
-    private var ready: Set<String> = []
+    private var readyNodes: Set<String> = []
     /// The nodes that became unready and whose pods have not yet been successfully marked as not ready.
-    private var owed: Set<String> = []
+    private var podMarkingPending: Set<String> = []
     /// The names of all nodes in the previous round; nil before the first round.
-    private var known: Set<String>?
+    private var previousNames: Set<String>?
 
     package init() {}
 
     /// Records a node's readiness. Returns true if the node has become unready and its pods have yet to be marked.
-    mutating func turnsUnready(_ node: String, isReady: Bool) -> Bool {
+    mutating func recordReadiness(_ node: String, isReady: Bool) -> Bool {
         guard !isReady else {
-            ready.insert(node)
-            owed.remove(node)
+            readyNodes.insert(node)
+            podMarkingPending.remove(node)
             return false
         }
-        if ready.remove(node) != nil { owed.insert(node) }
-        return owed.contains(node)
+        if readyNodes.remove(node) != nil { podMarkingPending.insert(node) }
+        return podMarkingPending.contains(node)
     }
 
     /// Records that the pods of a node have been marked as not ready.
-    package mutating func settled(_ node: String) { owed.remove(node) }
+    package mutating func podsWereMarked(_ node: String) { podMarkingPending.remove(node) }
 
     /// Returns the nodes that were added or deleted since the previous round. The first round reports none.
-    mutating func differences(_ nodes: [NodeView]) -> (added: [NodeView], gone: [String]) {
+    mutating func updateMembership(_ nodes: [NodeView]) -> (added: [NodeView], gone: [String]) {
         let names = Set(nodes.map(\.name))
-        defer { known = names }
-        guard let known else {
-            ready = Set(nodes.filter { $0.ready == "True" }.map(\.name))
+        defer { previousNames = names }
+        guard let previousNames else {
+            readyNodes = Set(nodes.filter { $0.ready == "True" }.map(\.name))
             return ([], [])
         }
-        ready.formIntersection(names)
-        owed.formIntersection(names)
-        return (nodes.filter { !known.contains($0.name) }, known.subtracting(names).sorted())
+        readyNodes.formIntersection(names)
+        podMarkingPending.formIntersection(names)
+        return (nodes.filter { !previousNames.contains($0.name) }, previousNames.subtracting(names).sorted())
     }
 }
 
@@ -63,13 +63,14 @@ package struct NodeLifecyclePlan: Sendable {
     static let unreachable = "node.kubernetes.io/unreachable"
     /// The reason of the conditions of a node whose kubelet never reported.
     static let neverReported = "NodeStatusNeverUpdated"
-    private static let conditionTaints = [
+    /// The taint that a node gets while a condition has this status.
+    private static let conditionTaints: [(condition: String, status: String, key: String)] = [
         ("MemoryPressure", "True", "node.kubernetes.io/memory-pressure"),
         ("DiskPressure", "True", "node.kubernetes.io/disk-pressure"),
         ("PIDPressure", "True", "node.kubernetes.io/pid-pressure"),
         ("NetworkUnavailable", "True", "node.kubernetes.io/network-unavailable")
     ]
-    private static let managed: Set<String> = Set(conditionTaints.map(\.2)).union([
+    private static let managedTaintKeys: Set<String> = Set(conditionTaints.map(\.key)).union([
         notReady, unreachable, "node.kubernetes.io/unschedulable"
     ])
 
@@ -87,56 +88,55 @@ package struct NodeLifecyclePlan: Sendable {
     ) -> Round {
         let silent = Set(nodes.filter { isSilent($0, silence($0.name)) }.map(\.name))
         func ready(_ node: NodeView) -> String { silent.contains(node.name) ? "Unknown" : node.ready }
-        let counted = nodes.filter { $0.labels["node.kubernetes.io/exclude-disruption"] == nil }
+        let countedForZoneHealth = nodes.filter { $0.labels["node.kubernetes.io/exclude-disruption"] == nil }
         var round = Round()
-        round.restartsGrace = memory.pace.observe(
-            counted.map { ($0.name, $0.zoneKey, ready($0) == "True") }, options)
-        let (added, gone) = memory.differences(nodes)
-        round.nodes += gone.map { registration($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller") }
+        round.restartsGrace = memory.evictionLimiter.observe(
+            countedForZoneHealth.map { ($0.name, $0.zoneKey, ready($0) == "True") }, options)
+        let (added, gone) = memory.updateMembership(nodes)
+        round.nodes += gone.map { registrationEvent($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller") }
         round.nodes += added.map {
-            registration($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
+            registrationEvent($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
         }
         for node in nodes {
             // Patch the taints first, because that patch requires the cached resourceVersion, which the status patch
             // would change.
-            var changes = taint(node, ready: ready(node), &memory.pace)
+            var changes = updateTaints(node, ready: ready(node), &memory.evictionLimiter)
             let isSilent = silent.contains(node.name)
             if isSilent { changes += markUnknown(node) }
-            let turned = memory.turnsUnready(node.name, isReady: ready(node) == "True")
-            if turned {
+            let becameUnready = memory.recordReadiness(node.name, isReady: ready(node) == "True")
+            if becameUnready {
                 changes.append(.event(node.event("NodeNotReady", "Node \(node.name) status is now: NodeNotReady")))
             }
             // A kubelet that still reports would set its pods ready again, so they are marked only once. Pods of a
             // silent node are marked in every round.
-            if turned || isSilent { changes += markPods(pods(node.name)) }
-            if turned || !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
+            if becameUnready || isSilent { changes += markPodsNotReady(pods(node.name)) }
+            if becameUnready || !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
         }
         return round
     }
 
-    private func registration(_ name: String, uid: String, _ reason: String, _ message: String) -> NodeChanges {
+    private func registrationEvent(_ name: String, uid: String, _ reason: String, _ message: String) -> NodeChanges {
         let about = ObjectReference(
             apiVersion: "v1", kind: "Node", namespace: "", name: name, uid: uid, resourceVersion: "")
         return NodeChanges(node: name, changes: [.event(NewEvent(about, reason, message))])
     }
 
     private func isSilent(_ node: NodeView, _ silence: Int64) -> Bool {
-        silence
-            > (node.conditions["Ready"] == nil
-                ? options.startupGracePeriodMilliseconds : options.gracePeriodMilliseconds)
+        let hasReported = node.conditions["Ready"] != nil
+        return silence > (hasReported ? options.gracePeriodMilliseconds : options.startupGracePeriodMilliseconds)
     }
 
     private func markUnknown(_ node: NodeView) -> [Change] {
-        let stale = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"].filter {
+        let staleTypes = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"].filter {
             node.conditions[$0]?.status != "Unknown"
         }
-        guard !stale.isEmpty else { return [] }
-        let list = stale.map { type -> JSON in
-            let known = node.conditions[type] != nil
+        guard !staleTypes.isEmpty else { return [] }
+        let list = staleTypes.map { type -> JSON in
+            let wasReported = node.conditions[type] != nil
             var condition = Conditions.make(
-                type, "Unknown", known ? "NodeStatusUnknown" : Self.neverReported,
-                known ? "Kubelet stopped posting node status." : "Kubelet never posted node status.", now: now)
-            if !known { condition["lastHeartbeatTime"] = .string(Timestamp.seconds(node.createdAt)) }
+                type, "Unknown", wasReported ? "NodeStatusUnknown" : Self.neverReported,
+                wasReported ? "Kubelet stopped posting node status." : "Kubelet never posted node status.", now: now)
+            if !wasReported { condition["lastHeartbeatTime"] = .string(Timestamp.seconds(node.createdAt)) }
             return condition
         }
         let patch: JSON = ["status": ["conditions": .array(list)]]
@@ -145,19 +145,19 @@ package struct NodeLifecyclePlan: Sendable {
 
     /// Updates the taints that reflect the node's conditions, and leaves other taints alone. The NoExecute taint, which
     /// evicts pods, is subject to the zone's rate limit.
-    private func taint(_ node: NodeView, ready: String, _ pace: inout EvictionPace) -> [Change] {
+    private func updateTaints(_ node: NodeView, ready: String, _ evictionLimiter: inout EvictionRateLimiter) -> [Change] {
         var wanted: [Taint] = []
         let key = ready == "False" ? Self.notReady : Self.unreachable
         if ready != "True" {
             wanted.append(Taint(key: key, effect: "NoSchedule"))
-            if evicts(node, &pace) { wanted.append(Taint(key: key, effect: "NoExecute")) }
+            if mayEvict(node, &evictionLimiter) { wanted.append(Taint(key: key, effect: "NoExecute")) }
         }
         for (condition, status, key) in Self.conditionTaints where node.conditions[condition]?.status == status {
             wanted.append(Taint(key: key, effect: "NoSchedule"))
         }
         if node.unschedulable { wanted.append(Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")) }
         let kept = node.taints.filter { old in
-            guard Self.managed.contains(old.taint.key), old.taint.effect != "PreferNoSchedule" else { return true }
+            guard Self.managedTaintKeys.contains(old.taint.key), old.taint.effect != "PreferNoSchedule" else { return true }
             return wanted.contains { $0.key == old.taint.key && $0.effect == old.taint.effect }
         }
         let added = wanted.filter { new in !kept.contains { $0.taint.key == new.key && $0.taint.effect == new.effect } }
@@ -165,23 +165,23 @@ package struct NodeLifecyclePlan: Sendable {
         let list = kept + added.map { TimedTaint($0, since: now) }
         let patch: JSON = [
             "metadata": ["resourceVersion": .string(node.resourceVersion)],
-            "spec": ["taints": list.isEmpty ? .null : .array(list.map(\.tree))]
+            "spec": ["taints": list.isEmpty ? .null : .array(list.map(\.json))]
         ]
         return [.patch(.nodes, node.target, .merge, patch)]
     }
 
-    private func evicts(_ node: NodeView, _ pace: inout EvictionPace) -> Bool {
+    private func mayEvict(_ node: NodeView, _ evictionLimiter: inout EvictionRateLimiter) -> Bool {
         let isTainted = node.taints.contains {
             $0.taint.effect == "NoExecute" && ($0.taint.key == Self.notReady || $0.taint.key == Self.unreachable)
         }
-        if isTainted { pace.keep(node.name) }
-        return pace.grants(node.name, in: node.zoneKey, now: now, options)
+        if isTainted { evictionLimiter.exempt(node.name) }
+        return evictionLimiter.allowsEviction(node.name, in: node.zoneKey, now: now, options)
     }
 
     /// Marks the node's pods as not ready, except those that represent a master's components. The leading master
     /// reports on these, because the kubelet may be down while the master runs.
-    private func markPods(_ pods: [PodView]) -> [Change] {
-        pods.filter { $0.readyStatus == "True" && !$0.showsMaster }.flatMap { pod -> [Change] in
+    private func markPodsNotReady(_ pods: [PodView]) -> [Change] {
+        pods.filter { $0.readyStatus == "True" && !$0.isMasterComponent }.flatMap { pod -> [Change] in
             let condition: JSON = [
                 "type": "Ready", "status": "False", "lastTransitionTime": .string(Timestamp.seconds(now))
             ]

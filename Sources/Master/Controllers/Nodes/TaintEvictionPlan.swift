@@ -7,28 +7,28 @@ import API
 package struct TaintMemory: Sendable {
     /// The time at which each NoExecute taint was added. For a taint without `timeAdded`, such as one from `kubectl
     /// taint`, it is the time at which this leader first saw the taint.
-    private var seen: [Taint: Int64] = [:]
+    private var taintTimes: [Taint: Int64] = [:]
     /// Keys of the pods that have a deadline.
-    private var waiting: Set<String> = []
+    private var podsWithDeadline: Set<String> = []
 
     package init() {}
 
-    var isEmpty: Bool { seen.isEmpty && waiting.isEmpty }
+    var isEmpty: Bool { taintTimes.isEmpty && podsWithDeadline.isEmpty }
 
     /// The changes for the pods of the node.
     package mutating func changes(_ node: NodeView, _ pods: [PodView], now: Int64) -> [[Change]] {
         let taints = node.taints.filter { $0.taint.effect == "NoExecute" }
         // Ignore a `timeAdded` in the future, which comes from a clock that was ahead, and use the time at which the
         // taint was first seen.
-        let times = taints.map { timed in
-            (timed.taint, timed.since.flatMap { $0 <= now ? $0 : nil } ?? min(seen[timed.taint] ?? now, now))
+        let times = taints.map { timedTaint in
+            (timedTaint.taint, timedTaint.since.flatMap { $0 <= now ? $0 : nil } ?? min(taintTimes[timedTaint.taint] ?? now, now))
         }
-        seen = Dictionary(times, uniquingKeysWith: { min($0, $1) })
+        taintTimes = Dictionary(times, uniquingKeysWith: { min($0, $1) })
         var changes: [[Change]] = []
         var deadlines: [String: Int64] = [:]
         for pod in pods where pod.isActive {
-            guard let deadline = TaintEvictionPlan.deadline(of: pod, seen, now: now) else {
-                if waiting.contains(pod.key) { changes.append([TaintEvictionPlan.cancellation(pod)]) }
+            guard let deadline = TaintEvictionPlan.deadline(of: pod, taintTimes, now: now) else {
+                if podsWithDeadline.contains(pod.key) { changes.append([TaintEvictionPlan.cancellation(pod)]) }
                 continue
             }
             if deadline <= now {
@@ -37,8 +37,8 @@ package struct TaintMemory: Sendable {
                 deadlines[pod.key] = deadline
             }
         }
-        waiting = Set(deadlines.keys)
-        if let next = deadlines.values.min() { changes.append([.again(milliseconds: next &- now)]) }
+        podsWithDeadline = Set(deadlines.keys)
+        if let next = deadlines.values.min() { changes.append([.requeue(milliseconds: next &- now)]) }
         return changes
     }
 }
@@ -46,7 +46,9 @@ package struct TaintMemory: Sendable {
 enum TaintEvictionPlan {
     /// The tolerated clock skew in milliseconds. A pod's scheduling time is ignored if it lies further in the future
     /// than this.
-    private static let skewMax: Int64 = 60_000
+    private static let skewMillisecondsMax: Int64 = 60_000
+    /// A limit far beyond any real toleration, so that a deadline in milliseconds cannot overflow.
+    private static let tolerationSecondsMax: Int64 = 1 << 40
 
     /// Returns the time at which the pod must be evicted, or nil if it may stay. `taints` maps each taint to the time
     /// at which it was added.
@@ -57,8 +59,9 @@ enum TaintEvictionPlan {
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
             guard let seconds = pod.tolerationSeconds[i] else { continue }
             // For a pod that arrived after the taint, the toleration counts from its arrival.
-            let arrival = pod.placedAt <= now &+ skewMax ? pod.placedAt : since
-            let deadline = max(since, arrival) &+ min(max(0, seconds), 1 << 40) &* 1000
+            let arrival = pod.scheduledAt <= now &+ skewMillisecondsMax ? pod.scheduledAt : since
+            let toleratedSeconds = min(max(0, seconds), tolerationSecondsMax)
+            let deadline = max(since, arrival) &+ toleratedSeconds &* 1000
             earliest = min(earliest ?? deadline, deadline)
         }
         return earliest

@@ -1,4 +1,4 @@
-// The controllers' shared object caches. There is one `Shelf` (an indexed cache) per kind, kept up to date on every
+// The controllers' shared object caches. There is one `IndexedCache` per kind, kept up to date on every
 // master.
 
 import API
@@ -10,125 +10,133 @@ package final class Caches: Sendable {
     /// The signer name of the ClusterTrustBundles that contain the API server's CA.
     static let servingSigner = "kubernetes.io/kube-apiserver-serving"
 
-    package let pods: Shelf<PodView>
-    package let nodes: Shelf<NodeView>
-    let nodeLeases: Shelf<LeaseView>
-    package let deployments: Shelf<JSON>
-    package let replicaSets: Shelf<JSON>
-    package let replicationControllers: Shelf<JSON>
-    package let daemonSets: Shelf<JSON>
-    package let controllerRevisions: Shelf<JSON>
-    package let services: Shelf<JSON>
-    package let endpoints: Shelf<JSON>
-    package let endpointSlices: Shelf<JSON>
-    package let namespaces: Shelf<JSON>
-    package let serviceAccounts: Shelf<Target>
-    let rootCAs: Shelf<JSON>
-    package let clusterRoles: Shelf<JSON>
-    let signingRequests: Shelf<JSON>
+    package let pods: IndexedCache<PodView>
+    package let nodes: IndexedCache<NodeView>
+    let nodeLeases: IndexedCache<LeaseView>
+    package let deployments: IndexedCache<JSON>
+    package let replicaSets: IndexedCache<JSON>
+    package let replicationControllers: IndexedCache<JSON>
+    package let daemonSets: IndexedCache<JSON>
+    package let controllerRevisions: IndexedCache<JSON>
+    package let services: IndexedCache<JSON>
+    package let endpoints: IndexedCache<JSON>
+    package let endpointSlices: IndexedCache<JSON>
+    package let namespaces: IndexedCache<JSON>
+    package let serviceAccounts: IndexedCache<Target>
+    let rootCAs: IndexedCache<JSON>
+    package let clusterRoles: IndexedCache<JSON>
+    let signingRequests: IndexedCache<JSON>
     /// The ClusterTrustBundles that contain the API server's CA.
-    let servingBundles: Shelf<JSON>
-    let podCertificates: Shelf<Aged>
-    let bootstrapTokens: Shelf<BootstrapToken>
-    let accountTokens: Shelf<AccountToken>
-    package let workloads: WorkloadShelves
+    let servingBundles: IndexedCache<JSON>
+    let podCertificates: IndexedCache<CreationTimeView>
+    let bootstrapTokens: IndexedCache<BootstrapToken>
+    let accountTokens: IndexedCache<AccountToken>
+    package let workloads: WorkloadCaches
     package let storage: StorageCaches
     package let devices: DeviceCaches
-    package let quotas: Shelf<JSON>
-    package let flowSchemas: Shelf<JSON>
-    let policies: Shelf<JSON>
-    package let priorityLevels: Shelf<JSON>
-    package let definitions: Shelf<DefinitionView>
-    package let networkPolicies: Shelf<JSON>
-    package let serviceRanges: Shelf<JSON>
-    package let serviceAddresses: Shelf<AddressView>
+    package let quotas: IndexedCache<JSON>
+    package let flowSchemas: IndexedCache<JSON>
+    /// ValidatingAdmissionPolicies.
+    let policies: IndexedCache<JSON>
+    package let priorityLevels: IndexedCache<JSON>
+    /// CustomResourceDefinitions.
+    package let definitions: IndexedCache<DefinitionView>
+    package let networkPolicies: IndexedCache<JSON>
+    /// ServiceCIDRs.
+    package let serviceRanges: IndexedCache<JSON>
+    /// IPAddresses.
+    package let serviceAddresses: IndexedCache<AddressView>
     /// The ConfigMaps that hold each node's compiled NetworkPolicy rules.
-    let podFirewalls: Shelf<JSON>
-    private let all: [any AnyShelf]
-    private let byResource: [GroupVersionResource: any AnyShelf]
+    let podFirewalls: IndexedCache<JSON>
+    private let all: [any AnyIndexedCache]
+    private let byResource: [GroupVersionResource: any AnyIndexedCache]
 
     package init(_ client: any ObjectClient) {
-        let shelves = ShelfRegister(client)
-        pods = Shelf(
-            shelves, InformerScope(.pods), transform: { PodView($0) }, identity: { ($0.uid, $0.isBeingDeleted) }
-        ) { pod in
-            return ["ns:\(pod.namespace)", "node:\(pod.nodeName)"]
-                + [pod.owner.map { "owner:\($0.uid)" }].compactMap { $0 }
-                + LabelIndex.entries(pod.labels, in: pod.namespace)
-                + pod.claims.all.map { "claim:\(pod.namespace)/\($0)" }
-                + pod.deviceClaims.indexes.map { "\($0.kind):\(pod.namespace)/\($0.name)" }
-        }
-        nodes = Shelf(shelves, InformerScope(.nodes), transform: { NodeView($0) }, identity: { ($0.uid, false) }) {
+        let registry = CacheRegistry(client)
+        pods = IndexedCache(
+            registry, InformerScope(.pods), transform: { PodView($0) }, identity: { ($0.uid, $0.isBeingDeleted) }
+        ) { Caches.indexEntries(of: $0) }
+        nodes = IndexedCache(registry, InformerScope(.nodes), transform: { NodeView($0) }, identity: { ($0.uid, false) }) {
             $0.addresses.map { "ip:\($0)" }
         }
-        nodeLeases = Shelf(
-            shelves, InformerScope(.leases, namespace: "kube-node-lease"), transform: { LeaseView($0) },
+        nodeLeases = IndexedCache(
+            registry, InformerScope(.leases, namespace: "kube-node-lease"), transform: { LeaseView($0) },
             identity: { ($0.uid, false) })
-        deployments = .trees(shelves, InformerScope(.deployments))
-        replicaSets = .pickers(shelves, InformerScope(.replicaSets))
-        replicationControllers = .pickers(shelves, InformerScope(.replicationControllers), isPlain: true)
-        daemonSets = .pickers(shelves, InformerScope(.daemonSets))
-        controllerRevisions = .trees(shelves, InformerScope(.controllerRevisions))
-        services = .pickers(shelves, InformerScope(.services), isPlain: true)
-        endpoints = .trees(shelves, InformerScope(.endpoints))
-        endpointSlices = Shelf(
-            shelves, InformerScope(.endpointSlices), transform: { $0 }, identity: { ($0.uid, $0.isBeingDeleted) }
+        deployments = .wholeObjects(registry, InformerScope(.deployments))
+        replicaSets = .indexedBySelector(registry, InformerScope(.replicaSets))
+        replicationControllers = .indexedBySelector(registry, InformerScope(.replicationControllers), isLabelMap: true)
+        daemonSets = .indexedBySelector(registry, InformerScope(.daemonSets))
+        controllerRevisions = .wholeObjects(registry, InformerScope(.controllerRevisions))
+        services = .indexedBySelector(registry, InformerScope(.services), isLabelMap: true)
+        endpoints = .wholeObjects(registry, InformerScope(.endpoints))
+        endpointSlices = IndexedCache(
+            registry, InformerScope(.endpointSlices), transform: { $0 }, identity: { ($0.uid, $0.isBeingDeleted) }
         ) { slice in
             ["service:\(slice.namespace)/\(slice.labels["kubernetes.io/service-name"] ?? "")"]
         }
-        namespaces = .trees(shelves, InformerScope(.namespaces))
-        serviceAccounts = Shelf(
-            shelves, InformerScope(.serviceAccounts), transform: { Target($0) }, identity: { ($0.uid, false) })
-        rootCAs = .trees(shelves, InformerScope(.configMaps, fieldSelector: "metadata.name=\(Self.rootCAName)"))
-        clusterRoles = .trees(shelves, InformerScope(.clusterRoles))
-        signingRequests = .trees(shelves, InformerScope(.certificateSigningRequests))
-        servingBundles = .trees(
-            shelves, InformerScope(.clusterTrustBundles, fieldSelector: "spec.signerName=\(Self.servingSigner)"))
-        podCertificates = Shelf(
-            shelves, InformerScope(.podCertificateRequests), transform: { Aged($0) },
+        namespaces = .wholeObjects(registry, InformerScope(.namespaces))
+        serviceAccounts = IndexedCache(
+            registry, InformerScope(.serviceAccounts), transform: { Target($0) }, identity: { ($0.uid, false) })
+        rootCAs = .wholeObjects(registry, InformerScope(.configMaps, fieldSelector: "metadata.name=\(Self.rootCAName)"))
+        clusterRoles = .wholeObjects(registry, InformerScope(.clusterRoles))
+        signingRequests = .wholeObjects(registry, InformerScope(.certificateSigningRequests))
+        servingBundles = .wholeObjects(
+            registry, InformerScope(.clusterTrustBundles, fieldSelector: "spec.signerName=\(Self.servingSigner)"))
+        podCertificates = IndexedCache(
+            registry, InformerScope(.podCertificateRequests), transform: { CreationTimeView($0) },
             identity: { ($0.target.uid, false) })
-        bootstrapTokens = Shelf(
-            shelves,
+        bootstrapTokens = IndexedCache(
+            registry,
             InformerScope(.secrets, namespace: "kube-system", fieldSelector: "type=bootstrap.kubernetes.io/token"),
             transform: { BootstrapToken($0) }, identity: { ($0.target.uid, false) })
-        accountTokens = Shelf(
-            shelves, InformerScope(.secrets, fieldSelector: "type=\(AccountToken.type)"),
+        accountTokens = IndexedCache(
+            registry, InformerScope(.secrets, fieldSelector: "type=\(AccountToken.type)"),
             transform: { AccountToken($0) }, identity: { ($0.target.uid, false) }, indexes: { [$0.accountKey] })
-        workloads = WorkloadShelves(shelves)
-        storage = StorageCaches(shelves)
-        devices = DeviceCaches(shelves)
-        quotas = .trees(shelves, InformerScope(.resourceQuotas))
-        flowSchemas = .trees(shelves, InformerScope(.flowSchemas))
-        priorityLevels = .trees(shelves, InformerScope(.priorityLevels))
-        policies = .trees(shelves, InformerScope(.validatingAdmissionPolicies))
-        networkPolicies = .trees(shelves, InformerScope(.networkPolicies))
-        serviceRanges = .trees(shelves, InformerScope(.serviceCIDRs))
-        serviceAddresses = Shelf(
-            shelves, InformerScope(.ipAddresses), transform: { AddressView($0) }, identity: { ($0.target.uid, false) })
-        podFirewalls = .trees(
-            shelves,
+        workloads = WorkloadCaches(registry)
+        storage = StorageCaches(registry)
+        devices = DeviceCaches(registry)
+        quotas = .wholeObjects(registry, InformerScope(.resourceQuotas))
+        flowSchemas = .wholeObjects(registry, InformerScope(.flowSchemas))
+        priorityLevels = .wholeObjects(registry, InformerScope(.priorityLevels))
+        policies = .wholeObjects(registry, InformerScope(.validatingAdmissionPolicies))
+        networkPolicies = .wholeObjects(registry, InformerScope(.networkPolicies))
+        serviceRanges = .wholeObjects(registry, InformerScope(.serviceCIDRs))
+        serviceAddresses = IndexedCache(
+            registry, InformerScope(.ipAddresses), transform: { AddressView($0) }, identity: { ($0.target.uid, false) })
+        podFirewalls = .wholeObjects(
+            registry,
             InformerScope(
                 .configMaps, namespace: PodFirewall.namespace,
                 labelSelector: "\(PodFirewall.label.key)=\(PodFirewall.label.value)"))
-        definitions = Shelf(
-            shelves, InformerScope(.customResourceDefinitions), transform: { DefinitionView($0) },
+        definitions = IndexedCache(
+            registry, InformerScope(.customResourceDefinitions), transform: { DefinitionView($0) },
             identity: { ($0.target.uid, $0.isBeingDeleted) }, indexes: { ["group:\($0.group)"] })
-        all = shelves.all
+        all = registry.all
         byResource = Dictionary(all.map { ($0.resource, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    func start() { for shelf in all { shelf.start() } }
-    func stop() { for shelf in all { shelf.stop() } }
+    /// A pod is indexed by its namespace, node, controller, labels, volume claims and device claims.
+    private static func indexEntries(of pod: PodView) -> [String] {
+        return ["ns:\(pod.namespace)", "node:\(pod.nodeName)"]
+            + [pod.owner.map { "owner:\($0.uid)" }].compactMap { $0 }
+            + LabelIndex.entries(pod.labels, in: pod.namespace)
+            + pod.claims.all.map { "claim:\(pod.namespace)/\($0)" }
+            + pod.deviceClaims.indexes.map { "\($0.kind):\(pod.namespace)/\($0.name)" }
+    }
+
+    func start() { for cache in all { cache.start() } }
+    func stop() { for cache in all { cache.stop() } }
     var copies: [any LocalCopy] { all.map(\.copy) }
 
     /// Whether an expected write is visible in the cache. Always true for kinds without a complete cache.
-    func isMet(_ expectation: Awaited) -> Bool {
+    func isMet(_ expectation: ExpectedWrite) -> Bool {
         switch expectation {
         case .revision(let resource, let revision):
-            guard resource != .configMaps, resource != .leases, resource != .secrets, let shelf = byResource[resource]
+            // Only some ConfigMaps, Leases and Secrets are cached, so their caches may never see the write.
+            guard resource != .configMaps, resource != .leases, resource != .secrets, let cache = byResource[resource]
             else { return true }
-            return shelf.revision >= revision
-        case .gone(let resource, let target): return !(byResource[resource]?.showsAlive(target) ?? false)
+            return cache.revision >= revision
+        case .gone(let resource, let target): return !(byResource[resource]?.containsLiveObject(target) ?? false)
         }
     }
 }

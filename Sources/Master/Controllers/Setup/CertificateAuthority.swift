@@ -82,7 +82,7 @@ package struct TakenNames: Sendable, Hashable {
             $0.lowercased() != node && masters[$0]?.contains(address.description) == true
         }
         if let master { return "the master \(master)" }
-        let isOwn = masters.values.contains { $0.contains(address.description) }
-        return shared.contains(address.description) && !isOwn ? "the masters' load balancer" : nil
+        let isMasterAddress = masters.values.contains { $0.contains(address.description) }
+        return shared.contains(address.description) && !isMasterAddress ? "the masters' load balancer" : nil
     }
 }

@@ -26,11 +26,11 @@ package struct CloudInstance: Sendable, Hashable {
 }
 
 /// Whether a machine exists.
-package enum CloudAnswer: Sendable, Hashable {
+package enum InstanceLookup: Sendable, Hashable {
     case found(CloudInstance)
     case gone
     /// The provider is not responsible for this node.
-    case notMine
+    case notManaged
 }
 
 /// A route of a node's pod range.
@@ -54,7 +54,7 @@ package protocol CloudProvider: Sendable {
     var name: String { get }
     /// Whether the workers must announce the addresses of load balancers on their network (ARP, neighbour discovery).
     var isAnnouncedByWorkers: Bool { get }
-    func instance(node: String, providerID: String) async throws(CloudError) -> CloudAnswer
+    func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup
     /// Creates or updates the load balancer of a Service and returns its addresses, or nil if the provider has no load
     /// balancers. `taken` holds the addresses of all Services, by `namespace/name`.
     func ensureLoadBalancer(

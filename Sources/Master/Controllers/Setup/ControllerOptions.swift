@@ -34,7 +34,7 @@ package struct ControllerOptions: Sendable {
     /// Whether the `caBundle` of a webhook's `clientConfig` is usable.
     package var canTrust: @Sendable (_ client: JSON) -> Bool = { _ in true }
     /// Receives the observations for the controllers' metrics.
-    package var measure: @Sendable (Measure) -> Void = { _ in }
+    package var measure: @Sendable (MetricObservation) -> Void = { _ in }
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
 

@@ -10,7 +10,7 @@ package final class ControllerSetup {
     let collector: GarbageCollector
     let options: ControllerOptions
     /// When each node last sent a heartbeat. The node controllers keep it.
-    let health = Shared(NodeHealth())
+    let health = Locked(NodeHealth())
     private(set) var loops: [Loop] = []
 
     package init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
@@ -29,5 +29,5 @@ protocol ControllerArea: Sendable {
     init(_ setup: ControllerSetup)
     /// Adds the handlers that enqueue keys when objects change. Handlers run under an informer's lock: they look into
     /// the caches and enqueue, nothing else.
-    func connect()
+    func registerHandlers()
 }

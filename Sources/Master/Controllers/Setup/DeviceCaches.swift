@@ -3,13 +3,13 @@
 import API
 
 package struct DeviceCaches: Sendable {
-    let claims: Shelf<JSON>
-    let templates: Shelf<JSON>
+    let claims: IndexedCache<JSON>
+    let templates: IndexedCache<JSON>
 
-    init(_ shelves: ShelfRegister) {
-        claims = .trees(shelves, InformerScope(.resourceClaims)) { claim in
+    init(_ registry: CacheRegistry) {
+        claims = .wholeObjects(registry, InformerScope(.resourceClaims)) { claim in
             claim.controllerReference.map { ["owner:\($0["uid"]?.string ?? "")"] } ?? []
         }
-        templates = .trees(shelves, InformerScope(.resourceClaimTemplates))
+        templates = .wholeObjects(registry, InformerScope(.resourceClaimTemplates))
     }
 }

@@ -7,7 +7,7 @@ import Synchronization
 /// Runs one controller.
 package final class Loop: Sendable {
     /// Reconciles one key and returns the outcome.
-    package typealias Work = @Sendable (_ key: String, ActingLeader) async -> Performed
+    package typealias Work = @Sendable (_ key: String, ActingLeader) async -> ReconcileResult
 
     private struct State {
         var queue = KeyQueue()
@@ -15,45 +15,47 @@ package final class Loop: Sendable {
         var leader: ActingLeader?
         /// Incremented at each leadership change. Results and timers of an earlier term are ignored.
         var term = 0
+        /// The time at which each delayed key is due, in milliseconds of the monotonic clock.
         var timers: [String: Int64] = [:]
         /// Queue metrics across all terms.
-        var figures = QueueFigures()
+        var statistics = WorkQueueStatistics()
 
-        mutating func add(_ key: String) { if queue.add(key, at: SteadyTime.nanoseconds) { figures.adds += 1 } }
+        mutating func add(_ key: String) { if queue.add(key, at: MonotonicClock.nanoseconds) { statistics.adds += 1 } }
 
         mutating func take() -> String? {
-            guard let key = queue.take(at: SteadyTime.nanoseconds) else { return nil }
-            figures.waited(queue.lastWait)
+            guard let key = queue.take(at: MonotonicClock.nanoseconds) else { return nil }
+            statistics.waited(queue.lastWait)
             return key
         }
     }
 
     package let name: String
-    private let width: Int
+    private let workersMax: Int
     private let caches: Caches
-    private let seed: @Sendable () -> [String]
+    private let initialKeys: @Sendable () -> [String]
     private let work: Work
     private let state = Mutex(State())
 
-    /// `seed` lists all keys, which are enqueued when leadership begins. Up to `width` keys are reconciled at once.
+    /// `width` is the number of workers: up to that many keys are reconciled at once. `seed` lists the initial keys,
+    /// which are enqueued when leadership begins.
     package init(
         _ name: String, _ setup: ControllerSetup, width: Int = 8, seed: @escaping @Sendable () -> [String],
         work: @escaping Work
     ) {
         self.name = name
-        self.width = width
+        workersMax = width
         caches = setup.caches
-        self.seed = seed
+        initialKeys = seed
         self.work = work
         setup.add(self)
     }
 
     /// The current statistics of the work queue.
-    var figures: QueueFigures {
+    var statistics: WorkQueueStatistics {
         state.withLock { state in
-            var figures = state.figures
-            figures.depth = state.queue.count
-            return figures
+            var statistics = state.statistics
+            statistics.depth = state.queue.count
+            return statistics
         }
     }
 
@@ -61,65 +63,67 @@ package final class Loop: Sendable {
         state.withLock { state in
             guard state.leader != nil else { return }
             state.add(key)
-            pump(&state)
+            startWorkers(&state)
         }
     }
 
     package func activate(_ leader: ActingLeader) {
         let term = state.withLock { state in
-            state = State(leader: leader.named(name), term: state.term + 1, figures: state.figures)
+            state = State(leader: leader.forComponent(name), term: state.term + 1, statistics: state.statistics)
             return state.term
         }
         // List the keys only after activation. Changes enqueue their own keys from now on, so no object is missed.
-        let keys = seed()
+        let keys = initialKeys()
         state.withLock { state in
             guard state.term == term else { return }
             for key in keys { state.add(key) }
-            pump(&state)
+            startWorkers(&state)
         }
     }
 
     package func deactivate() {
-        state.withLock { $0 = State(term: $0.term + 1, figures: $0.figures) }
+        state.withLock { $0 = State(term: $0.term + 1, statistics: $0.statistics) }
     }
 
-    private func pump(_ state: inout State) {
+    /// Starts a task for each queued key, up to the limit. The caller holds the lock.
+    private func startWorkers(_ state: inout State) {
         guard let leader = state.leader else { return }
         let term = state.term
-        while state.queue.runningCount < width, let key = state.take() {
+        while state.queue.runningCount < workersMax, let key = state.take() {
             Task { await self.handle(key, leader, term) }
         }
     }
 
+    /// Reconciles a key, unless the caches do not show its earlier writes yet: then the key is retried in 5 ms.
     private func handle(_ key: String, _ leader: ActingLeader, _ term: Int) async {
-        let open = state.withLock {
-            $0.term == term ? $0.expectations.open(for: key, now: SteadyTime.milliseconds) : nil
+        let expectedWrites = state.withLock {
+            $0.term == term ? $0.expectations.unobservedWrites(for: key, now: MonotonicClock.milliseconds) : nil
         }
-        guard let open else { return }
+        guard let expectedWrites else { return }
         // Check the caches without holding the loop's lock, to avoid a deadlock: cache handlers take that lock while
         // they hold a cache's lock.
-        guard open.allSatisfy({ caches.isMet($0) }) else { return finish(key, Performed(again: 5), term) }
-        state.withLock { if $0.term == term { $0.expectations.met(for: key) } }
-        let performed = await work(key, leader)
+        guard expectedWrites.allSatisfy({ caches.isMet($0) }) else { return finish(key, ReconcileResult(requeueAfter: 5), term) }
+        state.withLock { if $0.term == term { $0.expectations.clear(for: key) } }
+        let result = await work(key, leader)
         // The write may still commit. A plan that does not see it could create or delete a second pod.
-        if performed.failures.contains(where: \.isInDoubt) { await leader.settleWrites(caches.copies) }
-        finish(key, performed, term)
+        if result.failures.contains(where: \.isOutcomeUnknown) { await leader.waitForPendingWrites(caches.copies) }
+        finish(key, result, term)
     }
 
-    private func finish(_ key: String, _ performed: Performed, _ term: Int) {
+    private func finish(_ key: String, _ result: ReconcileResult, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
-            state.expectations.expect(performed.written, for: key, now: SteadyTime.milliseconds)
-            let delay = state.queue.done(key, failed: !performed.failures.isEmpty, at: SteadyTime.nanoseconds)
-            if let wait = [delay, performed.again].compactMap({ $0 }).min() { later(key, wait, &state, term) }
-            pump(&state)
+            state.expectations.expect(result.written, for: key, now: MonotonicClock.milliseconds)
+            let delay = state.queue.done(key, failed: !result.failures.isEmpty, at: MonotonicClock.nanoseconds)
+            if let wait = [delay, result.requeueAfter].compactMap({ $0 }).min() { scheduleRequeue(key, wait, &state, term) }
+            startWorkers(&state)
         }
     }
 
     /// Schedules a key for later. Each key has one timer, and the earliest time wins.
-    private func later(_ key: String, _ milliseconds: Int64, _ state: inout State, _ term: Int) {
-        let due = SteadyTime.milliseconds &+ milliseconds
-        if let known = state.timers[key], known <= due { return }
+    private func scheduleRequeue(_ key: String, _ milliseconds: Int64, _ state: inout State, _ term: Int) {
+        let due = MonotonicClock.milliseconds &+ milliseconds
+        if let scheduled = state.timers[key], scheduled <= due { return }
         state.timers[key] = due
         Task {
             do { try await Task.sleep(for: .milliseconds(milliseconds)) } catch { return }
@@ -127,7 +131,7 @@ package final class Loop: Sendable {
                 guard state.term == term, state.timers[key] == due else { return }
                 state.timers[key] = nil
                 state.add(key)
-                self.pump(&state)
+                self.startWorkers(&state)
             }
         }
     }

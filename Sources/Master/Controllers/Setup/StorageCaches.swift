@@ -4,28 +4,28 @@ import API
 
 /// Caches of volumes, claims and classes.
 package final class StorageCaches: Sendable {
-    let volumes: Shelf<JSON>
-    let claims: Shelf<JSON>
-    let classes: Shelf<JSON>
-    let attributesClasses: Shelf<JSON>
+    let volumes: IndexedCache<JSON>
+    let claims: IndexedCache<JSON>
+    let classes: IndexedCache<JSON>
+    let attributesClasses: IndexedCache<JSON>
     /// CSIDriver objects.
-    let drivers: Shelf<JSON>
-    let attachments: Shelf<JSON>
+    let drivers: IndexedCache<JSON>
+    let attachments: IndexedCache<JSON>
 
-    init(_ shelves: ShelfRegister) {
-        volumes = .trees(shelves, InformerScope(.persistentVolumes)) { volume in
+    init(_ registry: CacheRegistry) {
+        volumes = .wholeObjects(registry, InformerScope(.persistentVolumes)) { volume in
             let reference = volume["spec", "claimRef"]
             let owner = "\(reference?["namespace"]?.string ?? "")/\(reference?["name"]?.string ?? "")"
             return ["class:\(volume.storageClassName)", "claim:\(owner)"]
         }
-        claims = .trees(shelves, InformerScope(.persistentVolumeClaims)) { claim in
+        claims = .wholeObjects(registry, InformerScope(.persistentVolumeClaims)) { claim in
             let isBound = claim["status", "phase"] == "Bound"
-            return ["ns:\(claim.namespace)"] + (isBound ? [] : ["open:\(claim.storageClassName)"])
+            return ["ns:\(claim.namespace)"] + (isBound ? [] : ["unbound:\(claim.storageClassName)"])
         }
-        classes = .trees(shelves, InformerScope(.storageClasses))
-        attributesClasses = .trees(shelves, InformerScope(.volumeAttributesClasses))
-        drivers = .trees(shelves, InformerScope(AttachedVolume.drivers))
-        attachments = .trees(shelves, InformerScope(AttachedVolume.attachments)) { attachment in
+        classes = .wholeObjects(registry, InformerScope(.storageClasses))
+        attributesClasses = .wholeObjects(registry, InformerScope(.volumeAttributesClasses))
+        drivers = .wholeObjects(registry, InformerScope(AttachedVolume.drivers))
+        attachments = .wholeObjects(registry, InformerScope(AttachedVolume.attachments)) { attachment in
             ["volume:\(attachment["spec", "source", "persistentVolumeName"]?.string ?? "")"]
         }
     }

@@ -5,51 +5,51 @@ import API
 struct AttachLoop: ControllerArea {
     private let caches: Caches
     private let volumes: Loop
-    private let silent: Shared<SilentNodes>
+    private let silent: Locked<SilentNodes>
 
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        let (shelves, silent) = (caches.storage, Shared(SilentNodes()))
+        let (storage, silent) = (caches.storage, Locked(SilentNodes()))
         self.silent = silent
         volumes = Loop(
             "attachdetach-controller", setup,
-            seed: { shelves.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name) }
+            seed: { storage.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name) }
         ) { key, leader in
-            await Self.work(key, caches, silent, leader)
+            await Self.reconcile(key, caches, silent, leader)
         }
     }
 
-    private static func work(
-        _ key: String, _ caches: Caches, _ silent: Shared<SilentNodes>, _ leader: ActingLeader
-    ) async -> Performed {
-        let shelves = caches.storage
-        guard let volume = shelves.volumes.get(key), let driver = volume["spec", "csi", "driver"]?.string else {
-            return Performed()
+    private static func reconcile(
+        _ key: String, _ caches: Caches, _ silent: Locked<SilentNodes>, _ leader: ActingLeader
+    ) async -> ReconcileResult {
+        let storage = caches.storage
+        guard let volume = storage.volumes.get(key), let driver = volume["spec", "csi", "driver"]?.string else {
+            return ReconcileResult()
         }
-        let attachments = shelves.attachments.values("volume:\(key)")
-        let pods = users(of: volume, caches)
-        if attachments.isEmpty && pods.isEmpty { return Performed() }
+        let attachments = storage.attachments.values("volume:\(key)")
+        let pods = podsUsing(volume, caches)
+        if attachments.isEmpty && pods.isEmpty { return ReconcileResult() }
         var nodes: [String: JSON] = [:]
-        for name in AttachWorld.places(pods, attachments).sorted() {
+        for name in AttachInputs.nodeNames(pods, attachments).sorted() {
             // The Node must be current, because an update based on a stale version would fail.
             do throws(StatusError) {
                 nodes[name] = try await leader.client.get(.nodes, namespace: nil, name: name)
             } catch {
-                if !error.isNotFound { return Performed(again: 1000) }
+                if !error.isNotFound { return ReconcileResult.retryInOneSecond }
             }
         }
         let silences = silent.withLock { silent in
-            nodes.mapValues { silent.silence(of: $0.name, now: SteadyTime.milliseconds) }
+            nodes.mapValues { silent.silence(of: $0.name, now: MonotonicClock.milliseconds) }
         }
-        let world = AttachWorld(
-            volume: volume, driver: shelves.drivers.get(driver), attachments: attachments, pods: pods, nodes: nodes,
+        let inputs = AttachInputs(
+            volume: volume, driver: storage.drivers.get(driver), attachments: attachments, pods: pods, nodes: nodes,
             silences: silences)
-        return await leader.perform(AttachPlan.changes(world))
+        return await leader.perform(AttachPlan.changes(inputs))
     }
 
     /// Pods with a node that use the volume's claim.
-    private static func users(of volume: JSON, _ caches: Caches) -> [PodView] {
+    private static func podsUsing(_ volume: JSON, _ caches: Caches) -> [PodView] {
         guard let reference = volume["spec", "claimRef"] else { return [] }
         let key = "\(reference["namespace"]?.string ?? "")/\(reference["name"]?.string ?? "")"
         guard let claim = caches.storage.claims.get(key), claim["spec", "volumeName"]?.string == volume.name else {
@@ -58,26 +58,26 @@ struct AttachLoop: ControllerArea {
         return caches.pods.values("claim:\(key)").filter { !$0.nodeName.isEmpty }
     }
 
-    func connect() {
-        let shelves = caches.storage
-        shelves.volumes.onChange { [volumes] key, _, new in if new?["spec", "csi"] != nil { volumes.enqueue(key) } }
-        shelves.attachments.onChange { [volumes] _, old, new in
+    func registerHandlers() {
+        let storage = caches.storage
+        storage.volumes.onChange { [volumes] key, _, new in if new?["spec", "csi"] != nil { volumes.enqueue(key) } }
+        storage.attachments.onChange { [volumes] _, old, new in
             if let name = (new ?? old)?["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
         }
-        shelves.claims.onChange { [self] _, old, new in
+        storage.claims.onChange { [self] _, old, new in
             if old?["spec", "volumeName"] != new?["spec", "volumeName"] { enqueue(new ?? old) }
         }
-        shelves.drivers.onChange { [volumes] key, _, _ in
-            for volume in shelves.volumes.all where volume["spec", "csi", "driver"]?.string == key {
+        storage.drivers.onChange { [volumes] key, _, _ in
+            for volume in storage.volumes.all where volume["spec", "csi", "driver"]?.string == key {
                 volumes.enqueue(volume.name)
             }
         }
         caches.nodes.onChange { [self] key, old, new in
-            silent.withLock { $0.see(new, as: key, now: SteadyTime.milliseconds) }
+            silent.withLock { $0.observe(new, as: key, now: MonotonicClock.milliseconds) }
             guard old?.uid != new?.uid else { return }
             // Pods of a missing Node get no attachment; they need one when the Node is registered again.
             for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }
-            for attachment in shelves.attachments.all where attachment["spec", "nodeName"]?.string == key {
+            for attachment in storage.attachments.all where attachment["spec", "nodeName"]?.string == key {
                 if let name = attachment["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
             }
         }

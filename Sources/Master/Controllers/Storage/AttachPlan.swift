@@ -4,7 +4,7 @@
 import API
 
 /// The objects from which the attachments of one volume are planned.
-package struct AttachWorld {
+package struct AttachInputs {
     package var volume: JSON
     /// The volume's CSIDriver object, if it exists. Without one, attachment is assumed to be required.
     package var driver: JSON?
@@ -26,35 +26,39 @@ package struct AttachWorld {
     }
 
     /// The names of the nodes that the pods and attachments refer to.
-    static func places(_ pods: [PodView], _ attachments: [JSON]) -> Set<String> {
+    static func nodeNames(_ pods: [PodView], _ attachments: [JSON]) -> Set<String> {
         Set(pods.map(\.nodeName) + attachments.compactMap { $0["spec", "nodeName"]?.string }).subtracting([""])
     }
 }
 
 package enum AttachPlan {
     /// After this long without a heartbeat, a node is assumed to have no pods that could still write.
-    static let silentMilliseconds: Int64 = 360_000
+    static let forceDetachMilliseconds: Int64 = 360_000
 
-    package static func changes(_ world: AttachWorld) -> [Change] {
-        guard let source = world.volume["spec", "csi"], let driver = source["driver"]?.string,
+    package static func changes(_ inputs: AttachInputs) -> [Change] {
+        guard let source = inputs.volume["spec", "csi"], let driver = source["driver"]?.string,
             let handle = source["volumeHandle"]?.string
         else { return [] }
-        let own = world.attachments.filter { attachment in
+        let managedAttachments = inputs.attachments.filter { attachment in
             let node = attachment["spec", "nodeName"]?.string ?? ""
             return attachment.name == AttachedVolume.attachment(driver: driver, handle: handle, node: node)
         }
-        let isWanted = world.driver?["spec", "attachRequired"] != false && !world.volume.isBeingDeleted
-        let users = isWanted ? world.pods.filter { !$0.isFinished && world.nodes[$0.nodeName] != nil } : []
-        let wanted = Set(users.map(\.nodeName))
-        let one = AttachedOne(world: world, key: AttachedVolume.name(driver: driver, handle: handle), users: users)
-        let known = own.flatMap { attachment -> [Change] in
+        let needsAttachment = inputs.driver?["spec", "attachRequired"] != false && !inputs.volume.isBeingDeleted
+        let users = needsAttachment ? inputs.pods.filter { !$0.isFinished && inputs.nodes[$0.nodeName] != nil } : []
+        let wantedNodes = Set(users.map(\.nodeName))
+        let planner = AttachmentPlanner(inputs: inputs, key: AttachedVolume.name(driver: driver, handle: handle), users: users)
+        let existingChanges = managedAttachments.flatMap { attachment -> [Change] in
             let node = attachment["spec", "nodeName"]?.string ?? ""
-            return wanted.contains(node) ? one.follow(attachment, node) : one.detach(attachment, node)
+            return wantedNodes.contains(node) ? planner.reportAttachment(attachment, node) : planner.detach(attachment, node)
         }
-        let places = Set(own.compactMap { $0["spec", "nodeName"]?.string })
-        let new = wanted.subtracting(places).sorted().prefix(one.isShared ? Int.max : max(0, 1 - places.count))
-        return known + one.refusals(wanted.subtracting(places).subtracting(new), places.intersection(wanted))
-            + new.map { node in
+        let attachedNodes = Set(managedAttachments.compactMap { $0["spec", "nodeName"]?.string })
+        let unattachedNodes = wantedNodes.subtracting(attachedNodes)
+        let freeAttachments = planner.allowsMultiAttach ? Int.max : max(0, 1 - attachedNodes.count)
+        let nodesToAttach = unattachedNodes.sorted().prefix(freeAttachments)
+        let warnings = planner.multiAttachWarnings(
+            unattachedNodes.subtracting(nodesToAttach), attachedNodes.intersection(wantedNodes))
+        return existingChanges + warnings
+            + nodesToAttach.map { node in
                 let name = AttachedVolume.attachment(driver: driver, handle: handle, node: node)
                 return .create(
                     AttachedVolume.attachments,
@@ -63,7 +67,7 @@ package enum AttachPlan {
                         "metadata": ["name": .string(name)],
                         "spec": [
                             "attacher": .string(driver), "nodeName": .string(node),
-                            "source": ["persistentVolumeName": .string(world.volume.name)]
+                            "source": ["persistentVolumeName": .string(inputs.volume.name)]
                         ]
                     ])
             }
@@ -71,41 +75,41 @@ package enum AttachPlan {
 }
 
 /// Plans the changes for the attachments of one volume.
-private struct AttachedOne {
-    var world: AttachWorld
+private struct AttachmentPlanner {
+    var inputs: AttachInputs
     /// The volume's name in a Node's `volumesAttached` and `volumesInUse`.
     var key: String
     var users: [PodView]
 
     /// Whether the volume may be attached to several nodes at once.
-    var isShared: Bool {
-        let modes = world.volume["spec", "accessModes"]?.elements ?? []
+    var allowsMultiAttach: Bool {
+        let modes = inputs.volume["spec", "accessModes"]?.elements ?? []
         return modes.isEmpty || modes.contains("ReadWriteMany") || modes.contains("ReadOnlyMany")
     }
 
     /// Returns an event for each pod that uses the volume on the node.
-    private func tell(_ node: String, warning: Bool = false, _ reason: String, _ message: String) -> [Change] {
+    private func podEvents(_ node: String, warning: Bool = false, _ reason: String, _ message: String) -> [Change] {
         users.filter { $0.nodeName == node }.map { .event($0, warning: warning, reason, message) }
     }
 
-    private var name: String { Go.quote(world.volume.name) }
+    private var quotedName: String { Go.quote(inputs.volume.name) }
 
     /// Reports the state of an attachment: adds an attached volume to the Node's status, and records events on the pods
     /// there.
-    func follow(_ attachment: JSON, _ place: String) -> [Change] {
+    func reportAttachment(_ attachment: JSON, _ nodeName: String) -> [Change] {
         if attachment.isBeingDeleted { return [] }  // once it is gone a new one is made
         guard attachment["status", "attached"] == true else {
             guard let problem = attachment["status", "attachError", "message"]?.string else { return [] }
-            let text = "AttachVolume.Attach failed for volume \(name) : \(problem)"
-            return tell(place, warning: true, "FailedAttachVolume", text)
+            let text = "AttachVolume.Attach failed for volume \(quotedName) : \(problem)"
+            return podEvents(nodeName, warning: true, "FailedAttachVolume", text)
         }
-        guard let node = world.nodes[place], !AttachedVolume.attached(to: node).contains(key) else { return [] }
-        let text = "AttachVolume.Attach succeeded for volume \(name) "
-        return [write(AttachedVolume.attached(to: node) + [key], node)] + tell(place, "SuccessfulAttachVolume", text)
+        guard let node = inputs.nodes[nodeName], !AttachedVolume.attached(to: node).contains(key) else { return [] }
+        let text = "AttachVolume.Attach succeeded for volume \(quotedName) "
+        return [patchVolumesAttached(AttachedVolume.attached(to: node) + [key], node)] + podEvents(nodeName, "SuccessfulAttachVolume", text)
     }
 
     /// Patches the Node's `volumesAttached`. The patch fails if the Node has changed since it was read.
-    private func write(_ names: [String], _ node: JSON) -> Change {
+    private func patchVolumesAttached(_ names: [String], _ node: JSON) -> Change {
         let patch: JSON = [
             "metadata": ["resourceVersion": .string(node.resourceVersion)],
             "status": ["volumesAttached": AttachedVolume.attachedField(names)]
@@ -115,12 +119,12 @@ private struct AttachedOne {
 
     /// Detaches in two steps: first removes the volume from the Node's status, then lets the driver detach it. Does
     /// nothing while the node uses the volume.
-    func detach(_ attachment: JSON, _ place: String) -> [Change] {
+    func detach(_ attachment: JSON, _ nodeName: String) -> [Change] {
         var changes: [Change] = []
-        if let node = world.nodes[place] {
-            if AttachedVolume.inUse(on: node).contains(key) && !isLost(node) { return [.again(milliseconds: 1000)] }
+        if let node = inputs.nodes[nodeName] {
+            if AttachedVolume.inUse(on: node).contains(key) && !isLost(node) { return [.requeue(milliseconds: 1000)] }
             let names = AttachedVolume.attached(to: node)
-            if names.contains(key) { changes.append(write(names.filter { $0 != key }, node)) }
+            if names.contains(key) { changes.append(patchVolumesAttached(names.filter { $0 != key }, node)) }
         }
         if !attachment.isBeingDeleted {
             changes.append(.delete(AttachedVolume.attachments, Target(attachment), DeleteOptions(uid: attachment.uid)))
@@ -133,16 +137,17 @@ private struct AttachedOne {
         let taints = node["spec", "taints"]?.elements ?? []
         if taints.contains(where: { $0["key"] == "node.kubernetes.io/out-of-service" }) { return true }
         let ready = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
-        return ready?["status"] == "Unknown" && world.silences[node.name] ?? 0 >= AttachPlan.silentMilliseconds
+        return ready?["status"] == "Unknown" && (inputs.silences[node.name] ?? 0) >= AttachPlan.forceDetachMilliseconds
     }
 
     /// Returns Multi-Attach warnings for the pods on `nodes`, which must wait because the volume is in use on
     /// `holders`.
-    func refusals(_ nodes: Set<String>, _ holders: Set<String>) -> [Change] {
+    func multiAttachWarnings(_ nodes: Set<String>, _ holders: Set<String>) -> [Change] {
         let pods = users.filter { holders.contains($0.nodeName) }.map(\.name).sorted()
         guard !pods.isEmpty else { return [] }
         let text =
-            "Multi-Attach error for volume \(name) Volume is already used by pod(s) \(pods.joined(separator: ", "))"
-        return nodes.sorted().flatMap { tell($0, warning: true, "FailedAttachVolume", text) }
+            "Multi-Attach error for volume \(quotedName) Volume is already used by pod(s) "
+            + pods.joined(separator: ", ")
+        return nodes.sorted().flatMap { podEvents($0, warning: true, "FailedAttachVolume", text) }
     }
 }

@@ -4,48 +4,48 @@
 import API
 
 enum ClaimProvision {
-    private static let provisionerMarks = [
+    private static let provisionerAnnotations = [
         "volume.beta.kubernetes.io/storage-provisioner", "volume.kubernetes.io/storage-provisioner"
     ]
-    static let provisionedBy = "pv.kubernetes.io/provisioned-by"
+    static let provisionedByAnnotation = "pv.kubernetes.io/provisioned-by"
 
-    static func changes(_ world: ClaimWorld) -> [Change] {
-        let claim = world.claim
+    static func changes(_ inputs: ClaimInputs) -> [Change] {
+        let claim = inputs.claim
         let name = claim.storageClassName
         if name.isEmpty {
             let text = "no persistent volumes available for this claim and no storage class is set"
             return [.event(claim, "FailedBinding", text)]
         }
-        guard let storageClass = world.storageClass else {
+        guard let storageClass = inputs.storageClass else {
             return failure(claim, "storageclass.storage.k8s.io \(Go.quote(name)) not found")
         }
         switch storageClass["provisioner"]?.string ?? "" {
         case "kubernetes.io/no-provisioner":
-            if claim.annotations[LocalStorage.selectedNode] != nil { return unselect(claim) }
+            if claim.annotations[LocalStorage.selectedNode] != nil { return clearSelectedNode(claim) }
             return [.event(claim, "FailedBinding", "no persistent volumes available for this claim")]
-        case LocalStorage.provisioner: return directory(world, storageClass)
-        case let other: return external(claim, other)
+        case LocalStorage.provisioner: return provisionDirectory(inputs, storageClass)
+        case let other: return requestExternalProvisioning(claim, other)
         }
     }
 
     private static func failure(_ claim: JSON, _ message: String) -> [Change] {
-        [.event(claim, warning: true, "ProvisioningFailed", message), .again(milliseconds: 15_000)]
+        [.event(claim, warning: true, "ProvisioningFailed", message), .requeue(milliseconds: 15_000)]
     }
 
     /// Removes the claim's `selected-node` annotation, so that the scheduler chooses again. Used when the node is gone
     /// or cannot provide the volume.
-    private static func unselect(_ claim: JSON) -> [Change] {
+    private static func clearSelectedNode(_ claim: JSON) -> [Change] {
         var changed = claim
         changed["metadata", "annotations", LocalStorage.selectedNode] = nil
         return [.update(.persistentVolumeClaims, changed)]
     }
 
     /// Sets the annotations that ask an external provisioner to create the volume.
-    private static func external(_ claim: JSON, _ provisioner: String) -> [Change] {
+    private static func requestExternalProvisioning(_ claim: JSON, _ provisioner: String) -> [Change] {
         var changes: [Change] = []
-        if provisionerMarks.contains(where: { claim.annotations[$0] != provisioner }) {
+        if provisionerAnnotations.contains(where: { claim.annotations[$0] != provisioner }) {
             var changed = claim
-            for mark in provisionerMarks { changed["metadata", "annotations", mark] = .string(provisioner) }
+            for annotation in provisionerAnnotations { changed["metadata", "annotations", annotation] = .string(provisioner) }
             changes.append(.update(.persistentVolumeClaims, changed))
         }
         let text =
@@ -56,8 +56,8 @@ enum ClaimProvision {
     }
 
     /// Creates a volume that is a directory on one node.
-    private static func directory(_ world: ClaimWorld, _ storageClass: JSON) -> [Change] {
-        let claim = world.claim
+    private static func provisionDirectory(_ inputs: ClaimInputs, _ storageClass: JSON) -> [Change] {
+        let claim = inputs.claim
         if claim["spec", "volumeMode"] == "Block" {
             return failure(claim, "directories on nodes serve no claims with volumeMode Block")
         }
@@ -68,10 +68,10 @@ enum ClaimProvision {
         if claim["spec", "dataSource"] != nil || claim["spec", "dataSourceRef"] != nil {
             return failure(claim, "directories on nodes can not be filled from a data source")
         }
-        if claim.annotations[LocalStorage.selectedNode] != nil && world.node == nil {
-            return unselect(claim)
+        if claim.annotations[LocalStorage.selectedNode] != nil && inputs.node == nil {
+            return clearSelectedNode(claim)
         }
-        guard let node = world.node ?? anyNode(for: claim, world.nodes) else {
+        guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes) else {
             return failure(claim, "no node can hold the volume")
         }
         let volume = volume(for: claim, storageClass, on: node)
@@ -80,7 +80,7 @@ enum ClaimProvision {
     }
 
     /// Picks a node deterministically: always the same for one claim, but spread across claims.
-    private static func anyNode(for claim: JSON, _ nodes: [NodeView]) -> NodeView? {
+    private static func pickNode(for claim: JSON, _ nodes: [NodeView]) -> NodeView? {
         guard !nodes.isEmpty else { return nil }
         let hash = claim.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF }
         return nodes[hash % nodes.count]
@@ -89,7 +89,7 @@ enum ClaimProvision {
     static func volume(for claim: JSON, _ storageClass: JSON, on node: NodeView) -> JSON {
         let name = "pvc-\(claim.uid)"
         let label = "kubernetes.io/hostname"
-        let place: JSON = [
+        let hostnameRequirement: JSON = [
             "key": .string(label), "operator": "In", "values": [.string(node.labels[label] ?? node.name)]
         ]
         var spec: JSON = [
@@ -103,13 +103,13 @@ enum ClaimProvision {
             "storageClassName": .string(storageClass.name), "volumeMode": "Filesystem"
         ]
         spec["local"] = ["path": .string("\(LocalStorage.directory)/\(name)")]
-        spec["nodeAffinity"] = ["required": ["nodeSelectorTerms": [["matchExpressions": [place]]]]]
+        spec["nodeAffinity"] = ["required": ["nodeSelectorTerms": [["matchExpressions": [hostnameRequirement]]]]]
         return [
             "apiVersion": "v1", "kind": "PersistentVolume",
             "metadata": [
                 "name": .string(name),
                 "annotations": [
-                    provisionedBy: .string(LocalStorage.provisioner), LocalStorage.node: .string(node.name)
+                    provisionedByAnnotation: .string(LocalStorage.provisioner), LocalStorage.node: .string(node.name)
                 ]
             ], "spec": spec
         ]
@@ -117,12 +117,12 @@ enum ClaimProvision {
 }
 
 /// Volume expansion. A directory has no fixed size, so its volume grows at once; CSI drivers expand other volumes.
-enum VolumeGrowth {
+enum VolumeExpansion {
     static func changes(_ volume: JSON, _ claim: JSON) -> [Change] {
-        let wanted = VolumeMatch.asked(claim)
-        let had = Quantity(claim["status", "capacity", "storage"]) ?? .zero
-        guard claim["status", "phase"] == "Bound", wanted > had,
-            volume.annotations[ClaimProvision.provisionedBy] == LocalStorage.provisioner
+        let wanted = VolumeMatch.requestedStorage(claim)
+        let currentSize = Quantity(claim["status", "capacity", "storage"]) ?? .zero
+        guard claim["status", "phase"] == "Bound", wanted > currentSize,
+            volume.annotations[ClaimProvision.provisionedByAnnotation] == LocalStorage.provisioner
         else { return [] }
         var changes: [Change] = []
         if VolumeMatch.capacity(volume) < wanted {

@@ -10,13 +10,13 @@ enum EphemeralClaimPlan {
         return (pod["spec", "volumes"]?.elements ?? []).flatMap { volume -> [Change] in
             guard let template = volume["ephemeral", "volumeClaimTemplate"] else { return [] }
             let name = "\(pod.name)-\(volume["name"]?.string ?? "")"
-            guard let found = existing[name] else {
+            guard let existingClaim = existing[name] else {
                 return [.create(.persistentVolumeClaims, claim(name, template, pod))]
             }
-            if found.controllerReference?["uid"]?.string == pod.uid { return [] }
+            if existingClaim.controllerReference?["uid"]?.string == pod.uid { return [] }
             let text =
                 "PVC \(pod.namespace)/\(name) was not created for pod \(pod.namespace)/\(pod.name) (pod is not owner)"
-            return [.event(pod, warning: true, "FailedBinding", text), .again(milliseconds: 15_000)]
+            return [.event(pod, warning: true, "FailedBinding", text), .requeue(milliseconds: 15_000)]
         }
     }
 

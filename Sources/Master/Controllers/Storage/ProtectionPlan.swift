@@ -8,9 +8,9 @@ enum ProtectionPlan {
             // Only scheduled pods can have the volume mounted. A pod that is shut down does not protect
             // its own ephemeral claims.
             guard !pod.nodeName.isEmpty else { return false }
-            return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.made.contains(claim.name))
+            return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.ephemeral.contains(claim.name))
         }
-        return isUsed ? [] : release(claim, "kubernetes.io/pvc-protection", .persistentVolumeClaims)
+        return isUsed ? [] : removeFinalizer(claim, "kubernetes.io/pvc-protection", .persistentVolumeClaims)
     }
 
     /// Removes a volume's protection finalizer. `node` is the Node that has the volume's directory; a volume with the
@@ -18,19 +18,19 @@ enum ProtectionPlan {
     static func volume(_ volume: JSON, node: JSON?) -> [Change] {
         if volume["status", "phase"] == "Bound" { return [] }
         let isDirectory =
-            volume.annotations[ClaimProvision.provisionedBy] == LocalStorage.provisioner
+            volume.annotations[ClaimProvision.provisionedByAnnotation] == LocalStorage.provisioner
             && volume["spec", "persistentVolumeReclaimPolicy"] == "Delete"
         if isDirectory, let node {
             let isRemoved =
                 volume.annotations[LocalStorage.isRemovalAsked] != nil
                 && !LocalStorage.removals(node).contains(volume.name)
-            if !isRemoved { return [.again(milliseconds: 1000)] }
+            if !isRemoved { return [.requeue(milliseconds: 1000)] }
         }
-        return release(volume, "kubernetes.io/pv-protection", .persistentVolumes)
+        return removeFinalizer(volume, "kubernetes.io/pv-protection", .persistentVolumes)
     }
 
-    static func attributesClass(_ found: JSON, volumes: [JSON], claims: [JSON]) -> [Change] {
-        let name = JSON.string(found.name)
+    static func attributesClass(_ attributesClass: JSON, volumes: [JSON], claims: [JSON]) -> [Change] {
+        let name = JSON.string(attributesClass.name)
         let isUsed =
             volumes.contains { $0["spec", "volumeAttributesClassName"] == name }
             || claims.contains {
@@ -39,14 +39,14 @@ enum ProtectionPlan {
                     $0["status", "modifyVolumeStatus", "targetVolumeAttributesClassName"]
                 ].contains(name)
             }
-        return isUsed ? [] : release(found, "kubernetes.io/vac-protection", .volumeAttributesClasses)
+        return isUsed ? [] : removeFinalizer(attributesClass, "kubernetes.io/vac-protection", .volumeAttributesClasses)
     }
 
-    private static func release(_ object: JSON, _ finalizer: String, _ resource: GroupVersionResource) -> [Change] {
+    private static func removeFinalizer(_ object: JSON, _ finalizer: String, _ resource: GroupVersionResource) -> [Change] {
         guard object.isBeingDeleted, object.finalizers.contains(finalizer) else { return [] }
         var changed = object
-        let rest = object.finalizers.filter { $0 != finalizer }
-        changed["metadata", "finalizers"] = rest.isEmpty ? JSON?.none : .array(rest.map { .string($0) })
+        let otherFinalizers = object.finalizers.filter { $0 != finalizer }
+        changed["metadata", "finalizers"] = otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
         return [.update(resource, changed)]
     }
 }

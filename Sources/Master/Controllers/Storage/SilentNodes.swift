@@ -7,8 +7,9 @@ package struct SilentNodes: Sendable {
 
     package init() {}
 
-    /// `node`: nil after its deletion. Another heartbeat shows a return of the node that the cache has skipped.
-    package mutating func see(_ node: NodeView?, as name: String, now: Int64) {
+    /// Records a change of a Node; `node` is nil after its deletion. A new heartbeat restarts the measurement, because
+    /// it means that the node was back in between, although the cache did not show that.
+    package mutating func observe(_ node: NodeView?, as name: String, now: Int64) {
         guard let ready = node?.conditions["Ready"], ready.status == "Unknown" else { return silent[name] = nil }
         if silent[name]?.heartbeat != ready.heartbeat { silent[name] = (ready.heartbeat, now) }
     }

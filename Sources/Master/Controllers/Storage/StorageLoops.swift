@@ -5,7 +5,7 @@ import API
 /// The loops for binding claims, reclaiming volumes, removing protection finalizers and creating ephemeral claims.
 struct StorageLoops: ControllerArea {
     private let caches: Caches
-    private var shelves: StorageCaches { caches.storage }
+    private var storage: StorageCaches { caches.storage }
     private let claims: Loop
     private let volumes: Loop
     private let protection: Loop
@@ -14,39 +14,39 @@ struct StorageLoops: ControllerArea {
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        let shelves = caches.storage
-        claims = Loop("persistentvolume-controller", setup, seed: { shelves.claims.keys }) { key, leader in
-            guard let claim = shelves.claims.get(key) else { return Performed() }
-            return await leader.perform(ClaimPlan.changes(Self.world(claim, caches)))
+        let storage = caches.storage
+        claims = Loop("persistentvolume-controller", setup, seed: { storage.claims.keys }) { key, leader in
+            guard let claim = storage.claims.get(key) else { return ReconcileResult() }
+            return await leader.perform(ClaimPlan.changes(Self.inputs(claim, caches)))
         }
-        volumes = Loop("persistentvolume-controller", setup, seed: { shelves.volumes.keys }) { key, leader in
-            guard let volume = shelves.volumes.get(key) else { return Performed() }
+        volumes = Loop("persistentvolume-controller", setup, seed: { storage.volumes.keys }) { key, leader in
+            guard let volume = storage.volumes.get(key) else { return ReconcileResult() }
             let claim: JSON?
             let node: JSON?
             do throws(StatusError) {
                 claim = try await Self.claim(of: volume, caches, leader)
                 node = try await Self.node(of: volume, leader)
-            } catch { return Performed(again: 1000) }
+            } catch { return ReconcileResult.retryInOneSecond }
             return await leader.perform(VolumePlan.changes(volume, claim: claim, node: node))
         }
-        protection = Loop("storage-protection-controller", setup, seed: { Self.protected(shelves) }) { key, leader in
-            await Self.protect(key, caches, leader)
+        protection = Loop("storage-protection-controller", setup, seed: { Self.protectionKeys(storage) }) { key, leader in
+            await Self.syncProtection(key, caches, leader)
         }
-        ephemeral = Loop("ephemeral-volume-controller", setup, seed: { Self.pods(caches) }) { key, leader in
+        ephemeral = Loop("ephemeral-volume-controller", setup, seed: { Self.keysOfPodsWithEphemeralVolumes(caches) }) { key, leader in
             await Self.makeClaims(key, caches, leader)
         }
     }
 
-    private static func world(_ claim: JSON, _ caches: Caches) -> ClaimWorld {
-        let shelves = caches.storage
+    private static func inputs(_ claim: JSON, _ caches: Caches) -> ClaimInputs {
+        let storage = caches.storage
         let className = claim.storageClassName
-        let chosen = claim.annotations[LocalStorage.selectedNode].flatMap { caches.nodes.get($0) }
-        let open = caches.nodes.all.filter { $0.conditions["Ready"]?.status == "True" && !$0.unschedulable }
-        return ClaimWorld(
-            claim: claim, named: claim["spec", "volumeName"]?.string.flatMap { shelves.volumes.get($0) },
-            reserved: shelves.volumes.values("claim:\(claim.namespace)/\(claim.name)"),
-            candidates: shelves.volumes.values("class:\(className)"), storageClass: shelves.classes.get(className),
-            defaultClass: shelves.defaultClass, node: chosen, nodes: open)
+        let selectedNode = claim.annotations[LocalStorage.selectedNode].flatMap { caches.nodes.get($0) }
+        let schedulableNodes = caches.nodes.all.filter { $0.conditions["Ready"]?.status == "True" && !$0.unschedulable }
+        return ClaimInputs(
+            claim: claim, namedVolume: claim["spec", "volumeName"]?.string.flatMap { storage.volumes.get($0) },
+            reservedVolumes: storage.volumes.values("claim:\(claim.namespace)/\(claim.name)"),
+            candidates: storage.volumes.values("class:\(className)"), storageClass: storage.classes.get(className),
+            defaultClass: storage.defaultClass, node: selectedNode, nodes: schedulableNodes)
     }
 
     /// Returns the claim that the volume is bound to, or nil if there is none. A claim that is not in the cache is read
@@ -59,7 +59,7 @@ struct StorageLoops: ControllerArea {
         }
         let namespace = reference["namespace"]?.string ?? ""
         let name = reference["name"]?.string ?? ""
-        if let known = caches.storage.claims.get("\(namespace)/\(name)"), known.uid == uid { return known }
+        if let cachedClaim = caches.storage.claims.get("\(namespace)/\(name)"), cachedClaim.uid == uid { return cachedClaim }
         do throws(StatusError) {
             return try await leader.client.get(.persistentVolumeClaims, namespace: namespace, name: name)
         } catch {
@@ -79,94 +79,95 @@ struct StorageLoops: ControllerArea {
 
 // Protection and ephemeral claims.
 extension StorageLoops {
-    private static func protected(_ shelves: StorageCaches) -> [String] {
-        shelves.claims.all.filter(\.isBeingDeleted).map { "claim:\($0.key)" }
-            + shelves.volumes.all.filter(\.isBeingDeleted).map { "volume:\($0.name)" }
-            + shelves.attributesClasses.all.filter(\.isBeingDeleted).map { "class:\($0.name)" }
+    /// The keys of the protection loop have the forms `claim:NAMESPACE/NAME`, `volume:NAME` and `class:NAME`.
+    private static func protectionKeys(_ storage: StorageCaches) -> [String] {
+        storage.claims.all.filter(\.isBeingDeleted).map { "claim:\($0.key)" }
+            + storage.volumes.all.filter(\.isBeingDeleted).map { "volume:\($0.name)" }
+            + storage.attributesClasses.all.filter(\.isBeingDeleted).map { "class:\($0.name)" }
     }
 
-    private static func protect(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> Performed {
+    private static func syncProtection(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {
         let parts = key.split(separator: ":", maxSplits: 1).map(String.init)
-        let shelves = caches.storage
+        let storage = caches.storage
         let name = parts.last ?? ""
         switch parts.first {
         case "claim":
-            guard let claim = shelves.claims.get(name), claim.isBeingDeleted,
+            guard let claim = storage.claims.get(name), claim.isBeingDeleted,
                 ProtectionPlan.claim(claim, pods: caches.pods.values("claim:\(name)")) != []
-            else { return Performed() }
+            else { return ReconcileResult() }
             // List the pods from the API server before removing the finalizer, because the cache may lack a new pod.
             do throws(StatusError) {
-                let found = try await leader.client.list(.pods, namespace: claim.namespace, ListOptions())
-                return await leader.perform(ProtectionPlan.claim(claim, pods: found.items.map { PodView($0) }))
-            } catch { return Performed(again: 1000) }
+                let podList = try await leader.client.list(.pods, namespace: claim.namespace, ListOptions())
+                return await leader.perform(ProtectionPlan.claim(claim, pods: podList.items.map { PodView($0) }))
+            } catch { return ReconcileResult.retryInOneSecond }
         case "volume":
-            guard let volume = shelves.volumes.get(name), volume.isBeingDeleted else { return Performed() }
+            guard let volume = storage.volumes.get(name), volume.isBeingDeleted else { return ReconcileResult() }
             do throws(StatusError) {
                 return await leader.perform(ProtectionPlan.volume(volume, node: try await node(of: volume, leader)))
-            } catch { return Performed(again: 1000) }
+            } catch { return ReconcileResult.retryInOneSecond }
         default:
-            guard let found = shelves.attributesClasses.get(name), found.isBeingDeleted else { return Performed() }
+            guard let attributesClass = storage.attributesClasses.get(name), attributesClass.isBeingDeleted else { return ReconcileResult() }
             let changes = ProtectionPlan.attributesClass(
-                found, volumes: shelves.volumes.all, claims: shelves.claims.all)
+                attributesClass, volumes: storage.volumes.all, claims: storage.claims.all)
             return await leader.perform(changes)
         }
     }
 
-    private static func pods(_ caches: Caches) -> [String] {
-        caches.pods.all { !$0.claims.made.isEmpty && $0.isActive }.map(\.key)
+    private static func keysOfPodsWithEphemeralVolumes(_ caches: Caches) -> [String] {
+        caches.pods.all { !$0.claims.ephemeral.isEmpty && $0.isActive }.map(\.key)
     }
 
-    private static func makeClaims(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> Performed {
-        guard let known = caches.pods.get(key), !known.claims.made.isEmpty else { return Performed() }
-        let shelf = caches.storage.claims
+    private static func makeClaims(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {
+        guard let cachedPod = caches.pods.get(key), !cachedPod.claims.ephemeral.isEmpty else { return ReconcileResult() }
+        let cache = caches.storage.claims
         var existing: [String: JSON] = [:]
-        for name in known.claims.made { existing[name] = shelf.get("\(known.namespace)/\(name)") }
+        for name in cachedPod.claims.ephemeral { existing[name] = cache.get("\(cachedPod.namespace)/\(name)") }
         do throws(StatusError) {
-            let pod = try await leader.client.get(.pods, namespace: known.namespace, name: known.name)
-            guard pod.uid == known.uid else { return Performed() }
+            let pod = try await leader.client.get(.pods, namespace: cachedPod.namespace, name: cachedPod.name)
+            guard pod.uid == cachedPod.uid else { return ReconcileResult() }
             return await leader.perform(EphemeralClaimPlan.changes(pod, existing: existing))
-        } catch { return error.isNotFound ? Performed() : Performed(again: 1000) }
+        } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
     }
 }
 
 // Handlers that enqueue keys when objects change.
 extension StorageLoops {
-    func connect() {
-        shelves.claims.onChange { [self] key, old, new in
+    func registerHandlers() {
+        storage.claims.onChange { [self] key, old, new in
             claims.enqueue(key)
-            for one in [old, new].compactMap({ $0 }) {
-                if let name = one["spec", "volumeName"]?.string, !name.isEmpty { volumes.enqueue(name) }
+            for claim in [old, new].compactMap({ $0 }) {
+                if let name = claim["spec", "volumeName"]?.string, !name.isEmpty { volumes.enqueue(name) }
             }
-            for volume in shelves.volumes.values("claim:\(key)") { volumes.enqueue(volume.name) }
+            for volume in storage.volumes.values("claim:\(key)") { volumes.enqueue(volume.name) }
             if new?.isBeingDeleted == true { protection.enqueue("claim:\(key)") }
         }
-        shelves.volumes.onChange { [self] key, old, new in
+        storage.volumes.onChange { [self] key, old, new in
             volumes.enqueue(key)
             for reference in [old, new].compactMap({ $0?["spec", "claimRef"] }) {
                 claims.enqueue("\(reference["namespace"]?.string ?? "")/\(reference["name"]?.string ?? "")")
             }
-            if let new, new["spec", "claimRef"] == nil { wake(new.storageClassName) }
+            if let new, new["spec", "claimRef"] == nil { enqueueUnboundClaims(new.storageClassName) }
             if new?.isBeingDeleted == true { protection.enqueue("volume:\(key)") }
         }
-        shelves.classes.onChange { [self] key, _, new in
+        storage.classes.onChange { [self] key, _, new in
             guard let new else { return }
-            wake(key)
-            if new.isDefaultStorageClass { wake("") }
+            enqueueUnboundClaims(key)
+            if new.isDefaultStorageClass { enqueueUnboundClaims("") }
         }
-        shelves.attributesClasses.onChange { [protection] key, _, new in
+        storage.attributesClasses.onChange { [protection] key, _, new in
             if new?.isBeingDeleted == true { protection.enqueue("class:\(key)") }
         }
         caches.pods.onChange { [self] key, old, new in
             guard let pod = new ?? old, !pod.claims.all.isEmpty else { return }
-            if new != nil && !pod.claims.made.isEmpty { ephemeral.enqueue(key) }
-            for name in pod.claims.all where shelves.claims.get("\(pod.namespace)/\(name)")?.isBeingDeleted == true {
+            if new != nil && !pod.claims.ephemeral.isEmpty { ephemeral.enqueue(key) }
+            for name in pod.claims.all where storage.claims.get("\(pod.namespace)/\(name)")?.isBeingDeleted == true {
                 protection.enqueue("claim:\(pod.namespace)/\(name)")
             }
         }
     }
 
     /// Enqueues the unbound claims of a class.
-    private func wake(_ className: String) {
-        for claim in shelves.claims.values("open:\(className)") { claims.enqueue(claim.key) }
+    private func enqueueUnboundClaims(_ className: String) {
+        for claim in storage.claims.values("unbound:\(className)") { claims.enqueue(claim.key) }
     }
 }

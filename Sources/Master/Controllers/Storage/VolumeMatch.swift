@@ -5,7 +5,7 @@ import API
 
 /// Compares claims with volumes.
 enum VolumeMatch {
-    static func asked(_ claim: JSON) -> Quantity {
+    static func requestedStorage(_ claim: JSON) -> Quantity {
         Quantity(claim["spec", "resources", "requests", "storage"]) ?? .zero
     }
 
@@ -21,18 +21,18 @@ enum VolumeMatch {
 
     /// Returns the reason why a volume does not satisfy a claim, or nil if it does.
     static func problem(_ volume: JSON, _ claim: JSON) -> String? {
-        if capacity(volume) < asked(claim) { return "requested PV is too small" }
+        if capacity(volume) < requestedStorage(claim) { return "requested PV is too small" }
         if volume.storageClassName != claim.storageClassName { return "storageClassName does not match" }
         let modes = volume["spec", "accessModes"]?.elements ?? []
         if !(claim["spec", "accessModes"]?.elements ?? []).allSatisfy(modes.contains) {
             return "incompatible accessMode"
         }
-        if mode(volume) != mode(claim) { return "incompatible volumeMode" }
-        return attributes(volume) == attributes(claim) ? nil : "volumeAttributesClassName does not match"
+        if volumeMode(volume) != volumeMode(claim) { return "incompatible volumeMode" }
+        return attributesClassName(volume) == attributesClassName(claim) ? nil : "volumeAttributesClassName does not match"
     }
 
-    private static func mode(_ object: JSON) -> String { object["spec", "volumeMode"]?.string ?? "Filesystem" }
-    private static func attributes(_ object: JSON) -> String {
+    private static func volumeMode(_ object: JSON) -> String { object["spec", "volumeMode"]?.string ?? "Filesystem" }
+    private static func attributesClassName(_ object: JSON) -> String {
         object["spec", "volumeAttributesClassName"]?.string ?? ""
     }
 
@@ -49,8 +49,8 @@ enum VolumeMatch {
         let fitting = volumes.filter { volume in
             volume["spec", "claimRef"] == nil && !volume.isBeingDeleted && problem(volume, claim) == nil
                 && ["Available", "Pending"].contains(volume["status", "phase"]?.string ?? "Pending")
-                && selector?.matches(volume.labels) ?? true
-                && node.map { isReachable(volume, from: $0.name, labels: $0.labels) } ?? true
+                && (selector?.matches(volume.labels) ?? true)
+                && (node.map { isReachable(volume, from: $0.name, labels: $0.labels) } ?? true)
         }
         return fitting.min { left, right in
             let (first, second) = (capacity(left), capacity(right))

@@ -20,8 +20,8 @@ struct AccountToken: Sendable, Hashable {
         target = Target(secret)
         account = secret.annotations[Self.nameAnnotation] ?? ""
         accountUID = secret.annotations[Self.uidAnnotation] ?? ""
-        let isWhole = ["token", "namespace"].allSatisfy { !(secret["data", $0]?.string ?? "").isEmpty }
-        authority = isWhole ? secret["data", "ca.crt"]?.string ?? "" : nil
+        let hasTokenAndNamespace = ["token", "namespace"].allSatisfy { !(secret["data", $0]?.string ?? "").isEmpty }
+        authority = hasTokenAndNamespace ? secret["data", "ca.crt"]?.string ?? "" : nil
         header = Self.header(secret)
     }
 

@@ -10,10 +10,10 @@ package struct BootstrapToken: Sendable, Hashable {
     package init(_ secret: JSON) {
         target = Target(secret)
         // An expiration that cannot be parsed counts as past, as Kubernetes decides.
-        expiration = secret["data", "expiration"]?.string.map { Self.time($0) ?? 0 }
+        expiration = secret["data", "expiration"]?.string.map { Self.decodeTime($0) ?? 0 }
     }
 
-    private static func time(_ encoded: String) -> Int64? {
+    private static func decodeTime(_ encoded: String) -> Int64? {
         do { return Timestamp.milliseconds(String(decoding: try Base64.decode(encoded), as: UTF8.self)) } catch {
             return nil
         }

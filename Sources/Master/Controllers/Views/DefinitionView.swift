@@ -13,12 +13,12 @@ package struct DefinitionView: Sendable, Hashable {
 
         init() {}
 
-        init(_ tree: JSON?) {
-            func list(_ name: String) -> [String] { (tree?[name]?.elements ?? []).compactMap(\.string) }
-            plural = tree?["plural"]?.string ?? ""
-            singular = tree?["singular"]?.string ?? ""
-            kind = tree?["kind"]?.string ?? ""
-            listKind = tree?["listKind"]?.string ?? ""
+        init(_ json: JSON?) {
+            func list(_ name: String) -> [String] { (json?[name]?.elements ?? []).compactMap(\.string) }
+            plural = json?["plural"]?.string ?? ""
+            singular = json?["singular"]?.string ?? ""
+            kind = json?["kind"]?.string ?? ""
+            listKind = json?["listKind"]?.string ?? ""
             shortNames = list("shortNames")
             categories = list("categories")
         }
@@ -38,6 +38,7 @@ package struct DefinitionView: Sendable, Hashable {
     package var resourceVersion: String
     package var created: String
     package var group: String
+    /// The names in `spec.names`. `accepted` holds those in `status.acceptedNames`.
     package var wanted: Names
     package var accepted: Names
     package var conditions: [JSON]
@@ -45,27 +46,28 @@ package struct DefinitionView: Sendable, Hashable {
     package var finalizers: [String]
     package var storageVersion: String
     /// The `clientConfig` of a conversion webhook.
-    package var converter: JSON?
+    package var conversionWebhook: JSON?
 
-    package init(_ tree: JSON) {
-        target = Target(tree)
-        resourceVersion = tree.resourceVersion
-        created = tree["metadata", "creationTimestamp"]?.string ?? ""
-        group = tree["spec", "group"]?.string ?? ""
-        wanted = Names(tree["spec", "names"])
-        accepted = Names(tree["status", "acceptedNames"])
-        conditions = tree["status", "conditions"]?.elements ?? []
-        isBeingDeleted = tree.isBeingDeleted
-        finalizers = tree.finalizers
-        let versions = tree["spec", "versions"]?.elements ?? []
-        converter = tree["spec", "conversion", "webhook", "clientConfig"]
+    package init(_ json: JSON) {
+        target = Target(json)
+        resourceVersion = json.resourceVersion
+        created = json["metadata", "creationTimestamp"]?.string ?? ""
+        group = json["spec", "group"]?.string ?? ""
+        wanted = Names(json["spec", "names"])
+        accepted = Names(json["status", "acceptedNames"])
+        conditions = json["status", "conditions"]?.elements ?? []
+        isBeingDeleted = json.isBeingDeleted
+        finalizers = json.finalizers
+        let versions = json["spec", "versions"]?.elements ?? []
+        conversionWebhook = json["spec", "conversion", "webhook", "clientConfig"]
         storageVersion = versions.first { $0["storage"] == true }?["name"]?.string ?? ""
     }
 
-    func holds(_ condition: String) -> Bool {
+    func isConditionTrue(_ condition: String) -> Bool {
         conditions.contains { $0["type"]?.string == condition && $0["status"] == "True" }
     }
 
+    /// A merge patch that fails if the definition has changed since it was cached.
     func patch(_ change: JSON, subresource: String?) -> Change {
         var patch = change
         patch["metadata", "resourceVersion"] = .string(resourceVersion)

@@ -13,9 +13,9 @@ package final class JobPodView: Sendable {
         package var type: String
         package var status: String
     }
-    static let indexName = "batch.kubernetes.io/job-completion-index"
-    static let failuresName = "batch.kubernetes.io/job-index-failure-count"
-    static let ignoredFailuresName = "batch.kubernetes.io/job-index-ignored-failure-count"
+    static let indexKey = "batch.kubernetes.io/job-completion-index"
+    static let failureCountAnnotation = "batch.kubernetes.io/job-index-failure-count"
+    static let ignoredFailureCountAnnotation = "batch.kubernetes.io/job-index-ignored-failure-count"
 
     /// The pod's completion index; nil if it is missing or invalid.
     package let index: Int64?
@@ -27,7 +27,8 @@ package final class JobPodView: Sendable {
     package let conditions: [Condition]
     /// The total restart count of all containers.
     package let restarts: Int64
-    /// The time at which the pod finished, as estimated by `end`. For a running pod it is the creation time.
+    /// The time at which the pod finished, as estimated by `estimateFinishTime`. For a running pod it is the creation
+    /// time.
     package let finishedAt: Int64
 
     init(_ pod: JSON) {
@@ -35,31 +36,31 @@ package final class JobPodView: Sendable {
         func count(_ name: String) -> Int64 {
             Int64(annotations[name] ?? "").flatMap { (0...Int64(Int32.max)).contains($0) ? $0 : nil } ?? 0
         }
-        index = Int64(annotations[Self.indexName] ?? "").flatMap { $0 < 0 ? nil : $0 }
-        failures = count(Self.failuresName)
-        ignoredFailures = count(Self.ignoredFailuresName)
+        index = Int64(annotations[Self.indexKey] ?? "").flatMap { $0 < 0 ? nil : $0 }
+        failures = count(Self.failureCountAnnotation)
+        ignoredFailures = count(Self.ignoredFailureCountAnnotation)
         let containers = pod["status", "containerStatuses"]?.elements ?? []
-        let initial = pod["status", "initContainerStatuses"]?.elements ?? []
-        exits = (containers + initial).compactMap { status in
+        let initContainers = pod["status", "initContainerStatuses"]?.elements ?? []
+        exits = (containers + initContainers).compactMap { status in
             let code = status["state", "terminated"]?["exitCode"]?.int ?? 0
             return code == 0 ? nil : Exit(container: status["name"]?.string ?? "", code: code)
         }
         conditions = (pod["status", "conditions"]?.elements ?? []).map {
             Condition(type: $0["type"]?.string ?? "", status: $0["status"]?.string ?? "")
         }
-        restarts = (containers + initial).reduce(0) { $0 &+ ($1["restartCount"]?.int ?? 0) }
-        finishedAt = Self.end(pod, containers, initial)
+        restarts = (containers + initContainers).reduce(0) { $0 &+ ($1["restartCount"]?.int ?? 0) }
+        finishedAt = Self.estimateFinishTime(pod, containers, initContainers)
     }
 
     /// Estimates when a pod finished. It uses the first of these that is known: the end of its last container
     /// (including sidecars), the time when it became unready, its deletion, its creation.
-    private static func end(_ pod: JSON, _ containers: [JSON], _ initial: [JSON]) -> Int64 {
+    private static func estimateFinishTime(_ pod: JSON, _ containers: [JSON], _ initContainers: [JSON]) -> Int64 {
         let sidecars = Set(
             (pod["spec", "initContainers"]?.elements ?? []).filter { $0["restartPolicy"] == "Always" }
                 .compactMap { $0["name"]?.string })
-        let last = containers + initial.filter { sidecars.contains($0["name"]?.string ?? "") }
-        let ends = last.map { Timestamp.milliseconds($0["state", "terminated"]?["finishedAt"]?.string ?? "") }
-        if !ends.isEmpty, !ends.contains(nil) { return ends.compactMap { $0 }.max() ?? 0 }
+        let longRunning = containers + initContainers.filter { sidecars.contains($0["name"]?.string ?? "") }
+        let finishTimes = longRunning.map { Timestamp.milliseconds($0["state", "terminated"]?["finishedAt"]?.string ?? "") }
+        if !finishTimes.isEmpty, !finishTimes.contains(nil) { return finishTimes.compactMap { $0 }.max() ?? 0 }
         if let ready = pod.condition("Ready"), ready["status"] == "False",
             let since = Timestamp.milliseconds(ready["lastTransitionTime"]?.string ?? "")
         {

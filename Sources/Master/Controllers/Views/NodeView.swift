@@ -21,16 +21,16 @@ package struct TimedTaint: Sendable, Hashable {
         self.since = since
     }
 
-    package init(_ tree: JSON) {
-        taint = Taint(tree)
-        since = Timestamp.milliseconds(tree["timeAdded"]?.string ?? "")
+    package init(_ json: JSON) {
+        taint = Taint(json)
+        since = Timestamp.milliseconds(json["timeAdded"]?.string ?? "")
     }
 
-    package var tree: JSON {
-        var tree: JSON = ["key": .string(taint.key), "effect": .string(taint.effect)]
-        if !taint.value.isEmpty { tree["value"] = .string(taint.value) }
-        if let since { tree["timeAdded"] = .string(Timestamp.seconds(since)) }
-        return tree
+    package var json: JSON {
+        var json: JSON = ["key": .string(taint.key), "effect": .string(taint.effect)]
+        if !taint.value.isEmpty { json["value"] = .string(taint.value) }
+        if let since { json["timeAdded"] = .string(Timestamp.seconds(since)) }
+        return json
     }
 }
 
@@ -45,7 +45,7 @@ package struct NodeAddress: Sendable, Hashable {
         self.address = address
     }
 
-    package var tree: JSON { ["type": .string(type), "address": .string(address)] }
+    package var json: JSON { ["type": .string(type), "address": .string(address)] }
 }
 
 /// A node as the controllers see it.
@@ -62,40 +62,40 @@ package final class NodeView: Sendable {
     package let conditions: [String: NodeCondition]
     package let createdAt: Int64
     /// The node's `status.addresses`.
-    package let reported: [NodeAddress]
+    package let statusAddresses: [NodeAddress]
     /// The node's IP addresses in canonical form.
     package let addresses: [String]
     package let kubeletVersion: String
 
-    package init(_ tree: JSON) {
-        name = tree.name
-        uid = tree.uid
-        resourceVersion = tree.resourceVersion
-        labels = tree.labels
-        taints = (tree["spec", "taints"]?.elements ?? []).map { TimedTaint($0) }
-        unschedulable = tree["spec", "unschedulable"]?.bool ?? false
-        let ranges = (tree["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
-        podCIDRs = ranges.isEmpty ? [tree["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
-        providerID = tree["spec", "providerID"]?.string ?? ""
+    package init(_ json: JSON) {
+        name = json.name
+        uid = json.uid
+        resourceVersion = json.resourceVersion
+        labels = json.labels
+        taints = (json["spec", "taints"]?.elements ?? []).map { TimedTaint($0) }
+        unschedulable = json["spec", "unschedulable"]?.bool ?? false
+        let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
+        podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
+        providerID = json["spec", "providerID"]?.string ?? ""
         var conditions: [String: NodeCondition] = [:]
-        for condition in tree["status", "conditions"]?.elements ?? [] {
+        for condition in json["status", "conditions"]?.elements ?? [] {
             conditions[condition["type"]?.string ?? ""] = NodeCondition(
                 status: condition["status"]?.string ?? "Unknown", reason: condition["reason"]?.string ?? "",
                 heartbeat: condition["lastHeartbeatTime"]?.string ?? "")
         }
         self.conditions = conditions
-        createdAt = tree.createdAt
-        reported = (tree["status", "addresses"]?.elements ?? []).map {
+        createdAt = json.createdAt
+        statusAddresses = (json["status", "addresses"]?.elements ?? []).map {
             NodeAddress(type: $0["type"]?.string ?? "", address: $0["address"]?.string ?? "")
         }
-        addresses = reported.compactMap { IPAddress($0.address)?.description }
-        kubeletVersion = tree["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
+        addresses = statusAddresses.compactMap { IPAddress($0.address)?.description }
+        kubeletVersion = json["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
     }
 
     package var zone: String? { labels["topology.kubernetes.io/zone"] }
 
     /// The node's first InternalIP; "" until the kubelet has reported one.
-    package var internalAddress: String { reported.first { $0.type == "InternalIP" }?.address ?? "" }
+    package var internalAddress: String { statusAddresses.first { $0.type == "InternalIP" }?.address ?? "" }
 
     /// The status of the Ready condition: `True`, `False` or `Unknown`.
     package var ready: String { conditions["Ready"]?.status ?? "Unknown" }
@@ -113,9 +113,9 @@ struct LeaseView: Sendable, Hashable {
     var uid: String
     var renewTime: String
 
-    init(_ tree: JSON) {
-        name = tree.name
-        uid = tree.uid
-        renewTime = tree["spec", "renewTime"]?.string ?? ""
+    init(_ json: JSON) {
+        name = json.name
+        uid = json.uid
+        renewTime = json["spec", "renewTime"]?.string ?? ""
     }
 }

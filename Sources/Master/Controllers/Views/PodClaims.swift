@@ -6,14 +6,14 @@ package struct PodClaims: Sendable, Hashable {
     /// Claims that the pod names.
     package var named: [String] = []
     /// Claims of the pod's ephemeral volumes.
-    package var made: [String] = []
+    package var ephemeral: [String] = []
 
-    package init(_ tree: JSON) {
-        for volume in tree["spec", "volumes"]?.elements ?? [] {
+    package init(_ json: JSON) {
+        for volume in json["spec", "volumes"]?.elements ?? [] {
             if let name = volume["persistentVolumeClaim", "claimName"]?.string { named.append(name) }
-            if volume["ephemeral"] != nil { made.append("\(tree.name)-\(volume["name"]?.string ?? "")") }
+            if volume["ephemeral"] != nil { ephemeral.append("\(json.name)-\(volume["name"]?.string ?? "")") }
         }
     }
 
-    package var all: [String] { named + made }
+    package var all: [String] { named + ephemeral }
 }

@@ -8,22 +8,22 @@ package struct PodDeviceClaims: Sendable, Hashable {
         /// The name of the claim, from the pod's spec or, for a generated claim, its status; nil if there is no claim.
         package var claim: String?
         package var template: String?
-        /// Whether the claim is known: the spec names it, or the status names it or says that none is needed.
-        package var isSettled: Bool
+        /// Whether the claim is determined: the spec names it, or the status names it or says that none is needed.
+        package var isResolved: Bool
     }
 
     package var entries: [Entry] = []
 
-    package init(_ tree: JSON) {
-        guard let list = tree["spec", "resourceClaims"]?.elements, !list.isEmpty else { return }
-        let made = tree["status", "resourceClaimStatuses"]?.elements ?? []
-        entries = list.map { entry in
-            let status = made.first { $0["name"] == entry["name"] }
-            let named = entry["resourceClaimName"]?.string
+    package init(_ json: JSON) {
+        guard let specs = json["spec", "resourceClaims"]?.elements, !specs.isEmpty else { return }
+        let statuses = json["status", "resourceClaimStatuses"]?.elements ?? []
+        entries = specs.map { entry in
+            let status = statuses.first { $0["name"] == entry["name"] }
+            let specifiedClaim = entry["resourceClaimName"]?.string
             return Entry(
-                name: entry["name"]?.string ?? "", claim: named ?? status?["resourceClaimName"]?.string,
-                template: named == nil ? entry["resourceClaimTemplateName"]?.string : nil,
-                isSettled: named != nil || status != nil)
+                name: entry["name"]?.string ?? "", claim: specifiedClaim ?? status?["resourceClaimName"]?.string,
+                template: specifiedClaim == nil ? entry["resourceClaimTemplateName"]?.string : nil,
+                isResolved: specifiedClaim != nil || status != nil)
         }
     }
 

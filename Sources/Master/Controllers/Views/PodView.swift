@@ -30,6 +30,7 @@ package struct Owner: Sendable, Hashable {
 package struct ContainerPort: Sendable, Hashable {
     package var name: String
     package var number: Int64
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     package var transport: String
 }
 
@@ -46,6 +47,7 @@ package final class PodView: Sendable {
     package let isReady: Bool
     /// The status of the Ready condition; "" if the pod has no such condition.
     package let readyStatus: String
+    /// The last transition of the Ready condition. Like all times here, it is in milliseconds since 1970.
     let readySince: Int64
     package let nodeName: String
     /// The node that the pod's node affinity selects by name, as for a DaemonSet's pod; "" if there is none.
@@ -56,7 +58,8 @@ package final class PodView: Sendable {
     package let finalizers: [String]
     package let createdAt: Int64
     /// The time at which the pod was scheduled, or its creation time if it has no PodScheduled condition.
-    let placedAt: Int64
+    let scheduledAt: Int64
+    /// The highest restart count of any container.
     package let restarts: Int64
     package let addresses: [String]
     /// The pod's `spec.hostNetwork`.
@@ -79,15 +82,15 @@ package final class PodView: Sendable {
     /// Whether that component's container is ready. Unlike `isReady`, this is not changed by the node controller.
     package let isProgramReady: Bool
 
-    package init(_ tree: JSON) {
-        let spec = tree["spec"] ?? .null
-        let status = tree["status"] ?? .null
-        namespace = tree.namespace
-        name = tree.name
-        uid = tree.uid
-        resourceVersion = tree.resourceVersion
-        labels = tree.labels
-        owner = Owner(tree.controllerReference)
+    package init(_ json: JSON) {
+        let spec = json["spec"] ?? .null
+        let status = json["status"] ?? .null
+        namespace = json.namespace
+        name = json.name
+        uid = json.uid
+        resourceVersion = json.resourceVersion
+        labels = json.labels
+        owner = Owner(json.controllerReference)
         phase = status["phase"]?.string ?? "Pending"
         reason = status["reason"]?.string ?? ""
         let ready = status["conditions"]?.elements.first { $0["type"]?.string == "Ready" }
@@ -96,29 +99,29 @@ package final class PodView: Sendable {
         readySince = Timestamp.milliseconds(ready?["lastTransitionTime"]?.string ?? "") ?? 0
         nodeName = spec["nodeName"]?.string ?? ""
         affinityNode = Self.affinityNode(spec)
-        isBeingDeleted = tree.isBeingDeleted
-        isShutDown = tree.isBeingDeleted && tree["metadata", "deletionGracePeriodSeconds"]?.int == 0
-        finalizers = tree.finalizers
-        createdAt = tree.createdAt
-        let placed = status["conditions"]?.elements.first { $0["type"]?.string == "PodScheduled" }
-        placedAt = Timestamp.milliseconds(placed?["lastTransitionTime"]?.string ?? "") ?? tree.createdAt
+        isBeingDeleted = json.isBeingDeleted
+        isShutDown = json.isBeingDeleted && json["metadata", "deletionGracePeriodSeconds"]?.int == 0
+        finalizers = json.finalizers
+        createdAt = json.createdAt
+        let scheduledCondition = status["conditions"]?.elements.first { $0["type"]?.string == "PodScheduled" }
+        scheduledAt = Timestamp.milliseconds(scheduledCondition?["lastTransitionTime"]?.string ?? "") ?? json.createdAt
         restarts = (status["containerStatuses"]?.elements ?? []).reduce(0) { max($0, $1["restartCount"]?.int ?? 0) }
         addresses = Self.addresses(status)
         isOnHostNetwork = spec["hostNetwork"]?.bool ?? false
-        isMirror = tree["metadata", "annotations", "kubernetes.io/config.mirror"] != nil
+        isMirror = json["metadata", "annotations", "kubernetes.io/config.mirror"] != nil
         hostname = spec["hostname"]?.string ?? ""
         subdomain = spec["subdomain"]?.string ?? ""
-        deletionCost = Int64(tree.annotations["controller.kubernetes.io/pod-deletion-cost"] ?? "") ?? 0
+        deletionCost = Int64(json.annotations["controller.kubernetes.io/pod-deletion-cost"] ?? "") ?? 0
         ports = Self.ports(spec)
-        let answering = (spec["tolerations"]?.elements ?? []).filter {
+        let noExecuteTolerations = (spec["tolerations"]?.elements ?? []).filter {
             ($0["effect"]?.string ?? "NoExecute") == "NoExecute"
         }
-        tolerations = answering.map(Toleration.init)
-        tolerationSeconds = answering.map { $0["tolerationSeconds"]?.int }
-        job = owner?.kind == "Job" ? JobPodView(tree) : nil
-        claims = PodClaims(tree)
-        deviceClaims = PodDeviceClaims(tree)
-        let container = ComponentPod.isComponent(tree) ? status["containerStatuses"]?.elements.first : nil
+        tolerations = noExecuteTolerations.map(Toleration.init)
+        tolerationSeconds = noExecuteTolerations.map { $0["tolerationSeconds"]?.int }
+        job = owner?.kind == "Job" ? JobPodView(json) : nil
+        claims = PodClaims(json)
+        deviceClaims = PodDeviceClaims(json)
+        let container = ComponentPod.isComponent(json) ? status["containerStatuses"]?.elements.first : nil
         programStart = container?["state", "running", "startedAt"]?.string
         isProgramReady = container?["ready"]?.bool ?? false
     }
@@ -126,7 +129,7 @@ package final class PodView: Sendable {
     package var key: String { "\(namespace)/\(name)" }
 
     /// Whether the pod represents a component of a master.
-    var showsMaster: Bool { programStart != nil && labels[ComponentPod.label] == ComponentPod.masterTier }
+    var isMasterComponent: Bool { programStart != nil && labels[ComponentPod.label] == ComponentPod.masterTier }
 
     package var isFinished: Bool { phase == "Succeeded" || phase == "Failed" }
 

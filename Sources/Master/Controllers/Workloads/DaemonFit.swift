@@ -18,14 +18,14 @@ struct DaemonFit {
     }
 
     /// Whether a pod should run on the node, and whether one that runs there may continue.
-    func judge(_ node: NodeView) -> (runs: Bool, stays: Bool) {
+    func evaluate(_ node: NodeView) -> (shouldRun: Bool, shouldContinueRunning: Bool) {
         guard nodeName.isEmpty || nodeName == node.name,
             nodeSelector.allSatisfy({ node.labels[$0.key] == $0.value }),
             terms?.contains(where: { $0.matches(name: node.name, labels: node.labels) }) ?? true
         else { return (false, false) }
-        let repelling = node.taints.filter { timed in !tolerations.contains { $0.tolerates(timed.taint) } }
-        let runs = !repelling.contains { $0.taint.effect == "NoSchedule" || $0.taint.effect == "NoExecute" }
-        return (runs, !repelling.contains { $0.taint.effect == "NoExecute" })
+        let untolerated = node.taints.filter { timedTaint in !tolerations.contains { $0.tolerates(timedTaint.taint) } }
+        let shouldRun = !untolerated.contains { $0.taint.effect == "NoSchedule" || $0.taint.effect == "NoExecute" }
+        return (shouldRun, !untolerated.contains { $0.taint.effect == "NoExecute" })
     }
 
     /// The template's tolerations and those that every daemon has.

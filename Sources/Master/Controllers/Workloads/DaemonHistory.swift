@@ -13,9 +13,9 @@ struct DaemonHistory: Sendable {
         self.set = set
         owned = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.name) < ($1.number("revision"), $1.name) }
-        orphans = RevisionClaim.orphans(revisions, for: set)
-        let wanted = Self.data(set).essential
-        current = owned.last { ($0["data"] ?? .null).essential == wanted }
+        orphans = RevisionOwnership.orphans(revisions, for: set)
+        let wanted = Self.data(set).withoutEmptyFields
+        current = owned.last { ($0["data"] ?? .null).withoutEmptyFields == wanted }
     }
 
     /// Builds a revision's `data`: a patch that restores the pod template. Its keys are sorted, because clients compare
@@ -28,7 +28,7 @@ struct DaemonHistory: Sendable {
 
     /// Whether the current revision exists and no revision is left to adopt. Until then, pods cannot get their revision
     /// label and are not managed.
-    var isSettled: Bool { current != nil && orphans.isEmpty }
+    var isUpToDate: Bool { current != nil && orphans.isEmpty }
 
     var currentHash: String { current?.labels[DaemonPlan.hashLabel] ?? "" }
 
@@ -39,21 +39,21 @@ struct DaemonHistory: Sendable {
     }
 
     func changes(pods: [PodView]) -> [Change] {
-        if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .daemonSets, DaemonPlan.kind) }
+        if !orphans.isEmpty { return RevisionOwnership.adoptions(orphans, by: set, .daemonSets, DaemonPlan.kind) }
         let highest = owned.last?.number("revision") ?? 0
         let next = Revision.next(after: highest)
-        guard let current else { return [.create(.controllerRevisions, make(next))] }
+        guard let current else { return [.create(.controllerRevisions, makeRevision(next))] }
         var changes: [Change] = []
         if current.number("revision") < highest {
-            var raised = current
-            raised["revision"] = .int(next)
-            changes.append(.update(.controllerRevisions, raised))
+            var promoted = current
+            promoted["revision"] = .int(next)
+            changes.append(.update(.controllerRevisions, promoted))
         }
         return changes + surplus(pods)
     }
 
-    private func make(_ revision: Int64) -> JSON {
-        let hash = Hash.template(set["spec", "template"] ?? .null, collisions: set["status", "collisionCount"]?.int)
+    private func makeRevision(_ revision: Int64) -> JSON {
+        let hash = NameHash.template(set["spec", "template"] ?? .null, collisions: set["status", "collisionCount"]?.int)
         var labels = set["spec", "template", "metadata", "labels"] ?? [:]
         labels[DaemonPlan.hashLabel] = .string(hash)
         var metadata: JSON = [
@@ -71,9 +71,9 @@ struct DaemonHistory: Sendable {
     private func surplus(_ pods: [PodView]) -> [Change] {
         let live = Set(pods.compactMap { $0.labels[DaemonPlan.hashLabel] }).union([currentHash])
         let old = owned.filter { $0.name != current?.name }
-        let idle = old.filter { !live.contains($0.labels[DaemonPlan.hashLabel] ?? "") }
+        let unused = old.filter { !live.contains($0.labels[DaemonPlan.hashLabel] ?? "") }
         let limit = Int(clamping: max(0, set.number("spec", "revisionHistoryLimit", or: 10)))
-        return idle.prefix(max(0, old.count - limit)).map {
+        return unused.prefix(max(0, old.count - limit)).map {
             // Delete only the cached version, because a rollback may have updated the revision since.
             .delete(
                 .controllerRevisions, Target($0), DeleteOptions(uid: $0.uid, resourceVersion: $0.resourceVersion))

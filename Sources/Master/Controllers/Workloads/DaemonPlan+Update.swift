@@ -3,17 +3,17 @@
 import API
 
 extension DaemonPlan {
-    private var isRolling: Bool { daemons["spec", "updateStrategy", "type"]?.string != "OnDelete" }
+    private var isRolling: Bool { daemonSet["spec", "updateStrategy", "type"]?.string != "OnDelete" }
 
     /// The resolved `maxUnavailable`: the number of nodes that may lack an available pod. It is raised to 1 if both it
     /// and `surge` are 0.
     private var unavailableMax: Int64 {
-        let value = daemons["spec", "updateStrategy", "rollingUpdate", "maxUnavailable"] ?? 1
-        let resolved = Portion.resolve(value, of: desired, roundUp: true)
+        let value = daemonSet["spec", "updateStrategy", "rollingUpdate", "maxUnavailable"] ?? 1
+        let resolved = IntOrPercent.resolve(value, of: desired, roundUp: true)
         return resolved == 0 && surge == 0 ? 1 : resolved
     }
 
-    mutating func update() {
+    mutating func rollingUpdate() {
         guard isRolling else { return }
         if surge > 0 { updateBySurge() } else { updateInPlace() }
     }
@@ -21,84 +21,84 @@ extension DaemonPlan {
     private mutating func updateInPlace() {
         var unavailable: Int64 = 0
         var available: [PodView] = []
-        var broken: [PodView] = []
-        for place in places where place.runs {
-            let isUp = place.alive.contains(where: isAvailable)
-            if !isUp { unavailable += 1 }
-            guard place.alive.count == 1, let pod = place.alive.first, !history.isCurrent(pod) else { continue }
-            if isUp { available.append(pod) } else { broken.append(pod) }
+        var oldUnavailable: [PodView] = []
+        for daemonNode in daemonNodes where daemonNode.shouldRun {
+            let hasAvailablePod = daemonNode.alive.contains(where: isAvailable)
+            if !hasAvailablePod { unavailable += 1 }
+            guard daemonNode.alive.count == 1, let pod = daemonNode.alive.first, !history.isCurrent(pod) else { continue }
+            if hasAvailablePod { available.append(pod) } else { oldUnavailable.append(pod) }
         }
-        delete(broken + available.prefix(Int(clamping: max(0, unavailableMax - unavailable))))
+        delete(oldUnavailable + available.prefix(Int(clamping: max(0, unavailableMax - unavailable))))
     }
 
-    /// Creates new pods next to the old ones, up to `maxSurge`; `manage` deletes the old pods later. An unavailable old
-    /// pod gets its replacement regardless of that limit.
+    /// Creates new pods next to the old ones, up to `maxSurge`; `syncPodsWithNodes` deletes the old pods later. An
+    /// unavailable old pod gets its replacement regardless of that limit.
     private mutating func updateBySurge() {
         var surging: Int64 = 0
         var urgent: [String] = []
         var candidates: [String] = []
-        for place in places where place.runs {
-            let new = place.alive.first(where: history.isCurrent)
-            guard let old = place.alive.first(where: { !history.isCurrent($0) }) else { continue }
+        for daemonNode in daemonNodes where daemonNode.shouldRun {
+            let new = daemonNode.alive.first(where: history.isCurrent)
+            guard let old = daemonNode.alive.first(where: { !history.isCurrent($0) }) else { continue }
             if let new {
                 if !isAvailable(new) { surging += 1 }
             } else if isAvailable(old) {
-                candidates.append(place.node.name)
+                candidates.append(daemonNode.node.name)
             } else {
-                urgent.append(place.node.name)
+                urgent.append(daemonNode.node.name)
             }
         }
         create(on: urgent + candidates.prefix(Int(clamping: max(0, surge - surging))))
     }
 
-    mutating func status() {
+    mutating func syncStatus() {
         var counts = DaemonCounts()
-        var soonest: Int64?
-        for place in places {
-            guard place.runs else {
-                if !place.pods.isEmpty { counts.misplaced += 1 }
+        var nextAvailableIn: Int64?
+        for daemonNode in daemonNodes {
+            guard daemonNode.shouldRun else {
+                if !daemonNode.pods.isEmpty { counts.misscheduled += 1 }
                 continue
             }
-            guard let pod = place.pods.first else { continue }
+            guard let pod = daemonNode.pods.first else { continue }
             counts.scheduled += 1
             if pod.isReady { counts.ready += 1 }
             if history.isCurrent(pod) { counts.updated += 1 }
             if isAvailable(pod) {
                 counts.available += 1
             } else if pod.isReady {
-                soonest = min(soonest ?? Int64.max, pod.readySince &+ minReadySeconds &* 1000 &- now)
+                nextAvailableIn = min(nextAvailableIn ?? Int64.max, pod.readySince &+ minReadySeconds &* 1000 &- now)
             }
         }
-        let status = counts.status(desired, daemons)
-        if status.essential != (daemons["status"] ?? .null).essential {
-            var object = daemons
+        let status = counts.status(desired, daemonSet)
+        if status.withoutEmptyFields != (daemonSet["status"] ?? .null).withoutEmptyFields {
+            var object = daemonSet
             object["status"] = status
             changes.append(.updateStatus(.daemonSets, object))
         }
-        if let soonest { changes.append(.again(milliseconds: max(1, soonest))) }
+        if let nextAvailableIn { changes.append(.requeue(milliseconds: max(1, nextAvailableIn))) }
     }
 }
 
 private struct DaemonCounts {
     var scheduled: Int64 = 0
-    var misplaced: Int64 = 0
+    var misscheduled: Int64 = 0
     var ready: Int64 = 0
     var updated: Int64 = 0
     var available: Int64 = 0
 
-    func status(_ desired: Int64, _ daemons: JSON) -> JSON {
+    func status(_ desired: Int64, _ daemonSet: JSON) -> JSON {
         var status: JSON = [
-            "currentNumberScheduled": .int(scheduled), "numberMisscheduled": .int(misplaced),
+            "currentNumberScheduled": .int(scheduled), "numberMisscheduled": .int(misscheduled),
             "desiredNumberScheduled": .int(desired), "numberReady": .int(ready),
-            "observedGeneration": .int(daemons.generation)
+            "observedGeneration": .int(daemonSet.generation)
         ]
-        let optional = [
+        let optionalCounts = [
             ("updatedNumberScheduled", updated), ("numberAvailable", available),
             ("numberUnavailable", desired - available)
         ]
-        for (key, count) in optional where count > 0 { status[key] = .int(count) }
-        status["collisionCount"] = daemons["status", "collisionCount"]
-        status["conditions"] = daemons["status", "conditions"]
+        for (key, count) in optionalCounts where count > 0 { status[key] = .int(count) }
+        status["collisionCount"] = daemonSet["status", "collisionCount"]
+        status["conditions"] = daemonSet["status", "conditions"]
         return status
     }
 }

@@ -5,22 +5,22 @@
 import API
 
 /// A node and its pods, from the point of view of one DaemonSet.
-struct DaemonPlace {
+struct DaemonNode {
     let node: NodeView
     /// Whether the node should run a daemon pod.
-    let runs: Bool
+    let shouldRun: Bool
     /// Whether an existing daemon pod may keep running on the node.
-    let stays: Bool
+    let shouldContinueRunning: Bool
     /// The set's pods for this node; finished ones that are being deleted are left out.
     let pods: [PodView]
 
     /// Pods that are neither finished nor terminating: scheduled ones first, then the oldest first.
     let alive: [PodView]
 
-    init(_ node: NodeView, _ fit: (runs: Bool, stays: Bool), _ pods: [PodView]) {
+    init(_ node: NodeView, _ fit: (shouldRun: Bool, shouldContinueRunning: Bool), _ pods: [PodView]) {
         self.node = node
-        runs = fit.runs
-        stays = fit.stays
+        shouldRun = fit.shouldRun
+        shouldContinueRunning = fit.shouldContinueRunning
         self.pods = pods.sorted {
             ($0.nodeName.isEmpty ? 1 : 0, $0.createdAt, $0.name) < ($1.nodeName.isEmpty ? 1 : 0, $1.createdAt, $1.name)
         }
@@ -34,14 +34,15 @@ package struct DaemonPlan: Sendable {
     static let hashLabel = "controller-revision-hash"
     static let generationLabel = "pod-template-generation"
     static let generationAnnotation = "deprecated.daemonset.template.generation"
+    /// The maximum number of pods to create or delete in one round.
     static let burstMax = 250
     /// The minimum age at which a failed pod is replaced, so that a node that rejects the pod is not flooded.
-    static let failedRestMilliseconds: Int64 = 10_000
+    static let failedPodBackoffMilliseconds: Int64 = 10_000
 
-    let daemons: JSON
+    let daemonSet: JSON
     let now: Int64
     let history: DaemonHistory
-    let places: [DaemonPlace]
+    let daemonNodes: [DaemonNode]
     /// How many nodes should have a pod.
     let desired: Int64
     let minReadySeconds: Int64
@@ -63,107 +64,107 @@ package struct DaemonPlan: Sendable {
                     "This daemon set is selecting all pods. A non-empty selector is required.")
             ]
         }
-        let claim = Claim(set, .daemonSets, kind, selector)
-        let claims = claim.changes(pods.filter { !$0.isFinished || $0.owner?.uid == set.uid })
-        guard !set.isBeingDeleted else { return claims }
-        let mine = pods.filter(claim.keeps)
-        let byNode = Dictionary(grouping: mine.filter { !($0.isFinished && $0.isBeingDeleted) }, by: \.targetNode)
+        let ownership = ControllerRefManager(set, .daemonSets, kind, selector)
+        let ownershipChanges = ownership.changes(pods.filter { !$0.isFinished || $0.owner?.uid == set.uid })
+        guard !set.isBeingDeleted else { return ownershipChanges }
+        let ownedPods = pods.filter(ownership.ownsOrAdopts)
+        let byNode = Dictionary(grouping: ownedPods.filter { !($0.isFinished && $0.isBeingDeleted) }, by: \.targetNode)
         var plan = DaemonPlan(set, nodes, byNode, DaemonHistory(set, revisions), now)
-        plan.changes = claims + plan.history.changes(pods: mine)
-        guard plan.history.isSettled else { return plan.changes }
-        plan.manage()
-        plan.removeStrays(byNode, nodes)
-        plan.update()
-        plan.status()
+        plan.changes = ownershipChanges + plan.history.changes(pods: ownedPods)
+        guard plan.history.isUpToDate else { return plan.changes }
+        plan.syncPodsWithNodes()
+        plan.deletePodsOfMissingNodes(byNode, nodes)
+        plan.rollingUpdate()
+        plan.syncStatus()
         return plan.changes
     }
 
     private init(
         _ set: JSON, _ nodes: [NodeView], _ pods: [String: [PodView]], _ history: DaemonHistory, _ now: Int64
     ) {
-        daemons = set
+        daemonSet = set
         self.history = history
         self.now = now
         let fit = DaemonFit(set["spec", "template", "spec"] ?? .null)
-        places = nodes.map { DaemonPlace($0, fit.judge($0), pods[$0.name] ?? []) }
-        desired = Int64(places.count(where: \.runs))
+        daemonNodes = nodes.map { DaemonNode($0, fit.evaluate($0), pods[$0.name] ?? []) }
+        desired = Int64(daemonNodes.count(where: \.shouldRun))
         minReadySeconds = set.number("spec", "minReadySeconds")
         let strategy = set["spec", "updateStrategy"]
         surge =
             strategy?["type"]?.string == "OnDelete"
-            ? 0 : Portion.resolve(strategy?["rollingUpdate"]?["maxSurge"], of: desired, roundUp: true)
+            ? 0 : IntOrPercent.resolve(strategy?["rollingUpdate"]?["maxSurge"], of: desired, roundUp: true)
     }
 
     func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) }
 
-    private mutating func manage() {
+    private mutating func syncPodsWithNodes() {
         var missing: [String] = []
         var surplus: [PodView] = []
-        for place in places {
-            if place.stays { surplus += ended(on: place) }
+        for daemonNode in daemonNodes {
+            if daemonNode.shouldContinueRunning { surplus += finishedPods(on: daemonNode) }
             // With `maxSurge`, a new pod need not wait until the previous pod has terminated.
-            let isFree = place.pods.allSatisfy { surge > 0 && $0.isBeingDeleted }
-            if place.runs && isFree { missing.append(place.node.name) }
-            surplus += place.stays ? doubles(place.alive) : place.pods.filter { !$0.isBeingDeleted }
+            let isFree = daemonNode.pods.allSatisfy { surge > 0 && $0.isBeingDeleted }
+            if daemonNode.shouldRun && isFree { missing.append(daemonNode.node.name) }
+            surplus += daemonNode.shouldContinueRunning ? duplicates(daemonNode.alive) : daemonNode.pods.filter { !$0.isBeingDeleted }
         }
         create(on: missing)
         delete(surplus)
     }
 
-    /// Deletes finished pods on nodes that should run one. The next round creates new ones.
-    private mutating func ended(on place: DaemonPlace) -> [PodView] {
-        var ended: [PodView] = []
-        for pod in place.pods where pod.isFinished && !pod.isBeingDeleted {
-            let subject = "daemon pod \(pod.key) on node \(place.node.name), will try to"
+    /// Returns the finished pods to delete on a node that should run one. The next round creates new ones.
+    private mutating func finishedPods(on daemonNode: DaemonNode) -> [PodView] {
+        var finishedPods: [PodView] = []
+        for pod in daemonNode.pods where pod.isFinished && !pod.isBeingDeleted {
+            let subject = "daemon pod \(pod.key) on node \(daemonNode.node.name), will try to"
             if pod.phase == "Succeeded" {
-                changes.append(.event(daemons, "SucceededDaemonPod", "Found succeeded \(subject) delete it"))
+                changes.append(.event(daemonSet, "SucceededDaemonPod", "Found succeeded \(subject) delete it"))
             } else {
-                let rest = Self.failedRestMilliseconds &- (now &- pod.createdAt)
-                guard rest <= 0 else {
-                    changes.append(.again(milliseconds: rest))
+                let remainingBackoff = Self.failedPodBackoffMilliseconds &- (now &- pod.createdAt)
+                guard remainingBackoff <= 0 else {
+                    changes.append(.requeue(milliseconds: remainingBackoff))
                     continue
                 }
-                changes.append(.event(daemons, warning: true, "FailedDaemonPod", "Found failed \(subject) kill it"))
+                changes.append(.event(daemonSet, warning: true, "FailedDaemonPod", "Found failed \(subject) kill it"))
             }
-            ended.append(pod)
+            finishedPods.append(pod)
         }
-        return ended
+        return finishedPods
     }
 
     /// Deletes unscheduled pods whose target node does not exist, because the scheduler can never place them.
-    private mutating func removeStrays(_ byNode: [String: [PodView]], _ nodes: [NodeView]) {
-        let known = Set(nodes.map(\.name))
-        let strays = byNode.filter { !known.contains($0.key) }.values.joined()
+    private mutating func deletePodsOfMissingNodes(_ byNode: [String: [PodView]], _ nodes: [NodeView]) {
+        let nodeNames = Set(nodes.map(\.name))
+        let strays = byNode.filter { !nodeNames.contains($0.key) }.values.joined()
         delete(strays.filter { $0.isActive && $0.nodeName.isEmpty }.sorted { $0.key < $1.key })
     }
 
     /// The duplicate pods of a node: all but the oldest. During a surge, an old and a new pod may coexist while the old
     /// one is ready and the new one is not yet available.
-    private func doubles(_ alive: [PodView]) -> [PodView] {
+    private func duplicates(_ alive: [PodView]) -> [PodView] {
         guard alive.count > 1 else { return [] }
         guard surge > 0 else { return Array(alive.dropFirst()) }
         let old = alive.filter { !history.isCurrent($0) }
         let new = alive.filter(history.isCurrent)
-        let isReplaced = !new.isEmpty && old.first.map { !$0.isReady || isAvailable(new[0]) } ?? false
+        let isReplaced = !new.isEmpty && (old.first.map { !$0.isReady || isAvailable(new[0]) } ?? false)
         return (isReplaced ? old : Array(old.dropFirst())) + new.dropFirst()
     }
 
     mutating func create(on names: [String]) {
         guard !names.isEmpty else { return }
-        changes.append(.many(names.prefix(Self.burstMax).map { .create(.pods, pod(for: $0)) }))
+        changes.append(.inParallel(names.prefix(Self.burstMax).map { .create(.pods, pod(for: $0)) }))
     }
 
     mutating func delete(_ pods: [PodView]) {
         guard !pods.isEmpty else { return }
-        changes.append(.many(pods.prefix(Self.burstMax).map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+        changes.append(.inParallel(pods.prefix(Self.burstMax).map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
     }
 
     private func pod(for node: String) -> JSON {
-        var pod = PodTemplate.pod(of: daemons, Self.kind)
+        var pod = PodTemplate.pod(of: daemonSet, Self.kind)
         pod["metadata", "labels", Self.hashLabel] = .string(history.currentHash)
         pod["metadata", "labels", Self.generationLabel] = .string(
-            daemons.annotations[Self.generationAnnotation] ?? String(daemons.generation))
-        pod["spec", "tolerations"] = .array(DaemonFit.tolerations(daemons["spec", "template", "spec"] ?? .null))
+            daemonSet.annotations[Self.generationAnnotation] ?? String(daemonSet.generation))
+        pod["spec", "tolerations"] = .array(DaemonFit.tolerations(daemonSet["spec", "template", "spec"] ?? .null))
         let field: JSON = ["key": "metadata.name", "operator": "In", "values": [.string(node)]]
         let path = ["spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"]
         let terms = (pod.value(at: path + ["nodeSelectorTerms"])?.elements ?? []).map { term in

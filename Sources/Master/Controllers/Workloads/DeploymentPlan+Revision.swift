@@ -5,9 +5,11 @@ import API
 extension DeploymentPlan {
     /// The maximum length of an object's name.
     private static let nameMax = 253
+    /// The maximum number of entries in the `revision-history` annotation.
+    private static let pastRevisionsMax = 100
 
     /// The event and the condition that report a refused ReplicaSet.
-    static func refused(_ deployment: JSON, _ set: JSON, _ error: StatusError, now: Int64) -> [Change] {
+    static func reportCreateFailure(_ deployment: JSON, _ set: JSON, _ error: StatusError, now: Int64) -> [Change] {
         let reason = "ReplicaSetCreateError"
         let message = "Failed to create new replica set \(Go.quote(set.name)): \(error.message)"
         let event = Change.event(deployment, warning: true, reason, message)
@@ -30,7 +32,7 @@ extension DeploymentPlan {
             new = draft
             setOwnRevision(draft.revision)
             if hasDeadline && !conditions.contains(where: { $0["type"]?.string == "Progressing" }) {
-                progressing("True", "FoundNewReplicaSet", "Found new replica set \"\(draft.name)\"")
+                setProgressing("True", "FoundNewReplicaSet", "Found new replica set \"\(draft.name)\"")
             }
         } else if mayCreate {
             create(revision)
@@ -45,7 +47,7 @@ extension DeploymentPlan {
 
     private mutating func create(_ revision: Int64) {
         let collisions = deployment["status", "collisionCount"]?.int
-        let hash = Hash.template(deployment["spec", "template"] ?? .null, collisions: collisions)
+        let hash = NameHash.template(deployment["spec", "template"] ?? .null, collisions: collisions)
         var template = deployment["spec", "template"] ?? [:]
         template["metadata", "labels", Revision.hashLabel] = .string(hash)
         var selector = deployment["spec", "selector"] ?? [:]
@@ -68,22 +70,24 @@ extension DeploymentPlan {
         let count = newSetReplicas()
         new?.object["spec", "replicas"] = .int(count)
         setOwnRevision(revision)
-        if count > 0 { scaled(draft.name, from: 0, to: count) }
-        if hasDeadline { progressing("True", "NewReplicaSetCreated", "Created new replica set \"\(draft.name)\"") }
+        if count > 0 { recordScalingEvent(draft.name, from: 0, to: count) }
+        if hasDeadline { setProgressing("True", "NewReplicaSetCreated", "Created new replica set \"\(draft.name)\"") }
     }
 
+    /// Copies the Deployment's annotations to a ReplicaSet and raises its revision. A replaced revision is added to its
+    /// history.
     private func annotate(_ draft: inout ReplicaSetDraft, _ revision: Int64, isNew: Bool) {
-        for (key, value) in deployment.annotations where !Revision.private_.contains(key) {
+        for (key, value) in deployment.annotations where !Revision.notInherited.contains(key) {
             draft.object["metadata", "annotations", key] = .string(value)
         }
         let before = draft.object.annotations[Revision.annotation]
         if (Int64(before ?? "") ?? 0) < revision {
             draft.object["metadata", "annotations", Revision.annotation] = .string(String(revision))
             if let before, !before.isEmpty {
-                let past =
+                let pastRevisions =
                     (draft.object.annotations[Revision.history] ?? "").split(separator: ",").map(String.init) + [before]
                 draft.object["metadata", "annotations", Revision.history] = .string(
-                    past.suffix(100).joined(separator: ","))
+                    pastRevisions.suffix(Self.pastRevisionsMax).joined(separator: ","))
             }
         }
         if isNew { annotateCounts(&draft) }
@@ -91,18 +95,18 @@ extension DeploymentPlan {
 
     func annotateCounts(_ draft: inout ReplicaSetDraft) {
         draft.object["metadata", "annotations", Revision.desired] = .string(String(replicas))
-        draft.object["metadata", "annotations", Revision.most] = .string(String(replicas + margins.surge))
+        draft.object["metadata", "annotations", Revision.maxReplicas] = .string(String(replicas + rolloutLimits.surge))
     }
 
     /// Deletes old sets without pods, beyond the history limit.
-    mutating func cleanup() {
+    mutating func pruneOldSets() {
         let limit = deployment.number("spec", "revisionHistoryLimit", or: 10)
         guard limit != Self.noDeadline else { return }
-        let idle = old.filter { !$0.object.isBeingDeleted }.sorted { ($0.revision, $0.name) < ($1.revision, $1.name) }
-        guard Int64(idle.count) > limit else { return }
-        for draft in idle.prefix(idle.count - Int(max(0, limit))) {
+        let candidates = old.filter { !$0.object.isBeingDeleted }.sorted { ($0.revision, $0.name) < ($1.revision, $1.name) }
+        guard Int64(candidates.count) > limit else { return }
+        for draft in candidates.prefix(candidates.count - Int(max(0, limit))) {
             let set = draft.object
-            guard draft.actual == 0, draft.replicas == 0, set.number("status", "observedGeneration") >= set.generation
+            guard draft.statusReplicas == 0, draft.replicas == 0, set.number("status", "observedGeneration") >= set.generation
             else { continue }
             // Delete only the cached version, because a user may have scaled the ReplicaSet up since.
             let options = DeleteOptions(uid: set.uid, resourceVersion: set.resourceVersion)

@@ -4,10 +4,10 @@
 import API
 
 extension DeploymentPlan {
-    mutating func scaled(_ name: String, from before: Int64, to after: Int64) {
-        let way = after > before ? "up" : "down"
+    mutating func recordScalingEvent(_ name: String, from before: Int64, to after: Int64) {
+        let direction = after > before ? "up" : "down"
         events.append(
-            .event(deployment, "ScalingReplicaSet", "Scaled \(way) replica set \(name) from \(before) to \(after)"))
+            .event(deployment, "ScalingReplicaSet", "Scaled \(direction) replica set \(name) from \(before) to \(after)"))
     }
 
     /// Sets a ReplicaSet's replicas and its `desired-replicas` and `max-replicas` annotations. Returns whether the
@@ -18,7 +18,7 @@ extension DeploymentPlan {
         let replicas = draft.replicas
         annotateCounts(&draft)
         draft.object["spec", "replicas"] = .int(count)
-        if replicas != count { scaled(draft.name, from: replicas, to: count) }
+        if replicas != count { recordScalingEvent(draft.name, from: replicas, to: count) }
         return before != draft.object && replicas != count
     }
 
@@ -40,52 +40,52 @@ extension DeploymentPlan {
     /// The replicas that the new set may have now.
     func newSetReplicas() -> Int64 {
         guard isRolling else { return replicas }
-        let mine = new?.replicas ?? 0
+        let newReplicas = new?.replicas ?? 0
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
-        let room = replicas + margins.surge - total
-        return room <= 0 ? mine : mine + min(room, max(0, replicas - mine))
+        let room = replicas + rolloutLimits.surge - total
+        return room <= 0 ? newReplicas : newReplicas + min(room, max(0, replicas - newReplicas))
     }
 
     // Takes one step of a rolling update: scales the new ReplicaSet up or, if that is not possible, the old ones down.
 
-    mutating func roll() {
+    mutating func stepRollingUpdate() {
         syncRevision(mayCreate: true)
         if new?.original == nil { return }
-        let mine = new?.replicas ?? 0
-        if mine != replicas && scaleNew(to: mine > replicas ? replicas : newSetReplicas()) { return }
-        if rollDown() { return }
-        if isComplete(statusCounts()) { cleanup() }
+        let newReplicas = new?.replicas ?? 0
+        if newReplicas != replicas && scaleNew(to: newReplicas > replicas ? replicas : newSetReplicas()) { return }
+        if scaleDownOldSets() { return }
+        if isComplete(statusCounts()) { pruneOldSets() }
     }
 
-    private mutating func rollDown() -> Bool {
+    private mutating func scaleDownOldSets() -> Bool {
         guard old.contains(where: { $0.replicas > 0 }) else { return false }
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
-        let least = replicas - margins.unavailable
+        let minAvailable = replicas - rolloutLimits.unavailable
         let newUnavailable = (new?.replicas ?? 0) - (new?.available ?? 0)
-        let spare = total - least - newUnavailable
-        guard spare > 0 else { return false }
-        let cleaned = dropUnhealthy(spare)
-        return dropAvailable(least) || cleaned > 0
+        let removable = total - minAvailable - newUnavailable
+        guard removable > 0 else { return false }
+        let cleaned = scaleDownUnhealthy(removable)
+        return scaleDownAvailable(minAvailable) || cleaned > 0
     }
 
     /// Unhealthy pods of old ReplicaSets are removed first.
-    private mutating func dropUnhealthy(_ spare: Int64) -> Int64 {
+    private mutating func scaleDownUnhealthy(_ removable: Int64) -> Int64 {
         var dropped: Int64 = 0
-        for i in old.indices where dropped < spare && old[i].replicas > old[i].available {
-            let count = min(spare - dropped, old[i].replicas - old[i].available)
+        for i in old.indices where dropped < removable && old[i].replicas > old[i].available {
+            let count = min(removable - dropped, old[i].replicas - old[i].available)
             scaleOld(i, to: old[i].replicas - count)
             dropped += count
         }
         return dropped
     }
 
-    private mutating func dropAvailable(_ least: Int64) -> Bool {
-        var spare = all.reduce(Int64(0)) { $0 + min($1.available, $1.replicas) } - least
+    private mutating func scaleDownAvailable(_ minAvailable: Int64) -> Bool {
+        var removable = all.reduce(Int64(0)) { $0 + min($1.available, $1.replicas) } - minAvailable
         var changed = false
-        for i in old.indices where spare > 0 && old[i].replicas > 0 {
-            let count = min(old[i].replicas, spare)
+        for i in old.indices where removable > 0 && old[i].replicas > 0 {
+            let count = min(old[i].replicas, removable)
             if scaleOld(i, to: old[i].replicas - count) { changed = true }
-            spare -= count
+            removable -= count
         }
         return changed
     }
@@ -93,19 +93,19 @@ extension DeploymentPlan {
     // Takes one step of the Recreate strategy: scales the old ReplicaSets to zero, waits for their pods to end, and
     // then scales the new ReplicaSet up.
 
-    mutating func recreate() {
+    mutating func stepRecreate() {
         syncRevision(mayCreate: false)
         var changed = false
         for i in old.indices where old[i].replicas > 0 && scaleOld(i, to: 0) { changed = true }
-        if changed || oldPodsRun { return }
+        if changed || hasRunningOldPods { return }
         syncRevision(mayCreate: true)
         if new?.original != nil && (new?.replicas ?? 0) != replicas && scaleNew(to: replicas) { return }
-        if isComplete(statusCounts()) { cleanup() }
+        if isComplete(statusCounts()) { pruneOldSets() }
     }
 
-    private var oldPodsRun: Bool {
+    private var hasRunningOldPods: Bool {
         old.contains { draft in
-            draft.actual > 0 || (podsBySet[draft.object.uid] ?? []).contains { !$0.isFinished }
+            draft.statusReplicas > 0 || (podsBySet[draft.object.uid] ?? []).contains { !$0.isFinished }
         }
     }
 
@@ -142,7 +142,7 @@ extension DeploymentPlan {
     private mutating func scaleInProportion() {
         let active = all.filter { $0.replicas > 0 }
         let total = active.reduce(Int64(0)) { $0 + $1.replicas }
-        let toAdd = (replicas > 0 ? replicas + margins.surge : 0) - total
+        let toAdd = (replicas > 0 ? replicas + rolloutLimits.surge : 0) - total
         let ordered = active.sorted { left, right in
             if left.replicas != right.replicas { return left.replicas > right.replicas }
             return toAdd > 0 ? left.age > right.age : left.age < right.age
@@ -168,8 +168,9 @@ extension DeploymentPlan {
         if replicas == 0 {
             fraction = -draft.replicas
         } else {
-            let most = Int64(draft.object.annotations[Revision.most] ?? "") ?? deployment.number("status", "replicas")
-            let size = Double(draft.replicas) * Double(replicas + margins.surge) / Double(max(1, most))
+            let maxReplicas = Int64(draft.object.annotations[Revision.maxReplicas] ?? "") ?? deployment.number("status", "replicas")
+            let size = Double(draft.replicas) * Double(replicas + rolloutLimits.surge) / Double(max(1, maxReplicas))
+            // The comparison keeps the conversion to an integer from overflowing.
             fraction = (size < 1e15 ? Int64(size.rounded()) : replicas) - draft.replicas
         }
         return toAdd > 0 ? min(fraction, allowed) : max(fraction, allowed)

@@ -9,15 +9,15 @@ extension DeploymentPlan {
         let available = all.reduce(Int64(0)) { $0 + $1.available }
         let counts: [(String, Int64)] = [
             ("observedGeneration", original.generation),
-            ("replicas", all.reduce(0) { $0 + $1.actual }), ("updatedReplicas", new?.actual ?? 0),
+            ("replicas", all.reduce(0) { $0 + $1.statusReplicas }), ("updatedReplicas", new?.statusReplicas ?? 0),
             ("readyReplicas", all.reduce(0) { $0 + $1.ready }), ("availableReplicas", available),
             ("unavailableReplicas", max(0, total - available))
         ]
         var status: JSON = [:]
         for (key, count) in counts where count != 0 { status[key] = .int(count) }
         // Report `terminatingReplicas` only if every ReplicaSet reports it.
-        let ending = all.map { $0.object["status", "terminatingReplicas"]?.int }
-        if !ending.contains(nil) { status["terminatingReplicas"] = .int(ending.reduce(0) { $0 + ($1 ?? 0) }) }
+        let terminatingCounts = all.map { $0.object["status", "terminatingReplicas"]?.int }
+        if !terminatingCounts.contains(nil) { status["terminatingReplicas"] = .int(terminatingCounts.reduce(0) { $0 + ($1 ?? 0) }) }
         status["collisionCount"] = original["status", "collisionCount"]
         return status
     }
@@ -28,25 +28,25 @@ extension DeploymentPlan {
             && status.number("observedGeneration") >= deployment.generation
     }
 
-    mutating func status() {
+    mutating func syncStatus() {
         var status = statusCounts()
-        availability(status)
-        progress(status)
-        replicaFailure()
+        syncAvailableCondition(status)
+        syncProgressingCondition(status)
+        syncReplicaFailureCondition()
         if !conditions.isEmpty { status["conditions"] = .array(conditions) }
         let isAnnotated = deployment["metadata"] != original["metadata"]
-        if isAnnotated || status.essential != (original["status"] ?? .null).essential {
+        if isAnnotated || status.withoutEmptyFields != (original["status"] ?? .null).withoutEmptyFields {
             var object = deployment
             object["status"] = status
             changes.append(.updateStatus(.deployments, object))
         }
-        waitForDeadline(status)
+        requeueForDeadline(status)
     }
 
-    private mutating func availability(_ status: JSON) {
-        let enough = status.number("availableReplicas") >= replicas - margins.unavailable
+    private mutating func syncAvailableCondition(_ status: JSON) {
+        let hasMinimumAvailability = status.number("availableReplicas") >= replicas - rolloutLimits.unavailable
         let condition =
-            enough
+            hasMinimumAvailability
             ? Conditions.make(
                 "Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now: now,
                 updated: true)
@@ -56,16 +56,16 @@ extension DeploymentPlan {
         Conditions.set(&conditions, condition)
     }
 
-    private mutating func progress(_ status: JSON) {
+    private mutating func syncProgressingCondition(_ status: JSON) {
         guard hasDeadline else { return Conditions.remove(&conditions, "Progressing") }
         let current = conditions.first { $0["type"]?.string == "Progressing" }
         let reason = current?["reason"]?.string
-        let settled =
+        let wasAlreadyComplete =
             status.number("replicas") == status.number("updatedReplicas") && reason == "NewReplicaSetAvailable"
-        if settled || isPaused || deployment.isBeingDeleted { return }
+        if wasAlreadyComplete || isPaused || deployment.isBeingDeleted { return }
         let subject = new.map { "ReplicaSet \"\($0.name)\"" } ?? "Deployment \"\(deployment.name)\""
         if isComplete(status) {
-            progressing("True", "NewReplicaSetAvailable", "\(subject) has successfully progressed.")
+            setProgressing("True", "NewReplicaSetAvailable", "\(subject) has successfully progressed.")
         } else if hasProgressed(status) {
             Conditions.remove(&conditions, "Progressing")
             var condition = Conditions.make(
@@ -73,15 +73,15 @@ extension DeploymentPlan {
             if current?["status"]?.string == "True" { condition["lastTransitionTime"] = current?["lastTransitionTime"] }
             conditions.append(condition)
         } else if hasTimedOut(current) {
-            progressing("False", "ProgressDeadlineExceeded", "\(subject) has timed out progressing.")
+            setProgressing("False", "ProgressDeadlineExceeded", "\(subject) has timed out progressing.")
         }
     }
 
     private func hasProgressed(_ status: JSON) -> Bool {
         let before = original["status"] ?? .null
-        let oldLeft = status.number("replicas") - status.number("updatedReplicas")
+        let oldReplicas = status.number("replicas") - status.number("updatedReplicas")
         return status.number("updatedReplicas") > before.number("updatedReplicas")
-            || oldLeft < before.number("replicas") - before.number("updatedReplicas")
+            || oldReplicas < before.number("replicas") - before.number("updatedReplicas")
             || status.number("readyReplicas") > before.number("readyReplicas")
             || status.number("availableReplicas") > before.number("availableReplicas")
     }
@@ -95,7 +95,7 @@ extension DeploymentPlan {
         return since &+ deadlineSeconds &* 1000 < now
     }
 
-    private mutating func replicaFailure() {
+    private mutating func syncReplicaFailureCondition() {
         let failing = ([new].compactMap { $0 } + old).compactMap { $0.object["status"]?.condition("ReplicaFailure") }
             .first
         guard let failing else { return Conditions.remove(&conditions, "ReplicaFailure") }
@@ -105,12 +105,12 @@ extension DeploymentPlan {
     }
 
     /// Requeues the Deployment for its progress deadline, because no event would do so.
-    private mutating func waitForDeadline(_ status: JSON) {
+    private mutating func requeueForDeadline(_ status: JSON) {
         guard hasDeadline, !isComplete(status), !isPaused,
             let progressing = conditions.first(where: { $0["type"]?.string == "Progressing" }),
             progressing["reason"]?.string != "ProgressDeadlineExceeded",
             let since = Timestamp.milliseconds(progressing["lastUpdateTime"]?.string ?? "")
         else { return }
-        changes.append(.again(milliseconds: max(1000, since &+ deadlineSeconds &* 1000 &- now &+ 1000)))
+        changes.append(.requeue(milliseconds: max(1000, since &+ deadlineSeconds &* 1000 &- now &+ 1000)))
     }
 }

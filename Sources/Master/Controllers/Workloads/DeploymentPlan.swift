@@ -8,11 +8,11 @@ enum Revision {
     static let annotation = "deployment.kubernetes.io/revision"
     static let history = "deployment.kubernetes.io/revision-history"
     static let desired = "deployment.kubernetes.io/desired-replicas"
-    static let most = "deployment.kubernetes.io/max-replicas"
+    static let maxReplicas = "deployment.kubernetes.io/max-replicas"
     static let hashLabel = "pod-template-hash"
     /// Annotations of a deployment that its ReplicaSets do not inherit.
-    static let private_: Set<String> = [
-        "kubectl.kubernetes.io/last-applied-configuration", annotation, history, desired, most,
+    static let notInherited: Set<String> = [
+        "kubectl.kubernetes.io/last-applied-configuration", annotation, history, desired, maxReplicas,
         "deprecated.deployment.rollback.to"
     ]
 
@@ -37,7 +37,7 @@ struct ReplicaSetDraft {
 
     var name: String { object.name }
     var replicas: Int64 { object.number("spec", "replicas", or: 1) }
-    var actual: Int64 { object.number("status", "replicas") }
+    var statusReplicas: Int64 { object.number("status", "replicas") }
     var available: Int64 { object.number("status", "availableReplicas") }
     var ready: Int64 { object.number("status", "readyReplicas") }
     var revision: Int64 { Int64(object.annotations[Revision.annotation] ?? "") ?? 0 }
@@ -49,12 +49,14 @@ struct ReplicaSetDraft {
 /// The changes for one deployment.
 package struct DeploymentPlan: Sendable {
     static let kind = GroupVersionKind("apps", "v1", "Deployment")
+    /// The value with which Kubernetes switches off `progressDeadlineSeconds` and `revisionHistoryLimit`.
     static let noDeadline: Int64 = Int64(Int32.max)
 
     let original: JSON
     let now: Int64
     let podsBySet: [String: [PodView]]
     var deployment: JSON
+    /// The ReplicaSet with the current pod template. `old` holds the others, the oldest first.
     var new: ReplicaSetDraft?
     var old: [ReplicaSetDraft] = []
     var conditions: [JSON]
@@ -85,11 +87,11 @@ package struct DeploymentPlan: Sendable {
     var all: [ReplicaSetDraft] { old + (new.map { [$0] } ?? []) }
 
     /// The resolved `maxSurge` and `maxUnavailable` of a rolling update. If both are 0, `maxUnavailable` counts as 1.
-    var margins: (surge: Int64, unavailable: Int64) {
+    var rolloutLimits: (surge: Int64, unavailable: Int64) {
         guard isRolling else { return (0, 0) }
         let settings = deployment["spec", "strategy", "rollingUpdate"]
-        let surge = Portion.resolve(settings?["maxSurge"] ?? "25%", of: replicas, roundUp: true)
-        let unavailable = Portion.resolve(settings?["maxUnavailable"] ?? "25%", of: replicas, roundUp: false)
+        let surge = IntOrPercent.resolve(settings?["maxSurge"] ?? "25%", of: replicas, roundUp: true)
+        let unavailable = IntOrPercent.resolve(settings?["maxUnavailable"] ?? "25%", of: replicas, roundUp: false)
         return (surge, min(surge == 0 && unavailable == 0 ? 1 : unavailable, max(replicas, 0)))
     }
 
@@ -100,27 +102,27 @@ package struct DeploymentPlan: Sendable {
                 .event(
                     deployment, warning: true, "SelectingAll",
                     "This deployment is selecting all pods. A non-empty selector is required."))
-            return observe()
+            return updateObservedGeneration()
         }
-        guard let owned = claim(sets, selector) else { return }
+        guard let owned = claimReplicaSets(sets, selector) else { return }
         if deployment.isBeingDeleted {
-            find(owned)
+            splitIntoNewAndOld(owned)
             return finish()
         }
-        pauseConditions()
-        find(owned)
+        syncPausedCondition()
+        splitIntoNewAndOld(owned)
         if isPaused || isScaling {
             syncRevision(mayCreate: false)
             scaleAll()
-            if isPaused { cleanup() }
+            if isPaused { pruneOldSets() }
             return finish()
         }
-        if isRolling { roll() } else { recreate() }
+        if isRolling { stepRollingUpdate() } else { stepRecreate() }
         finish()
     }
 
     /// Sets `observedGeneration` although the controller can do nothing for this generation.
-    private mutating func observe() {
+    private mutating func updateObservedGeneration() {
         guard original.number("status", "observedGeneration") < original.generation else { return }
         deployment["status", "observedGeneration"] = .int(original.generation)
         changes.append(.updateStatus(.deployments, deployment))
@@ -129,7 +131,7 @@ package struct DeploymentPlan: Sendable {
     /// Adopts and releases ReplicaSets, and returns those that the Deployment owns. Returns nil after planning an
     /// adoption, which ends this round: an adopted ReplicaSet may have the current template, and creating another would
     /// replace its pods needlessly. The adoption triggers the next round.
-    private mutating func claim(_ sets: [JSON], _ selector: MatchSelector) -> [JSON]? {
+    private mutating func claimReplicaSets(_ sets: [JSON], _ selector: MatchSelector) -> [JSON]? {
         var owned: [JSON] = []
         var adoptions: [Change] = []
         for set in sets {
@@ -139,25 +141,25 @@ package struct DeploymentPlan: Sendable {
                     owned.append(set)
                 } else {
                     changes.append(
-                        .patch(.replicaSets, Target(set), .strategic, Claim.release(deployment, uid: set.uid)))
+                        .patch(.replicaSets, Target(set), .strategic, ControllerRefManager.release(deployment, uid: set.uid)))
                 }
             } else if owner == nil && selector.matches(set.labels) && !set.isBeingDeleted && !deployment.isBeingDeleted
             {
                 adoptions.append(
-                    .patch(.replicaSets, Target(set), .strategic, Claim.adoption(deployment, Self.kind, uid: set.uid)))
+                    .patch(.replicaSets, Target(set), .strategic, ControllerRefManager.adoption(deployment, Self.kind, uid: set.uid)))
             }
         }
         if adoptions.isEmpty { return owned }
-        changes += [Claim.confirmation(of: deployment, .deployments)] + adoptions
+        changes += [ControllerRefManager.confirmation(of: deployment, .deployments)] + adoptions
         return nil
     }
 
     /// Splits the sets into the one with the deployment's template (the oldest of several) and the others.
-    private mutating func find(_ sets: [JSON]) {
-        let wanted = Self.comparable(deployment["spec", "template"])
+    private mutating func splitIntoNewAndOld(_ sets: [JSON]) {
+        let wanted = Self.comparableTemplate(deployment["spec", "template"])
         let sorted = sets.map(ReplicaSetDraft.init(existing:)).sorted { $0.age < $1.age }
         for draft in sorted {
-            if new == nil && Self.comparable(draft.object["spec", "template"]) == wanted {
+            if new == nil && Self.comparableTemplate(draft.object["spec", "template"]) == wanted {
                 new = draft
             } else {
                 old.append(draft)
@@ -165,10 +167,10 @@ package struct DeploymentPlan: Sendable {
         }
     }
 
-    static func comparable(_ template: JSON?) -> JSON {
+    static func comparableTemplate(_ template: JSON?) -> JSON {
         var template = template ?? .null
         template["metadata", "labels", Revision.hashLabel] = nil
-        return template.essential
+        return template.withoutEmptyFields
     }
 
     /// Whether `spec.replicas` has changed: an active ReplicaSet's `desired-replicas` annotation has a different value.
@@ -181,19 +183,19 @@ package struct DeploymentPlan: Sendable {
         }
     }
 
-    private mutating func pauseConditions() {
+    private mutating func syncPausedCondition() {
         guard hasDeadline else { return }
         let current = conditions.first { $0["type"]?.string == "Progressing" }
         let reason = current?["reason"]?.string
         if reason == "ProgressDeadlineExceeded" { return }
         if isPaused && reason != "DeploymentPaused" {
-            progressing("Unknown", "DeploymentPaused", "Deployment is paused")
+            setProgressing("Unknown", "DeploymentPaused", "Deployment is paused")
         } else if !isPaused && reason == "DeploymentPaused" {
-            progressing("Unknown", "DeploymentResumed", "Deployment is resumed")
+            setProgressing("Unknown", "DeploymentResumed", "Deployment is resumed")
         }
     }
 
-    mutating func progressing(_ status: String, _ reason: String, _ message: String) {
+    mutating func setProgressing(_ status: String, _ reason: String, _ message: String) {
         Conditions.set(&conditions, Conditions.make("Progressing", status, reason, message, now: now, updated: true))
     }
 
@@ -207,6 +209,6 @@ package struct DeploymentPlan: Sendable {
                 changes.append(.create(.replicaSets, draft.object))
             }
         }
-        status()
+        syncStatus()
     }
 }

@@ -39,57 +39,57 @@ package struct ReplicaPlan: Sendable {
     /// ReplicaSets with the same owner. `failure` is the API server's message if creating or deleting a pod has just
     /// failed.
     package func changes(_ pods: [PodView], siblings: [PodView] = [], failure: String? = nil) -> [Change] {
-        let claim = Claim(object, kind.resource, kind.kind, kind.selector(of: object))
+        let ownership = ControllerRefManager(object, kind.resource, kind.kind, kind.selector(of: object))
         let alive = pods.filter { !$0.isFinished }
-        var changes = claim.changes(alive)
-        let owned = alive.filter(claim.keeps)
-        let mine = owned.filter { !$0.isBeingDeleted }
-        if !object.isBeingDeleted { changes += scale(mine, related: mine + siblings) }
-        changes += status(mine, ending: owned.count - mine.count, failure: failure)
+        var changes = ownership.changes(alive)
+        let owned = alive.filter(ownership.ownsOrAdopts)
+        let activePods = owned.filter { !$0.isBeingDeleted }
+        if !object.isBeingDeleted { changes += scale(activePods, related: activePods + siblings) }
+        changes += status(activePods, terminating: owned.count - activePods.count, failure: failure)
         return changes
     }
 
     private var wanted: Int64 { object.number("spec", "replicas", or: 1) }
     private var minReadySeconds: Int64 { object.number("spec", "minReadySeconds") }
 
-    private func scale(_ mine: [PodView], related: [PodView]) -> [Change] {
-        let missing = wanted &- Int64(mine.count)
+    private func scale(_ activePods: [PodView], related: [PodView]) -> [Change] {
+        let missing = wanted &- Int64(activePods.count)
         if missing > 0 {
             let pod = PodTemplate.pod(of: object, kind.kind)
-            return [.many(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
+            return [.inParallel(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
         }
         guard missing < 0 else { return [] }
-        let victims = DeletionOrder.sorted(mine, related: related, now: now).prefix(min(Int(-missing), Self.burstMax))
-        return [.many(victims.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) })]
+        let toDelete = DeletionOrder.sorted(activePods, related: related, now: now).prefix(min(Int(-missing), Self.burstMax))
+        return [.inParallel(toDelete.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) })]
     }
 
-    private func status(_ mine: [PodView], ending: Int, failure: String?) -> [Change] {
-        var status: JSON = ["replicas": .int(Int64(mine.count))]
+    private func status(_ activePods: [PodView], terminating: Int, failure: String?) -> [Change] {
+        var status: JSON = ["replicas": .int(Int64(activePods.count))]
         let templateLabels = object["spec", "template", "metadata", "labels"]?.stringMap ?? [:]
-        let labelled = mine.count { pod in templateLabels.allSatisfy { pod.labels[$0.key] == $0.value } }
-        let available = mine.filter { $0.isAvailable(minReadySeconds, now: now) }.count
+        let labelled = activePods.count { pod in templateLabels.allSatisfy { pod.labels[$0.key] == $0.value } }
+        let available = activePods.filter { $0.isAvailable(minReadySeconds, now: now) }.count
         func set(_ key: String, _ count: Int) { if count > 0 { status[key] = .int(Int64(count)) } }
         set("fullyLabeledReplicas", labelled)
-        set("readyReplicas", mine.count { $0.isReady })
+        set("readyReplicas", activePods.count { $0.isReady })
         set("availableReplicas", available)
-        if kind == .replicaSet { status["terminatingReplicas"] = .int(Int64(ending)) }
+        if kind == .replicaSet { status["terminatingReplicas"] = .int(Int64(terminating)) }
         status["observedGeneration"] = .int(object.generation)
-        let conditions = conditions(mine, failure)
+        let conditions = conditions(activePods, failure)
         if !conditions.isEmpty { status["conditions"] = .array(conditions) }
         var changes: [Change] = []
-        if status.essential != (object["status"] ?? .null).essential {
+        if status.withoutEmptyFields != (object["status"] ?? .null).withoutEmptyFields {
             var new = object
             new["status"] = status
             changes.append(.updateStatus(kind.resource, new))
         }
-        if minReadySeconds > 0, let wait = nextAvailable(mine) { changes.append(.again(milliseconds: wait)) }
+        if minReadySeconds > 0, let wait = nextAvailable(activePods) { changes.append(.requeue(milliseconds: wait)) }
         return changes
     }
 
-    private func conditions(_ mine: [PodView], _ failure: String?) -> [JSON] {
+    private func conditions(_ activePods: [PodView], _ failure: String?) -> [JSON] {
         var list = object["status", "conditions"]?.elements ?? []
         if let failure {
-            let reason = wanted < Int64(mine.count) ? "FailedDelete" : "FailedCreate"
+            let reason = wanted < Int64(activePods.count) ? "FailedDelete" : "FailedCreate"
             Conditions.set(&list, Conditions.make("ReplicaFailure", "True", reason, failure, now: now))
         } else {
             Conditions.remove(&list, "ReplicaFailure")
@@ -98,15 +98,15 @@ package struct ReplicaPlan: Sendable {
     }
 
     /// How long until the next ready pod counts as available.
-    private func nextAvailable(_ mine: [PodView]) -> Int64? {
-        mine.filter { $0.isReady && !$0.isAvailable(minReadySeconds, now: now) }
+    private func nextAvailable(_ activePods: [PodView]) -> Int64? {
+        activePods.filter { $0.isReady && !$0.isAvailable(minReadySeconds, now: now) }
             .map { max(1, $0.readySince &+ minReadySeconds &* 1000 &- now) }.min()
     }
 }
 
 /// The ownership of pods: a controller adopts orphans that match its selector and releases its own pods that no longer
 /// do.
-struct Claim {
+struct ControllerRefManager {
     let owner: JSON
     let resource: GroupVersionResource
     let kind: GroupVersionKind
@@ -120,7 +120,7 @@ struct Claim {
     }
 
     /// Whether the pod belongs to the controller, either already or once it is adopted.
-    func keeps(_ pod: PodView) -> Bool {
+    func ownsOrAdopts(_ pod: PodView) -> Bool {
         if let uid = pod.owner?.uid { return uid == owner.uid && selector.matches(pod.labels) }
         return adopts(pod)
     }
@@ -173,20 +173,25 @@ enum DeletionOrder {
     /// many of them is deleted earlier.
     static func sorted(_ pods: [PodView], related: [PodView], now: Int64) -> [PodView] {
         let perNode = Dictionary(related.filter { $0.isActive }.map { ($0.nodeName, Int64(1)) }, uniquingKeysWith: +)
+        // The criteria of Kubernetes, the most important first; a lower value is deleted earlier: unscheduled, pending,
+        // unready, low deletion cost, crowded node, recently ready, often restarted, young.
         func rank(_ pod: PodView) -> [Int64] {
             let phase: Int64 = pod.phase == "Pending" ? 0 : pod.phase == "Unknown" ? 1 : 2
             return [
                 pod.nodeName.isEmpty ? 0 : 1, phase, pod.isReady ? 1 : 0, pod.deletionCost,
                 -(perNode[pod.nodeName] ?? 0),
-                pod.isReady ? magnitude(now &- pod.readySince) : 0, -pod.restarts, magnitude(now &- pod.createdAt)
+                pod.isReady ? ageRank(now &- pod.readySince) : 0, -pod.restarts, ageRank(now &- pod.createdAt)
             ]
         }
-        return pods.map { (rank($0), $0) }
-            .sorted { $0.0 == $1.0 ? $0.1.uid < $1.1.uid : $0.0.lexicographicallyPrecedes($1.0) }.map(\.1)
+        return pods.map { (rank: rank($0), pod: $0) }
+            .sorted { $0.rank == $1.rank ? $0.pod.uid < $1.pod.uid : $0.rank.lexicographicallyPrecedes($1.rank) }
+            .map(\.pod)
     }
 
     /// Returns the binary logarithm of an age in nanoseconds, so that pods of similar age rank equally.
-    private static func magnitude(_ milliseconds: Int64) -> Int64 {
-        Int64(64 - (min(max(0, milliseconds), 1 << 43) &* 1_000_000).leadingZeroBitCount)
+    private static func ageRank(_ milliseconds: Int64) -> Int64 {
+        // 2^43 milliseconds still fit into an Int64 as nanoseconds.
+        let nanoseconds = min(max(0, milliseconds), 1 << 43) &* 1_000_000
+        return Int64(Int64.bitWidth - nanoseconds.leadingZeroBitCount)
     }
 }

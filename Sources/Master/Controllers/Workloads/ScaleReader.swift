@@ -50,17 +50,17 @@ struct ScaleReader: Sendable {
     func target(
         _ kind: GroupVersionKind, namespace: String, name: String
     ) async throws(StatusError) -> ScaleTarget {
-        var refusal: StatusError?
+        var firstError: StatusError?
         for resource in resources(of: kind) {
             do throws(StatusError) {
                 let scale = try await client.get(
                     resource, namespace: namespace, name: name, subresource: "scale", parameters: [:])
                 return ScaleTarget(scale, resource, name)
             } catch {
-                refusal = refusal ?? error
+                firstError = firstError ?? error
             }
         }
-        throw refusal
+        throw firstError
             ?? Status.badRequest("no matches for kind \(Go.quote(kind.kind)) in group \(Go.quote(kind.group))")
     }
 }

@@ -22,22 +22,22 @@ struct WorkloadLoops: ControllerArea {
     private static func deployments(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("deployment-controller", setup, seed: { caches.deployments.keys }) { key, leader in
-            guard let deployment = caches.deployments.get(key) else { return Performed() }
-            let sets = caches.replicaSets.family(of: deployment)
+            guard let deployment = caches.deployments.get(key) else { return ReconcileResult() }
+            let sets = caches.replicaSets.ownedOrAdoptable(by: deployment)
             let owned = sets.filter { $0.controllerReference?["uid"]?.string == deployment.uid }
             let pods = Dictionary(
                 owned.map { ($0.uid, caches.pods.values("owner:\($0.uid)")) }, uniquingKeysWith: { $1 })
             let changes = DeploymentPlan.changes(deployment, sets: sets, pods: pods, now: leader.now())
-            let performed = await leader.perform(changes)
-            guard let failure = performed.failures.first, case .create(.replicaSets, let wanted) = failure.change else {
-                return performed
+            let result = await leader.perform(changes)
+            guard let failure = result.failures.first, case .create(.replicaSets, let wanted) = failure.change else {
+                return result
             }
             guard failure.error.isAlreadyExists else {
-                return performed.merged(
+                return result.merged(
                     with: await leader.perform(
-                        DeploymentPlan.refused(deployment, wanted, failure.error, now: leader.now())))
+                        DeploymentPlan.reportCreateFailure(deployment, wanted, failure.error, now: leader.now())))
             }
-            return await resolveCollision(performed, wanted, deployment, leader)
+            return await resolveCollision(result, wanted, deployment, leader)
         }
     }
 
@@ -45,19 +45,19 @@ struct WorkloadLoops: ControllerArea {
     /// own and has the same template, the cache will show it soon. Otherwise `collisionCount` is increased, which gives
     /// the next attempt another name.
     private static func resolveCollision(
-        _ performed: Performed, _ wanted: JSON, _ deployment: JSON, _ leader: ActingLeader
+        _ result: ReconcileResult, _ wanted: JSON, _ deployment: JSON, _ leader: ActingLeader
     ) async
-        -> Performed
+        -> ReconcileResult
     {
         do throws(StatusError) {
-            let found = try await leader.client.get(.replicaSets, namespace: wanted.namespace, name: wanted.name)
-            let isOurs = found.controllerReference?["uid"]?.string == deployment.uid
+            let existing = try await leader.client.get(.replicaSets, namespace: wanted.namespace, name: wanted.name)
+            let isOurs = existing.controllerReference?["uid"]?.string == deployment.uid
             let isSame =
-                DeploymentPlan.comparable(found["spec", "template"])
-                == DeploymentPlan.comparable(wanted["spec", "template"])
-            if isOurs && isSame { return Performed(again: 20) }
+                DeploymentPlan.comparableTemplate(existing["spec", "template"])
+                == DeploymentPlan.comparableTemplate(wanted["spec", "template"])
+            if isOurs && isSame { return ReconcileResult(requeueAfter: 20) }
         } catch {
-            return performed
+            return result
         }
         var object = deployment
         object["status", "collisionCount"] = .int((deployment["status", "collisionCount"]?.int ?? 0) + 1)
@@ -65,58 +65,58 @@ struct WorkloadLoops: ControllerArea {
     }
 
     private static func replicas(
-        _ kind: ReplicaKind, _ name: String, _ shelf: Shelf<JSON>, _ setup: ControllerSetup
+        _ kind: ReplicaKind, _ name: String, _ cache: IndexedCache<JSON>, _ setup: ControllerSetup
     ) -> Loop {
         let caches = setup.caches
-        return Loop(name, setup, seed: { shelf.keys }) { key, leader in
-            guard let object = shelf.get(key) else { return Performed() }
-            let pods = caches.pods.family(of: object, kind.selector(of: object))
-            let siblings = siblings(of: object, shelf).flatMap { caches.pods.values("owner:\($0.uid)") }
+        return Loop(name, setup, seed: { cache.keys }) { key, leader in
+            guard let object = cache.get(key) else { return ReconcileResult() }
+            let pods = caches.pods.ownedOrAdoptable(by: object, kind.selector(of: object))
+            let siblings = siblings(of: object, cache).flatMap { caches.pods.values("owner:\($0.uid)") }
             let plan = ReplicaPlan(kind, object, now: leader.now())
-            let performed = await leader.perform(plan.changes(pods, siblings: siblings))
-            recordPodEvents(performed, object, leader)
-            guard let failure = performed.failures.first(where: \.isAboutPods) else { return performed }
+            let result = await leader.perform(plan.changes(pods, siblings: siblings))
+            recordPodEvents(result, object, leader)
+            guard let failure = result.failures.first(where: \.isAboutPods) else { return result }
             let status = plan.changes(pods, failure: failure.error.message).filter(\.isStatusUpdate)
-            return performed.merged(with: await leader.perform(status))
+            return result.merged(with: await leader.perform(status))
         }
     }
 
     /// The other sets of the same owner.
-    private static func siblings(of object: JSON, _ shelf: Shelf<JSON>) -> [JSON] {
+    private static func siblings(of object: JSON, _ cache: IndexedCache<JSON>) -> [JSON] {
         guard let owner = object.controllerReference?["uid"]?.string else { return [] }
-        return shelf.values("owner:\(owner)").filter { $0.uid != object.uid }
+        return cache.values("owner:\(owner)").filter { $0.uid != object.uid }
     }
 
     private static func daemons(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("daemonset-controller", setup, seed: { caches.daemonSets.keys }) { key, leader in
-            guard let set = caches.daemonSets.get(key) else { return Performed() }
-            let pods = caches.pods.family(of: set, MatchSelector(set["spec", "selector"]))
-            let revisions = caches.controllerRevisions.family(of: set)
+            guard let set = caches.daemonSets.get(key) else { return ReconcileResult() }
+            let pods = caches.pods.ownedOrAdoptable(by: set, MatchSelector(set["spec", "selector"]))
+            let revisions = caches.controllerRevisions.ownedOrAdoptable(by: set)
             let changes = DaemonPlan.changes(
                 set, pods: pods, revisions: revisions, nodes: caches.nodes.all, now: leader.now())
-            let performed = await leader.perform(changes)
-            if let next = await RevisionClaim.resolveCollision(performed, of: set, .daemonSets, leader) { return next }
-            recordPodEvents(performed, set, leader)
+            let result = await leader.perform(changes)
+            if let next = await RevisionOwnership.resolveCollision(result, of: set, .daemonSets, leader) { return next }
+            recordPodEvents(result, set, leader)
             // Write the status even if creating or deleting a pod failed, because it counts only existing pods.
-            guard performed.failures.contains(where: \.isAboutPods) else { return performed }
-            return performed.merged(with: await leader.perform(changes.filter(\.isStatusUpdate)))
+            guard result.failures.contains(where: \.isAboutPods) else { return result }
+            return result.merged(with: await leader.perform(changes.filter(\.isStatusUpdate)))
         }
     }
 
     /// The events about pods that were created and deleted, or could not be.
-    static func recordPodEvents(_ performed: Performed, _ owner: JSON, _ leader: ActingLeader) {
+    static func recordPodEvents(_ result: ReconcileResult, _ owner: JSON, _ leader: ActingLeader) {
         let about = ObjectReference(owner)
         func record(_ reason: String, _ message: String, warning: Bool = false) {
             leader.recorder.record(
                 about, warning: warning, reason: reason, message: message, component: leader.component,
                 through: leader.client)
         }
-        for name in performed.created { record("SuccessfulCreate", "Created pod: \(name)") }
-        for case .gone(.pods, let target) in performed.written {
+        for name in result.created { record("SuccessfulCreate", "Created pod: \(name)") }
+        for case .gone(.pods, let target) in result.written {
             record("SuccessfulDelete", "Deleted pod: \(target.name)")
         }
-        if let failure = performed.failures.first(where: \.isAboutPods) {
+        if let failure = result.failures.first(where: \.isAboutPods) {
             if case .create = failure.change {
                 record("FailedCreate", "Error creating: \(failure.error.message)", warning: true)
             } else {
@@ -128,7 +128,7 @@ struct WorkloadLoops: ControllerArea {
 
 // Handlers that enqueue keys when objects change.
 extension WorkloadLoops {
-    func connect() {
+    func registerHandlers() {
         caches.deployments.onChange { [deployments] key, _, _ in deployments.enqueue(key) }
         caches.replicaSets.onChange { [self] key, old, new in
             replicaSets.enqueue(key)
@@ -180,27 +180,27 @@ extension WorkloadLoops {
 
     /// Any controller whose selector matches may adopt a pod without a controller.
     private func enqueueAdopters(of pod: PodView) {
-        func picking(_ shelf: Shelf<JSON>, _ selector: (JSON) -> MatchSelector) -> [String] {
-            shelf.picking(pod.labels, in: pod.namespace).filter { selector($0).matches(pod.labels) }.map(\.key)
+        func maybeSelecting(_ cache: IndexedCache<JSON>, _ selector: (JSON) -> MatchSelector) -> [String] {
+            cache.maybeSelecting(pod.labels, in: pod.namespace).filter { selector($0).matches(pod.labels) }.map(\.key)
         }
-        for key in picking(caches.replicaSets, ReplicaKind.replicaSet.selector) { replicaSets.enqueue(key) }
-        for key in picking(caches.replicationControllers, ReplicaKind.replicationController.selector) {
+        for key in maybeSelecting(caches.replicaSets, ReplicaKind.replicaSet.selector) { replicaSets.enqueue(key) }
+        for key in maybeSelecting(caches.replicationControllers, ReplicaKind.replicationController.selector) {
             replicationControllers.enqueue(key)
         }
-        for key in picking(caches.daemonSets, { MatchSelector($0["spec", "selector"]) }) { daemonSets.enqueue(key) }
+        for key in maybeSelecting(caches.daemonSets, { MatchSelector($0["spec", "selector"]) }) { daemonSets.enqueue(key) }
     }
 }
 
-extension Performed {
+extension ReconcileResult {
     /// Returns this result combined with `other`.
-    func merged(with other: Performed) -> Performed {
+    func merged(with other: ReconcileResult) -> ReconcileResult {
         var both = self
         both.merge(other)
         return both
     }
 }
 
-extension Performed.Failure {
+extension ReconcileResult.Failure {
     /// Whether the failed change was the creation or deletion of a pod.
     var isAboutPods: Bool {
         switch change {

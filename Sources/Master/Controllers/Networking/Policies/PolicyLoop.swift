@@ -11,25 +11,25 @@ package struct PolicyLoop: ControllerArea {
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         self.caches = caches
-        loop = Loop("network-policy-controller", setup, width: 1, seed: { [Self.key] }) { _, session in
+        loop = Loop("network-policy-controller", setup, width: 1, seed: { [Self.key] }) { _, leader in
             let policies = caches.networkPolicies.all
-            let maps = caches.podFirewalls.all
-            if policies.isEmpty && maps.isEmpty { return Performed() }
+            let configMaps = caches.podFirewalls.all
+            if policies.isEmpty && configMaps.isEmpty { return ReconcileResult() }
             let wanted = policies.isEmpty ? [:] : PolicyPlan.firewalls(policies, PolicyPeers(caches))
-            return await session.perform(apart: Self.changes(wanted, maps).map { [$0] })
+            return await leader.perform(apart: Self.changes(wanted, configMaps).map { [$0] })
         }
     }
 
     /// The changes after which each node with restricted pods has its current ConfigMap, and no other node has one.
-    package static func changes(_ wanted: [String: PodFirewall], _ maps: [JSON]) -> [Change] {
-        let known = Dictionary(maps.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
+    package static func changes(_ wanted: [String: PodFirewall], _ configMaps: [JSON]) -> [Change] {
+        let configMapsByName = Dictionary(configMaps.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var changes: [Change] = []
         var names: Set<String> = []
         for (node, firewall) in wanted.sorted(by: { $0.key < $1.key }) {
             let (name, data) = (PodFirewall.name(of: node), firewall.data)
             names.insert(name)
-            guard var map = known[name] else {
-                changes.append(.create(.configMaps, newMap(name, data)))
+            guard var map = configMapsByName[name] else {
+                changes.append(.create(.configMaps, makeConfigMap(name, data)))
                 continue
             }
             if map["data"] == data { continue }
@@ -38,10 +38,10 @@ package struct PolicyLoop: ControllerArea {
             changes.append(.update(.configMaps, map))
         }
         return changes
-            + maps.filter { !names.contains($0.name) }.map { .delete(.configMaps, Target($0), DeleteOptions()) }
+            + configMaps.filter { !names.contains($0.name) }.map { .delete(.configMaps, Target($0), DeleteOptions()) }
     }
 
-    private static func newMap(_ name: String, _ data: JSON) -> JSON {
+    private static func makeConfigMap(_ name: String, _ data: JSON) -> JSON {
         [
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": [
@@ -52,18 +52,18 @@ package struct PolicyLoop: ControllerArea {
         ]
     }
 
-    func connect() {
-        let look: @Sendable () -> Void = { [loop] in loop.enqueue(Self.key) }
-        let lookIfUsed: @Sendable () -> Void = { [caches] in if !caches.networkPolicies.isEmpty { look() } }
-        caches.networkPolicies.onChange { _, _, _ in look() }
-        caches.podFirewalls.onChange { _, _, _ in look() }
+    func registerHandlers() {
+        let enqueue: @Sendable () -> Void = { [loop] in loop.enqueue(Self.key) }
+        let enqueueIfAnyPolicy: @Sendable () -> Void = { [caches] in if !caches.networkPolicies.isEmpty { enqueue() } }
+        caches.networkPolicies.onChange { _, _, _ in enqueue() }
+        caches.podFirewalls.onChange { _, _, _ in enqueue() }
         caches.pods.onChange { _, old, new in
-            if old.map(PolicyPod.all) ?? [] != new.map(PolicyPod.all) ?? [] { lookIfUsed() }
+            if (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) { enqueueIfAnyPolicy() }
         }
-        caches.namespaces.onChange { _, old, new in if old?.labels != new?.labels { lookIfUsed() } }
-        for shelf in [caches.services, caches.endpoints] {
-            shelf.onChange { key, _, _ in
-                if ["kube-system/kube-dns", "default/kubernetes"].contains(key) { lookIfUsed() }
+        caches.namespaces.onChange { _, old, new in if old?.labels != new?.labels { enqueueIfAnyPolicy() } }
+        for cache in [caches.services, caches.endpoints] {
+            cache.onChange { key, _, _ in
+                if ["kube-system/kube-dns", "default/kubernetes"].contains(key) { enqueueIfAnyPolicy() }
             }
         }
     }

@@ -35,14 +35,14 @@ package struct PolicyPod: Sendable, Hashable {
     }
 
     /// The number of a named port.
-    func number(_ name: String, _ transport: String) -> Int64? {
+    func portNumber(_ name: String, _ transport: String) -> Int64? {
         ports.first { $0.name == name && $0.transport == transport }?.number
     }
 }
 
 /// A Service without pods, for which each node forwards the connections itself. It describes the `kubernetes` Service:
 /// `address` is its cluster IP, and `port` its port.
-package struct NodeService: Sendable, Hashable {
+package struct APIServerService: Sendable, Hashable {
     package var address: String
     /// The addresses of the masters, which are the Service's endpoints.
     package var others: [String] = []
@@ -62,7 +62,7 @@ package struct PolicyPeers: Sendable {
     /// The labels of each namespace.
     package var namespaces: [String: [String: String]] = [:]
     /// The `kubernetes` Service. A pod that may connect to the API server on a master may also connect to this Service.
-    package var api: NodeService?
+    package var api: APIServerService?
 
     package init() {}
 
@@ -82,13 +82,13 @@ package struct PolicyPeers: Sendable {
 
     /// Returns the pods that match one `from` or `to` entry of a policy in `namespace`.
     func pods(of peer: JSON, in namespace: String) -> [PolicyPod] {
-        let wanted = MatchSelector(peer["podSelector"] ?? [:])
+        let podSelector = MatchSelector(peer["podSelector"] ?? [:])
         func matching(_ name: String) -> [PolicyPod] {
-            (pods[name] ?? []).filter { !$0.address.isEmpty && wanted.matches($0.labels) }
+            (pods[name] ?? []).filter { !$0.address.isEmpty && podSelector.matches($0.labels) }
         }
         guard let selector = peer["namespaceSelector"], selector != .null else { return matching(namespace) }
-        let chosen = MatchSelector(selector)
-        return namespaces.filter { chosen.matches($0.value) }.keys.sorted().flatMap(matching)
+        let namespaceSelector = MatchSelector(selector)
+        return namespaces.filter { namespaceSelector.matches($0.value) }.keys.sorted().flatMap(matching)
     }
 }
 
@@ -99,8 +99,8 @@ extension PolicyPeers {
     /// therefore added as a pod with the label `k8s-app: kube-dns`, so that the usual policies for allowing DNS work.
     init(_ caches: Caches) {
         for pod in caches.pods.all {
-            let seen = PolicyPod.all(pod)
-            if !seen.isEmpty { pods[pod.namespace, default: []] += seen }
+            let entries = PolicyPod.all(pod)
+            if !entries.isEmpty { pods[pod.namespace, default: []] += entries }
         }
         for namespace in caches.namespaces.all { namespaces[namespace.name] = namespace.labels }
         if let dns = caches.services.get("kube-system/kube-dns") {
@@ -115,7 +115,7 @@ extension PolicyPeers {
             let address = service["spec", "clusterIP"]?.string
         else { return }
         let subset = caches.endpoints.get("default/kubernetes")?["subsets"]?[0]
-        api = NodeService(
+        api = APIServerService(
             address: address, others: (subset?["addresses"]?.elements ?? []).compactMap { $0["ip"]?.string },
             port: 443, otherPort: subset?["ports"]?[0]?["port"]?.int ?? 6443)
     }

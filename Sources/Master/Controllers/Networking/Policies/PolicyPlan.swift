@@ -7,7 +7,7 @@ package struct PolicyPlan {
     private let peers: PolicyPeers
     private let families: Set<IPFamily>
     private var rules: [PodFirewall.Rule] = []
-    private var numbers: [PodFirewall.Rule: Int] = [:]
+    private var ruleIndexes: [PodFirewall.Rule: Int] = [:]
     /// The rules of each selected pod, as indexes into `rules`. The outer key is the pod's node, and the inner key is
     /// the pod's address or ID.
     private var nodes: [String: [PodKey: PodFirewall.Pod]] = [:]
@@ -34,41 +34,41 @@ package struct PolicyPlan {
         if types.contains("Egress") { addEgress(spec["egress"]?.elements ?? [], pods, policy.namespace) }
     }
 
-    private mutating func addIngress(_ given: [JSON], _ pods: [PolicyPod], _ namespace: String) {
+    private mutating func addIngress(_ ingressRules: [JSON], _ pods: [PolicyPod], _ namespace: String) {
         // Resolve the peers once, because they are the same for all selected pods. Resolve the ports for each pod,
         // because a named port can have different numbers.
-        let found = given.map { (ports: $0["ports"]?.elements ?? [], peers: sources($0["from"], namespace)) }
+        let resolvedRules = ingressRules.map { (ports: $0["ports"]?.elements ?? [], peers: resolvePeers($0["from"], namespace)) }
         for pod in pods {
             var allowed: [Int] = []
-            for (ports, peers) in found {
-                let open = ports.isEmpty ? nil : ports.compactMap { Self.ports($0, of: pod) }
-                if open?.isEmpty == true { continue }
-                allowed += peers.map { number(.init(peers: $0.peers, except: $0.except, ports: open)) }
+            for (ports, peers) in resolvedRules {
+                let allowedPorts = ports.isEmpty ? nil : ports.compactMap { Self.ports($0, of: pod) }
+                if allowedPorts?.isEmpty == true { continue }
+                allowed += peers.map { internRule(.init(peers: $0.peers, except: $0.except, ports: allowedPorts)) }
             }
             for key in PodKey.all(pod) {
-                let known = nodes[pod.node]?[key]?.ingress ?? []
-                nodes[pod.node, default: [:]][key, default: .init()].ingress = known + allowed
+                let existing = nodes[pod.node]?[key]?.ingress ?? []
+                nodes[pod.node, default: [:]][key, default: .init()].ingress = existing + allowed
             }
         }
     }
 
-    private mutating func addEgress(_ given: [JSON], _ pods: [PolicyPod], _ namespace: String) {
+    private mutating func addEgress(_ ruleSpecs: [JSON], _ pods: [PolicyPod], _ namespace: String) {
         var allowed: [Int] = []
-        for rule in given {
-            for one in targets(rule, namespace) { allowed.append(number(one)) }
+        for rule in ruleSpecs {
+            for resolved in egressRules(rule, namespace) { allowed.append(internRule(resolved)) }
         }
         for pod in pods {
             for key in PodKey.all(pod) {
-                let known = nodes[pod.node]?[key]?.egress ?? []
-                nodes[pod.node, default: [:]][key, default: .init()].egress = known + allowed
+                let existing = nodes[pod.node]?[key]?.egress ?? []
+                nodes[pod.node, default: [:]][key, default: .init()].egress = existing + allowed
             }
         }
     }
 
     /// Returns the index of a rule in `rules`, adding the rule if it is new.
-    private mutating func number(_ rule: PodFirewall.Rule) -> Int {
-        if let known = numbers[rule] { return known }
-        numbers[rule] = rules.count
+    private mutating func internRule(_ rule: PodFirewall.Rule) -> Int {
+        if let index = ruleIndexes[rule] { return index }
+        ruleIndexes[rule] = rules.count
         rules.append(rule)
         return rules.count - 1
     }
@@ -77,18 +77,18 @@ package struct PolicyPlan {
     private func firewall(_ pods: [PodKey: PodFirewall.Pod]) -> PodFirewall {
         var firewall = PodFirewall()
         let used = Set(pods.values.flatMap { ($0.ingress ?? []) + ($0.egress ?? []) }).sorted()
-        let places = Dictionary(uniqueKeysWithValues: used.enumerated().map { ($0.element, $0.offset) })
-        func renumbered(_ old: [Int]?) -> [Int]? { old.map { Set($0.compactMap { places[$0] }).sorted() } }
+        let newIndexes = Dictionary(uniqueKeysWithValues: used.enumerated().map { ($0.element, $0.offset) })
+        func renumbered(_ old: [Int]?) -> [Int]? { old.map { Set($0.compactMap { newIndexes[$0] }).sorted() } }
         firewall.rules = used.map { rules[$0] }
-        var named: [String: PodFirewall.Pod] = [:]
+        var podsByID: [String: PodFirewall.Pod] = [:]
         for (key, pod) in pods {
             let rules = PodFirewall.Pod(ingress: renumbered(pod.ingress), egress: renumbered(pod.egress))
             switch key {
             case .address(let address): firewall.pods[address] = rules
-            case .id(let id): named[id] = rules
+            case .id(let id): podsByID[id] = rules
             }
         }
-        firewall.named = named
+        firewall.named = podsByID
         return firewall
     }
 }
@@ -106,26 +106,26 @@ private enum PodKey: Hashable {
 
 /// The peers and ports of one rule.
 extension PolicyPlan {
-    private typealias Ends = (peers: [String]?, except: [String])
+    private typealias PeerSet = (peers: [String]?, except: [String])
 
     /// Resolves a `from` or `to` list to addresses. Each `ipBlock` with exceptions gets its own entry, and all other
     /// peers share one entry. An empty list allows every address, which is represented by nil `peers`.
-    private func sources(_ given: JSON?, _ namespace: String) -> [Ends] {
-        let list = given?.elements ?? []
+    private func resolvePeers(_ peerList: JSON?, _ namespace: String) -> [PeerSet] {
+        let list = peerList?.elements ?? []
         if list.isEmpty { return [(nil, [])] }
-        var (addresses, others): (Set<String>, [Ends]) = ([], [])
+        var (addresses, blocksWithExceptions): (Set<String>, [PeerSet]) = ([], [])
         for peer in list {
             if let block = block(peer) {
                 if block.except.isEmpty {
                     addresses.insert(block.range)
                 } else {
-                    others.append(([block.range], block.except))
+                    blocksWithExceptions.append(([block.range], block.except))
                 }
             } else if peer["ipBlock"] == nil {
                 addresses.formUnion(peers.pods(of: peer, in: namespace).map(\.address))
             }
         }
-        return (addresses.isEmpty ? [] : [(addresses.sorted(), [])]) + others
+        return (addresses.isEmpty ? [] : [(addresses.sorted(), [])]) + blocksWithExceptions
     }
 
     /// Returns a peer's `ipBlock`. Returns nil if the peer has none, or if no pod has an address of the block's family.
@@ -138,38 +138,38 @@ extension PolicyPlan {
 
     /// Resolves a rule's port for one pod. Returns nil if the port is named and the pod has no port with that name.
     private static func ports(_ port: JSON, of pod: PolicyPod) -> PodFirewall.Ports? {
-        guard let name = port["port"]?.string else { return numbered(port) }
+        guard let name = port["port"]?.string else { return numericPorts(port) }
         let transport = port["protocol"]?.string ?? "TCP"
-        return pod.number(name, transport).map { .init(transport: transport, range: $0...$0) }
+        return pod.portNumber(name, transport).map { .init(transport: transport, range: $0...$0) }
     }
 
-    private static func numbered(_ port: JSON) -> PodFirewall.Ports {
+    private static func numericPorts(_ port: JSON) -> PodFirewall.Ports {
         let transport = port["protocol"]?.string ?? "TCP"
         guard let first = port["port"]?.int else { return .init(transport: transport, range: nil) }
         return .init(transport: transport, range: first...max(first, port["endPort"]?.int ?? first))
     }
 
     /// The rules that result from one egress rule. The number of a named port can differ between the destination pods.
-    private func targets(_ rule: JSON, _ namespace: String) -> [PodFirewall.Rule] {
-        let given = rule["ports"]?.elements ?? []
-        let named = given.filter { $0["port"]?.string != nil }
-        let ports = given.isEmpty ? nil : given.filter { $0["port"]?.string == nil }.map(Self.numbered)
-        var found: [PodFirewall.Rule] = []
+    private func egressRules(_ rule: JSON, _ namespace: String) -> [PodFirewall.Rule] {
+        let portSpecs = rule["ports"]?.elements ?? []
+        let namedPorts = portSpecs.filter { $0["port"]?.string != nil }
+        let ports = portSpecs.isEmpty ? nil : portSpecs.filter { $0["port"]?.string == nil }.map(Self.numericPorts)
+        var resolvedRules: [PodFirewall.Rule] = []
         if ports?.isEmpty != true {
-            found = sources(rule["to"], namespace).map { .init(peers: $0.peers, except: $0.except, ports: ports) }
+            resolvedRules = resolvePeers(rule["to"], namespace).map { .init(peers: $0.peers, except: $0.except, ports: ports) }
         }
-        let isForAll = (rule["to"]?.elements ?? []).isEmpty
-        let chosen = isForAll ? peers.pods.values.joined().filter { !$0.address.isEmpty } : pods(rule, namespace)
-        for port in named {
+        let allowsAllPeers = (rule["to"]?.elements ?? []).isEmpty
+        let destinations = allowsAllPeers ? peers.pods.values.joined().filter { !$0.address.isEmpty } : pods(rule, namespace)
+        for port in namedPorts {
             let (name, transport) = (port["port"]?.string ?? "", port["protocol"]?.string ?? "TCP")
-            let numbers = Dictionary(grouping: chosen) { $0.number(name, transport) }
-            for (number, pods) in numbers.sorted(by: { $0.key ?? 0 < $1.key ?? 0 }) {
+            let podsByPort = Dictionary(grouping: destinations) { $0.portNumber(name, transport) }
+            for (number, pods) in podsByPort.sorted(by: { ($0.key ?? 0) < ($1.key ?? 0) }) {
                 guard let number else { continue }
                 let ports = [PodFirewall.Ports(transport: transport, range: number...number)]
-                found.append(.init(peers: Set(pods.map(\.address)).sorted(), ports: ports))
+                resolvedRules.append(.init(peers: Set(pods.map(\.address)).sorted(), ports: ports))
             }
         }
-        return found + found.compactMap(apiRule)
+        return resolvedRules + resolvedRules.compactMap(apiRule)
     }
 
     private func pods(_ rule: JSON, _ namespace: String) -> [PolicyPod] {
@@ -181,13 +181,13 @@ extension PolicyPlan {
     private func apiRule(_ rule: PodFirewall.Rule) -> PodFirewall.Rule? {
         guard let api = peers.api, let ranges = rule.peers?.compactMap({ CIDR($0) }) else { return nil }
         let excluded = rule.except.compactMap { CIDR($0) }
-        let reaches = api.others.compactMap { IPAddress($0) }.contains { master in
+        let allowsMaster = api.others.compactMap { IPAddress($0) }.contains { master in
             ranges.contains { $0.contains(master) } && !excluded.contains { $0.contains(master) }
         }
-        let isOpen = rule.ports.map { ports in
+        let allowsAPIPort = rule.ports.map { ports in
             ports.contains { $0.transport == "TCP" && $0.range?.contains(api.otherPort) != false }
         }
-        guard reaches, isOpen != false else { return nil }
+        guard allowsMaster, allowsAPIPort != false else { return nil }
         return .init(peers: [api.address], ports: [.init(transport: "TCP", range: api.port...api.port)])
     }
 }

@@ -12,23 +12,23 @@ struct AutoscalerLoops: ControllerArea {
         let caches = setup.caches
         let served = setup.options.served
         self.caches = caches
-        let memory = Shared<[String: AutoscalerMemory]>([:])
+        let memory = Locked<[String: AutoscalerMemory]>([:])
         autoscalers = Loop("horizontal-pod-autoscaler", setup, seed: { caches.autoscalers.keys }) { key, leader in
             guard let autoscaler = caches.autoscalers.get(key) else {
                 memory.withLock { $0[key] = nil }
-                return Performed()
+                return ReconcileResult()
             }
             let round = AutoscalerRound(
                 autoscaler: autoscaler, caches: caches, memory: memory, leader: leader,
                 scales: ScaleReader(client: leader.client, served: served))
-            var performed = await round.run()
-            performed.again = Self.periodMilliseconds
-            return performed
+            var result = await round.run()
+            result.requeueAfter = Self.periodMilliseconds
+            return result
         }
     }
 
     /// Enqueues an autoscaler only when its spec changes, so that the loop's own writes do not wake it.
-    func connect() {
+    func registerHandlers() {
         caches.autoscalers.onChange { [autoscalers] key, old, new in
             if old?["spec"] != new?["spec"] { autoscalers.enqueue(key) }
         }
@@ -37,7 +37,7 @@ struct AutoscalerLoops: ControllerArea {
 
 /// The state that is kept between two reconciliations of an autoscaler.
 struct AutoscalerMemory: Sendable {
-    var pace = ScalingPace()
+    var history = ScalingHistory()
     /// The pod selector of the autoscaler's target in the last reconciliation.
     var selector = LabelSelector.nothing
 }
@@ -46,37 +46,37 @@ struct AutoscalerMemory: Sendable {
 private struct AutoscalerRound {
     let autoscaler: JSON
     let caches: Caches
-    let memory: Shared<[String: AutoscalerMemory]>
+    let memory: Locked<[String: AutoscalerMemory]>
     let leader: ActingLeader
     let scales: ScaleReader
 
-    func run() async -> Performed {
-        var first = AutoscalerPlan(autoscaler, now: leader.now())
+    func run() async -> ReconcileResult {
+        var initialPlan = AutoscalerPlan(autoscaler, now: leader.now())
         let target: ScaleTarget
         do throws(StatusError) { target = try await findTarget() } catch {
-            remember(.nothing)
-            return await leader.perform(first.withoutTarget(error.message))
+            rememberSelector(.nothing)
+            return await leader.perform(initialPlan.reportMissingTarget(error.message))
         }
-        let metrics = first.needsMetrics(target) ? await outcomes(target) : .success([])
-        let (decided, rescale) = memory.withLock { [first, key = autoscaler.key] memory in
-            var plan = first
-            let rescale = plan.decide(target, metrics, &memory[key, default: AutoscalerMemory()].pace)
+        let metrics = initialPlan.needsMetrics(target) ? await outcomes(target) : .success([])
+        let (decided, rescale) = memory.withLock { [initialPlan, key = autoscaler.key] memory in
+            var plan = initialPlan
+            let rescale = plan.decide(target, metrics, &memory[key, default: AutoscalerMemory()].history)
             return (plan, rescale)
         }
         var plan = decided
         guard let rescale else { return await leader.perform(plan.finish(nil)) }
-        var performed = await leader.perform(plan.scale(rescale))
-        let refusal = performed.failures.first?.error
+        var result = await leader.perform(plan.scale(rescale))
+        let refusal = result.failures.first?.error
         if refusal == nil {
             memory.withLock { [key = autoscaler.key, now = plan.now] in
-                $0[key]?.pace.scaled(from: target.replicas, to: rescale.replicas, now: now)
+                $0[key]?.history.recordScale(from: target.replicas, to: rescale.replicas, now: now)
             }
         }
-        performed.merge(await leader.perform(plan.finish(rescale, refusal: refusal)))
-        return performed
+        result.merge(await leader.perform(plan.finish(rescale, refusal: refusal)))
+        return result
     }
 
-    private func remember(_ selector: LabelSelector) {
+    private func rememberSelector(_ selector: LabelSelector) {
         memory.withLock { [key = autoscaler.key] in $0[key, default: AutoscalerMemory()].selector = selector }
     }
 
@@ -87,36 +87,36 @@ private struct AutoscalerRound {
             namespace: autoscaler.namespace, name: reference["name"]?.string ?? "")
     }
 
-    private func outcomes(_ target: ScaleTarget) async -> Result<[MetricOutcome], SelectionFault> {
+    private func outcomes(_ target: ScaleTarget) async -> Result<[MetricOutcome], SelectorError> {
         let sources = (autoscaler["spec", "metrics"]?.elements ?? []).compactMap { MetricSource($0) }
-        var judge = MetricEvaluator(target, pods: [], behavior: autoscaler["spec", "behavior"], now: leader.now())
-        do throws(SelectionFault) {
-            remember(try PodSelection.selector(of: target))
+        var evaluator = MetricEvaluator(target, pods: [], behavior: autoscaler["spec", "behavior"], now: leader.now())
+        do throws(SelectorError) {
+            rememberSelector(try PodSelection.selector(of: target))
             let options = ListOptions(labelSelector: target.selector)
             let pods: [JSON]
             do throws(StatusError) {
                 pods = try await leader.client.list(.pods, namespace: autoscaler.namespace, options).items
             } catch {
                 let text = "unable to get pods while calculating replica count: \(error.message)"
-                return .success(sources.map { judge.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
+                return .success(sources.map { evaluator.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
             }
             try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors)
-            judge = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now())
+            evaluator = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now())
         } catch {
             return .failure(error)
         }
         var reader = MetricReader(scales, namespace: autoscaler.namespace, target: target)
         var outcomes: [MetricOutcome] = []
-        for source in sources { outcomes.append(judge.outcome(source, await reader.measure(source))) }
+        for source in sources { outcomes.append(evaluator.outcome(source, await reader.measure(source))) }
         return .success(outcomes)
     }
 
     /// The pod selectors of the other autoscalers in the namespace, by key.
     private var otherSelectors: [String: LabelSelector] {
-        let (own, prefix) = (autoscaler.key, autoscaler.namespace + "/")
-        let known = memory.withLock { memory in
-            memory.filter { $0.key != own && $0.key.hasPrefix(prefix) }.mapValues(\.selector)
+        let (ownKey, prefix) = (autoscaler.key, autoscaler.namespace + "/")
+        let selectors = memory.withLock { memory in
+            memory.filter { $0.key != ownKey && $0.key.hasPrefix(prefix) }.mapValues(\.selector)
         }
-        return known.filter { caches.autoscalers.get($0.key) != nil }
+        return selectors.filter { caches.autoscalers.get($0.key) != nil }
     }
 }

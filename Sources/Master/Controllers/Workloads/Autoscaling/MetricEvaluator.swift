@@ -53,7 +53,7 @@ package struct MetricEvaluator: Sendable {
             proposal = .failure(Failure(message: source.failurePrefix + error.message))
         }
         // A metric that failed has an empty entry.
-        let status = if case .success(let made) = proposal { source.status(made) } else { ["type": ""] as JSON }
+        let status = if case .success(let proposed) = proposal { source.status(proposed) } else { ["type": ""] as JSON }
         return MetricOutcome(
             proposal, status: status, title: source.title, reason: source.failureReason,
             summaryPrefix: source.summaryPrefix)

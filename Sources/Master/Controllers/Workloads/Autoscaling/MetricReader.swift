@@ -5,7 +5,7 @@ import API
 
 struct MetricReader: Sendable {
     typealias Failure = ReplicaCalculator.Failure
-    private static let podUsage = GroupVersionResource("metrics.k8s.io", "v1beta1", "pods")
+    private static let podMetricsResource = GroupVersionResource("metrics.k8s.io", "v1beta1", "pods")
     private static let customGroup = "custom.metrics.k8s.io"
     /// The supported versions of the custom metrics API, newest first.
     private static let customVersions = ["v1beta2", "v1beta1"]
@@ -14,7 +14,7 @@ struct MetricReader: Sendable {
     let namespace: String
     let target: ScaleTarget
     /// The cached PodMetrics, which are read once for all resource metrics of an autoscaler.
-    private var used: Result<[JSON], Failure>?
+    private var cachedPodMetrics: Result<[JSON], Failure>?
     private var customVersion: Result<String, Failure>?
 
     init(_ scales: ScaleReader, namespace: String, target: ScaleTarget) {
@@ -29,9 +29,9 @@ struct MetricReader: Sendable {
         do throws(Failure) {
             switch source.kind {
             case .resource, .containerResource: return .success(.pods(try await resourceUsage(source)))
-            case .pods: return .success(.pods(try await podFigures(source)))
-            case .object: return .success(.total(try await objectFigure(source)))
-            case .external: return .success(.total(try await externalFigure(source)))
+            case .pods: return .success(.pods(try await podMetricValues(source)))
+            case .object: return .success(.total(try await objectMetricValue(source)))
+            case .external: return .success(.total(try await externalMetricValue(source)))
             }
         } catch {
             return .failure(error)
@@ -39,17 +39,17 @@ struct MetricReader: Sendable {
     }
 
     private mutating func resourceUsage(_ source: MetricSource) async throws(Failure) -> [String: PodUsage] {
-        let known = if let used { used } else { await readUsage() }
-        used = known
-        do throws(Failure) { return Self.usage(try known.get(), source.name, source.container) } catch {
+        let fetched = if let cachedPodMetrics { cachedPodMetrics } else { await listPodMetrics() }
+        cachedPodMetrics = fetched
+        do throws(Failure) { return Self.usage(try fetched.get(), source.name, source.container) } catch {
             throw Failure(message: "unable to get metrics for resource \(source.name): \(error.message)")
         }
     }
 
-    private func readUsage() async -> Result<[JSON], Failure> {
+    private func listPodMetrics() async -> Result<[JSON], Failure> {
         do throws(StatusError) {
             let options = ListOptions(labelSelector: target.selector)
-            let items = try await client.list(Self.podUsage, namespace: namespace, options).items
+            let items = try await client.list(Self.podMetricsResource, namespace: namespace, options).items
             return items.isEmpty
                 ? .failure(Failure(message: "no metrics returned from resource metrics API")) : .success(items)
         } catch {
@@ -77,29 +77,29 @@ struct MetricReader: Sendable {
 
 // Metrics from adapters.
 extension MetricReader {
-    private mutating func podFigures(_ source: MetricSource) async throws(Failure) -> [String: PodUsage] {
+    private mutating func podMetricValues(_ source: MetricSource) async throws(Failure) -> [String: PodUsage] {
         do throws(Failure) {
-            let items = try await custom("pods", "*", source, ["labelSelector": target.selector])
+            let items = try await fetchCustomMetric("pods", "*", source, ["labelSelector": target.selector])
             if items.isEmpty { throw Failure(message: "no metrics returned from custom metrics API") }
-            var figures: [String: PodUsage] = [:]
+            var values: [String: PodUsage] = [:]
             for item in items {
                 let name = item["describedObject", "name"]?.string ?? ""
-                figures[name] = PodUsage(amount: try Self.amount(item), time: 0, windowMilliseconds: 0)
+                values[name] = PodUsage(amount: try Self.amount(item), time: 0, windowMilliseconds: 0)
             }
-            return figures
+            return values
         } catch {
             throw Failure(message: "unable to get metric \(source.name): \(error.message)")
         }
     }
 
-    private mutating func objectFigure(_ source: MetricSource) async throws(Failure) -> Int64 {
+    private mutating func objectMetricValue(_ source: MetricSource) async throws(Failure) -> Int64 {
         let object = source.source["describedObject"] ?? [:]
         let (kind, name) = (object.kind, object["name"]?.string ?? "")
         do throws(Failure) {
             let items: [JSON]
             if kind == "Namespace" && !object.apiVersion.contains("/") {
                 // Ignore the given name, because an autoscaler may read only the metrics of its own namespace.
-                items = try await custom("metrics", source.name, source, [:], isNamespace: true)
+                items = try await fetchCustomMetric("metrics", source.name, source, [:], isNamespace: true)
             } else {
                 let wanted = GroupVersionKind(apiVersion: object.apiVersion, kind: kind)
                 guard let resource = scales.resources(of: wanted).first else {
@@ -107,7 +107,7 @@ extension MetricReader {
                         message: "unable to fetch metrics from custom metrics API: unable to map kind \(kind) to "
                             + "resource: no matches for kind \(Go.quote(kind)) in group \(Go.quote(wanted.group))")
                 }
-                items = try await custom(resource.groupResource, name, source, [:])
+                items = try await fetchCustomMetric(resource.groupResource, name, source, [:])
             }
             guard let item = items.first, items.count == 1 else {
                 throw Failure(
@@ -122,7 +122,7 @@ extension MetricReader {
     }
 
     /// Returns the sum of all series that match the metric's selector.
-    private func externalFigure(_ source: MetricSource) async throws(Failure) -> Int64 {
+    private func externalMetricValue(_ source: MetricSource) async throws(Failure) -> Int64 {
         do throws(Failure) {
             let resource = GroupVersionResource("external.metrics.k8s.io", "v1beta1", source.name)
             let options = ListOptions(labelSelector: try Self.selector(source))
@@ -145,13 +145,14 @@ extension MetricReader {
     }
 
     /// The values of a metric for one object, or for all that `parameters` select.
-    private mutating func custom(
+    /// With `isNamespace`, `name` is the name of a metric of the namespace itself.
+    private mutating func fetchCustomMetric(
         _ resource: String, _ name: String, _ source: MetricSource, _ parameters: [String: String],
         isNamespace: Bool = false
     ) async throws(Failure) -> [JSON] {
-        let known = if let customVersion { customVersion } else { await findCustomVersion() }
-        customVersion = known
-        let version = try known.get()
+        let fetched = if let customVersion { customVersion } else { await findCustomVersion() }
+        customVersion = fetched
+        let version = try fetched.get()
         var parameters = parameters
         let selector = try Self.selector(source)
         if !selector.isEmpty { parameters["metricLabelSelector"] = selector }
@@ -166,16 +167,16 @@ extension MetricReader {
     }
 
     private func findCustomVersion() async -> Result<String, Failure> {
-        var why = "no custom metrics API (\(Self.customGroup)) registered"
+        var errorMessage = "no custom metrics API (\(Self.customGroup)) registered"
         for version in Self.customVersions {
             do throws(StatusError) {
                 _ = try await client.get(.apiServices, namespace: nil, name: "\(version).\(Self.customGroup)")
                 return .success(version)
             } catch {
-                if !error.isNotFound { why = error.message }
+                if !error.isNotFound { errorMessage = error.message }
             }
         }
-        return .failure(Failure(message: "unable to fetch metrics from custom metrics API: \(why)"))
+        return .failure(Failure(message: "unable to fetch metrics from custom metrics API: \(errorMessage)"))
     }
 
     private static func selector(_ source: MetricSource) throws(Failure) -> String {

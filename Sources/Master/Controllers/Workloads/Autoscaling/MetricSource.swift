@@ -29,10 +29,10 @@ package struct MetricSource: Sendable {
     package init?(_ entry: JSON) {
         guard let kind = Kind(rawValue: entry["type"]?.string ?? "") else { return nil }
         self.kind = kind
-        source = entry[Self.member(kind)] ?? [:]
+        source = entry[Self.fieldName(kind)] ?? [:]
     }
 
-    private static func member(_ kind: Kind) -> String {
+    private static func fieldName(_ kind: Kind) -> String {
         kind.rawValue.prefix(1).lowercased() + kind.rawValue.dropFirst()
     }
 
@@ -46,7 +46,7 @@ package struct MetricSource: Sendable {
 
     /// The metric's target; nil if the entry has no target that is valid for its type.
     package var target: Target? {
-        func amount(_ member: String) -> Int64? { Quantity(source["target", member]).map { max(1, $0.milliValue) } }
+        func amount(_ fieldName: String) -> Int64? { Quantity(source["target", fieldName]).map { max(1, $0.milliValue) } }
         let average = amount("averageValue").map(Target.average)
         let value = amount("value").map(Target.value)
         switch kind {
@@ -69,8 +69,8 @@ extension MetricSource {
         switch kind {
         case .resource, .containerResource:
             guard case .utilization = target else { return "\(name) resource" }
-            let what = kind == .resource ? "resource" : "container resource"
-            return "\(name) \(what) utilization (percentage of request)"
+            let kindName = kind == .resource ? "resource" : "container resource"
+            return "\(name) \(kindName) utilization (percentage of request)"
         case .pods: return "pods metric \(name)"
         case .object:
             guard case .value = target else { return "external metric \(name)(\(selectorText))" }
@@ -132,8 +132,8 @@ extension MetricSource {
         var current: JSON = [:]
         if let percent = proposal.percent { current["averageUtilization"] = .int(percent) }
         if case .value = target { current["value"] = amount } else { current["averageValue"] = amount }
-        var shown: JSON = ["current": current]
-        for member in ["name", "container", "metric", "describedObject"] { shown[member] = source[member] }
-        return ["type": .string(kind.rawValue), Self.member(kind): shown]
+        var entry: JSON = ["current": current]
+        for fieldName in ["name", "container", "metric", "describedObject"] { entry[fieldName] = source[fieldName] }
+        return ["type": .string(kind.rawValue), Self.fieldName(kind): entry]
     }
 }

@@ -38,7 +38,9 @@ package struct ReplicaCalculator: Sendable {
         package var message: String
         package init(message: String) { self.message = message }
     }
+    /// `--horizontal-pod-autoscaler-cpu-initialization-period`.
     static let initializationMilliseconds: Int64 = 300_000
+    /// `--horizontal-pod-autoscaler-initial-readiness-delay`.
     static let firstReadinessMilliseconds: Int64 = 30_000
 
     let pods: [JSON]
@@ -54,7 +56,7 @@ package struct ReplicaCalculator: Sendable {
         self.tolerance = tolerance
     }
 
-    private struct Groups {
+    private struct PodGroups {
         var ready = 0
         var unready: [String] = []
         var missing: [String] = []
@@ -65,47 +67,47 @@ package struct ReplicaCalculator: Sendable {
     package func utilization(
         _ usage: [String: PodUsage], _ resource: String, container: String, target: Int64
     ) throws(Failure) -> ReplicaProposal {
-        let groups = try group(usage, resource)
+        let groups = try groupPods(usage, resource)
         var requests: [String: Int64] = [:]
         for pod in pods { requests[pod.name] = try request(of: pod, resource, container) }
         func ratio(_ amounts: [String: Int64]) -> (ratio: Double, percent: Int64, average: Int64) {
-            let known = amounts.filter { requests[$0.key] != nil }
-            let used = Self.sum(known.values)
-            let asked = Self.sum(known.keys.map { requests[$0] ?? 0 })
-            let percent = asked > 0 ? Int64(Int32(clamping: used * 100 / asked)) : 0
-            return (Double(percent) / Double(target), percent, Int64(clamping: used / Int128(max(1, known.count))))
+            let withRequest = amounts.filter { requests[$0.key] != nil }
+            let used = Self.sum(withRequest.values)
+            let requested = Self.sum(withRequest.keys.map { requests[$0] ?? 0 })
+            let percent = requested > 0 ? Int64(Int32(clamping: used * 100 / requested)) : 0
+            return (Double(percent) / Double(target), percent, Int64(clamping: used / Int128(max(1, withRequest.count))))
         }
-        let first = ratio(groups.measured)
+        let measuredUsage = ratio(groups.measured)
         if groups.measured.keys.allSatisfy({ (requests[$0] ?? 0) == 0 }) {
             throw Failure(message: "no metrics returned matched known pods")
         }
-        func assumed(_ name: String) -> Int64 {
+        func assumedUsage(_ name: String) -> Int64 {
             Int64(clamping: Int128(requests[name] ?? 0) * Int128(max(100, target)) / 100)
         }
-        let replicas = settle(groups, first.ratio, missing: assumed) { ratio($0).ratio }
-        return ReplicaProposal(replicas: replicas, percent: first.percent, amount: first.average)
+        let replicas = replicaCount(groups, measuredUsage.ratio, missing: assumedUsage) { ratio($0).ratio }
+        return ReplicaProposal(replicas: replicas, percent: measuredUsage.percent, amount: measuredUsage.average)
     }
 
     /// Proposes replicas for a per-pod metric with an average value as its target.
     package func average(
         _ usage: [String: PodUsage], _ resource: String, target: Int64
     ) throws(Failure) -> ReplicaProposal {
-        let groups = try group(usage, resource)
+        let groups = try groupPods(usage, resource)
         func mean(_ amounts: [String: Int64]) -> Int64 {
             Int64(clamping: Self.sum(amounts.values) / Int128(max(1, amounts.count)))
         }
-        let first = mean(groups.measured)
-        let replicas = settle(groups, Double(first) / Double(target), missing: { _ in target }) {
+        let measuredUsage = mean(groups.measured)
+        let replicas = replicaCount(groups, Double(measuredUsage) / Double(target), missing: { _ in target }) {
             Double(mean($0)) / Double(target)
         }
-        return ReplicaProposal(replicas: replicas, amount: first)
+        return ReplicaProposal(replicas: replicas, amount: measuredUsage)
     }
 
     /// Proposes replicas for a single metric with a total value as its target. The usage ratio is multiplied by the
     /// number of ready pods.
     package func total(_ usage: Int64, target: Int64) throws(Failure) -> ReplicaProposal {
         let ratio = Double(usage) / Double(target)
-        if isWithin(ratio) { return ReplicaProposal(replicas: current, amount: usage) }
+        if isWithinTolerance(ratio) { return ReplicaProposal(replicas: current, amount: usage) }
         if pods.isEmpty {
             let text = "no pods returned by selector while calculating replica count"
             throw Failure(message: "unable to calculate ready pods: \(text)")
@@ -121,14 +123,14 @@ package struct ReplicaCalculator: Sendable {
             return ReplicaProposal(replicas: replicas(Double(usage) / Double(target), 1), amount: usage)
         }
         let average = usage / running + (usage % running > 0 ? 1 : 0)
-        let isKept = isWithin(Double(usage) / (Double(target) * Double(running)))
+        let isUnchanged = isWithinTolerance(Double(usage) / (Double(target) * Double(running)))
         return ReplicaProposal(
-            replicas: isKept ? running : replicas(Double(usage) / Double(target), 1), amount: average)
+            replicas: isUnchanged ? running : replicas(Double(usage) / Double(target), 1), amount: average)
     }
 
     private static func sum(_ amounts: some Sequence<Int64>) -> Int128 { amounts.reduce(0) { $0 + Int128($1) } }
 
-    private func isWithin(_ ratio: Double) -> Bool {
+    private func isWithinTolerance(_ ratio: Double) -> Bool {
         ratio >= 1 - tolerance.down && ratio <= 1 + tolerance.up
     }
 
@@ -138,43 +140,43 @@ package struct ReplicaCalculator: Sendable {
         return wanted > 0 ? Int64(min(wanted, Double(Int32.max))) : 0
     }
 
-    /// Turns the usage ratio of the measured pods into a replica count. If some pods are unready or unmeasured, `again`
-    /// recomputes the ratio with conservative values for them: 0 for a scale-up, and the result of `missing` for an
-    /// unmeasured pod in a scale-down. If that reverses the direction, the count stays unchanged.
-    private func settle(
-        _ groups: Groups, _ ratio: Double, missing: (String) -> Int64, again: ([String: Int64]) -> Double
+    /// Turns the usage ratio of the measured pods into a replica count. If some pods are unready or unmeasured,
+    /// `recomputeRatio` recomputes the ratio with conservative values for them: 0 for a scale-up, and the result of
+    /// `missing` for an unmeasured pod in a scale-down. If that reverses the direction, the count stays unchanged.
+    private func replicaCount(
+        _ groups: PodGroups, _ ratio: Double, missing: (String) -> Int64, recomputeRatio: ([String: Int64]) -> Double
     ) -> Int64 {
         let countsUnready = !groups.unready.isEmpty && ratio > 1
         guard countsUnready || !groups.missing.isEmpty else {
-            return isWithin(ratio) ? current : replicas(ratio, groups.ready)
+            return isWithinTolerance(ratio) ? current : replicas(ratio, groups.ready)
         }
         var amounts = groups.measured
         if ratio != 1 { for name in groups.missing { amounts[name] = ratio < 1 ? missing(name) : 0 } }
         if countsUnready { for name in groups.unready { amounts[name] = 0 } }
-        let second = again(amounts)
-        let turns = (ratio < 1 && second > 1) || (ratio > 1 && second < 1)
-        if isWithin(second) || turns { return current }
-        let count = replicas(second, amounts.count)
-        return (second < 1 && count > current) || (second > 1 && count < current) ? current : count
+        let adjustedRatio = recomputeRatio(amounts)
+        let reversesDirection = (ratio < 1 && adjustedRatio > 1) || (ratio > 1 && adjustedRatio < 1)
+        if isWithinTolerance(adjustedRatio) || reversesDirection { return current }
+        let count = replicas(adjustedRatio, amounts.count)
+        return (adjustedRatio < 1 && count > current) || (adjustedRatio > 1 && count < current) ? current : count
     }
 
-    private func group(_ usage: [String: PodUsage], _ resource: String) throws(Failure) -> Groups {
+    private func groupPods(_ usage: [String: PodUsage], _ resource: String) throws(Failure) -> PodGroups {
         if pods.isEmpty { throw Failure(message: "no pods returned by selector while calculating replica count") }
-        var groups = Groups()
+        var groups = PodGroups()
         for pod in pods where !pod.isBeingDeleted && pod["status", "phase"] != "Failed" {
             guard pod["status", "phase"] != "Pending" else {
                 groups.unready.append(pod.name)
                 continue
             }
-            guard let one = usage[pod.name] else {
+            guard let sample = usage[pod.name] else {
                 groups.missing.append(pod.name)
                 continue
             }
-            if resource == "cpu" && isStarting(pod, one) {
+            if resource == "cpu" && isStarting(pod, sample) {
                 groups.unready.append(pod.name)
             } else {
                 groups.ready += 1
-                groups.measured[pod.name] = one.amount
+                groups.measured[pod.name] = sample.amount
             }
         }
         guard !groups.measured.isEmpty else {
@@ -190,16 +192,16 @@ package struct ReplicaCalculator: Sendable {
             let start = Timestamp.milliseconds(pod["status", "startTime"]?.string ?? "")
         else { return true }
         let since = Timestamp.milliseconds(ready["lastTransitionTime"]?.string ?? "") ?? 0
-        let isDown = ready["status"] == "False"
+        let isUnready = ready["status"] == "False"
         if start + Self.initializationMilliseconds > now {
-            return isDown || usage.time < since + usage.windowMilliseconds
+            return isUnready || usage.time < since + usage.windowMilliseconds
         }
-        return isDown && start + Self.firstReadinessMilliseconds > since
+        return isUnready && start + Self.firstReadinessMilliseconds > since
     }
 
     private func request(of pod: JSON, _ resource: String, _ container: String) throws(Failure) -> Int64 {
-        if container.isEmpty, let whole = pod["spec", "resources", "requests"], whole.object?.isEmpty == false {
-            guard let amount = Quantity(whole[resource]) else {
+        if container.isEmpty, let podRequests = pod["spec", "resources", "requests"], podRequests.object?.isEmpty == false {
+            guard let amount = Quantity(podRequests[resource]) else {
                 throw Failure(message: "missing pod-level request for \(resource) in Pod \(pod.name)")
             }
             return amount.milliValue
@@ -209,9 +211,9 @@ package struct ReplicaCalculator: Sendable {
         let counted = container.isEmpty ? all : all.filter { $0["name"]?.string == container }
         if counted.isEmpty { throw Failure(message: "container \(container) not found in Pod \(pod.name)") }
         var total = Quantity.zero
-        for one in counted {
-            guard let amount = Quantity(one["resources", "requests", resource]) else {
-                let name = one["name"]?.string ?? ""
+        for containerSpec in counted {
+            guard let amount = Quantity(containerSpec["resources", "requests", resource]) else {
+                let name = containerSpec["name"]?.string ?? ""
                 throw Failure(message: "missing request for \(resource) in container \(name) of Pod \(pod.name)")
             }
             total = total + amount

@@ -19,7 +19,7 @@ struct BatchLoops: ControllerArea {
         cronJobs = Self.cronJobs(setup)
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.jobs.onChange { [self] key, old, new in
             jobs.enqueue(key)
             if let new, new.isFinishedJob { expired.enqueue(key) }
@@ -43,7 +43,7 @@ struct BatchLoops: ControllerArea {
             if owner.kind == "Job" { jobs.enqueue("\(pod.namespace)/\(owner.name)") }
             return
         }
-        for job in caches.jobs.picking(pod.labels, in: pod.namespace)
+        for job in caches.jobs.maybeSelecting(pod.labels, in: pod.namespace)
         where MatchSelector(job["spec", "selector"]).matches(pod.labels) { jobs.enqueue(job.key) }
     }
 
@@ -51,29 +51,29 @@ struct BatchLoops: ControllerArea {
         let caches = setup.caches
         return Loop("job-controller", setup, seed: { caches.jobs.keys }) { key, leader in
             guard let job = caches.jobs.get(key), !job.isFinishedJob, !job.isManagedElsewhere else {
-                return Performed()
+                return ReconcileResult()
             }
-            let began = leader.now()
-            var pods = caches.pods.family(of: job, MatchSelector(job["spec", "selector"]))
+            let startedAt = leader.now()
+            var pods = caches.pods.ownedOrAdoptable(by: job, MatchSelector(job["spec", "selector"]))
             if JobPlan.needsConfirmation(job, pods: pods) {
-                guard let fresh = await Self.freshPods(of: job, leader) else { return Performed(again: 1000) }
-                pods = fresh
+                guard let listed = await Self.listPods(of: job, leader) else { return ReconcileResult.retryInOneSecond }
+                pods = listed
             }
             let changes = JobPlan.changes(job, pods: pods, now: leader.now())
-            var performed = await leader.perform(changes)
-            WorkloadLoops.recordPodEvents(performed, job, leader)
-            measure(job, changes, performed, milliseconds: leader.now() - began, leader)
-            if performed.failures.contains(where: \.isAboutNewPod) {
+            var result = await leader.perform(changes)
+            WorkloadLoops.recordPodEvents(result, job, leader)
+            recordSyncMetrics(job, changes, result, milliseconds: leader.now() - startedAt, leader)
+            if result.failures.contains(where: \.isAboutNewPod) {
                 // The status is written even after a refused creation.
-                let rest = JobPlan.changes(job, pods: pods, now: leader.now(), mayCreate: false)
-                performed.merge(await leader.perform(rest))
+                let statusOnly = JobPlan.changes(job, pods: pods, now: leader.now(), mayCreate: false)
+                result.merge(await leader.perform(statusOnly))
             }
-            return performed
+            return result
         }
     }
 
     /// Lists the Job's pods from the API server. Returns nil if that fails.
-    private static func freshPods(of job: JSON, _ leader: ActingLeader) async -> [PodView]? {
+    private static func listPods(of job: JSON, _ leader: ActingLeader) async -> [PodView]? {
         do throws(StatusError) {
             let selector = try LabelSelector(object: job["spec", "selector"]).text
             let list = try await leader.client.list(
@@ -84,20 +84,20 @@ struct BatchLoops: ControllerArea {
         }
     }
 
-    private static func measure(
-        _ job: JSON, _ changes: [Change], _ performed: Performed, milliseconds: Int64, _ leader: ActingLeader
+    private static func recordSyncMetrics(
+        _ job: JSON, _ changes: [Change], _ result: ReconcileResult, milliseconds: Int64, _ leader: ActingLeader
     ) {
         let mode = job["spec", "completionMode"]?.string ?? "NonIndexed"
-        let result = performed.failures.isEmpty ? "success" : "error"
+        let resultLabel = result.failures.isEmpty ? "success" : "error"
         var action = "tracking"
-        if !performed.created.isEmpty { action = "pods_created" }
-        if performed.written.contains(where: { if case .gone(.pods, _) = $0 { true } else { false } }) {
+        if !result.created.isEmpty { action = "pods_created" }
+        if result.written.contains(where: { if case .gone(.pods, _) = $0 { true } else { false } }) {
             action = "pods_deleted"
         }
         if changes.isEmpty { action = "reconciling" }
-        let labels = [mode, result, action]
-        leader.measure(Measure(name: .jobSyncs, labels: labels, value: 1))
-        leader.measure(Measure(name: .jobSyncSeconds, labels: labels, value: Double(milliseconds) / 1000))
+        let labels = [mode, resultLabel, action]
+        leader.measure(MetricObservation(name: .jobSyncs, labels: labels, value: 1))
+        leader.measure(MetricObservation(name: .jobSyncSeconds, labels: labels, value: Double(milliseconds) / 1000))
     }
 
     /// Whether a pod has a job's finalizer although no unfinished job is known that would remove it.
@@ -115,26 +115,26 @@ struct BatchLoops: ControllerArea {
             caches.pods.all(where: \.isTracked).filter { mayBeStray($0, caches) }.map(\.key)
         }
         return Loop("job-pod-controller", setup, seed: seed) { key, leader in
-            guard let pod = caches.pods.get(key), mayBeStray(pod, caches) else { return Performed() }
+            guard let pod = caches.pods.get(key), mayBeStray(pod, caches) else { return ReconcileResult() }
             if let owner = pod.owner {
                 // Ask the API server, because the Job may be too new for the cache.
                 do throws(StatusError) {
                     let job = try await leader.client.get(.jobs, namespace: pod.namespace, name: owner.name)
                     guard job.uid != owner.uid || (job.isFinishedJob && !job.isManagedElsewhere) else {
-                        return Performed(again: 1000)
+                        return ReconcileResult.retryInOneSecond
                     }
                 } catch {
-                    guard error.isNotFound else { return Performed(again: 1000) }
+                    guard error.isNotFound else { return ReconcileResult.retryInOneSecond }
                 }
             }
-            return await leader.perform([JobPlan.releasing(pod)])
+            return await leader.perform([JobPlan.removeTrackingFinalizer(pod)])
         }
     }
 
     private static func expired(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("ttl-after-finished-controller", setup, seed: { caches.jobs.keys }) { key, leader in
-            guard let job = caches.jobs.get(key) else { return Performed() }
+            guard let job = caches.jobs.get(key) else { return ReconcileResult() }
             return await leader.perform(FinishedJobPlan.changes(job, now: leader.now()))
         }
     }
@@ -142,17 +142,17 @@ struct BatchLoops: ControllerArea {
     private static func cronJobs(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("cronjob-controller", setup, seed: { caches.cronJobs.keys }) { key, leader in
-            guard let cron = caches.cronJobs.get(key) else { return Performed() }
+            guard let cron = caches.cronJobs.get(key) else { return ReconcileResult() }
             let jobs = caches.jobs.values("owner:\(cron.uid)")
-            let performed = await leader.perform(CronPlan.changes(cron, jobs: jobs, now: leader.now()))
-            guard let failure = performed.failures.first, case .create(.jobs, _) = failure.change else {
-                return performed
+            let result = await leader.perform(CronPlan.changes(cron, jobs: jobs, now: leader.now()))
+            guard let failure = result.failures.first, case .create(.jobs, _) = failure.change else {
+                return result
             }
             // Either an earlier leader created the Job and the cache will show it soon, or it has another owner.
-            if failure.error.isAlreadyExists { return performed }
+            if failure.error.isAlreadyExists { return result }
             let text = "Error creating job: \(failure.error.message)"
             _ = await leader.perform([.event(cron, warning: true, "FailedCreate", text)])
-            return performed
+            return result
         }
     }
 }
@@ -161,18 +161,18 @@ struct BatchLoops: ControllerArea {
 package enum FinishedJobPlan {
     package static func changes(_ job: JSON, now: Int64) -> [Change] {
         guard let seconds = job["spec", "ttlSecondsAfterFinished"]?.int, !job.isBeingDeleted,
-            let end = job.finishedCondition,
-            let finished = Timestamp.milliseconds(end["lastTransitionTime"]?.string ?? "")
+            let finishedCondition = job.finishedCondition,
+            let finished = Timestamp.milliseconds(finishedCondition["lastTransitionTime"]?.string ?? "")
         else { return [] }
-        let left = finished &+ seconds &* 1000 &- now
-        if left > 0 { return [.again(milliseconds: left)] }
+        let remainingMilliseconds = finished &+ seconds &* 1000 &- now
+        if remainingMilliseconds > 0 { return [.requeue(milliseconds: remainingMilliseconds)] }
         // Delete only the cached version, because the user may have extended the TTL since.
         let options = DeleteOptions(
             propagationPolicy: "Foreground", uid: job.uid, resourceVersion: job.resourceVersion)
-        return [.delete(.jobs, Target(job), options), .measure(.jobDeletionSeconds, [], Double(-left) / 1000)]
+        return [.delete(.jobs, Target(job), options), .measure(.jobDeletionSeconds, [], Double(-remainingMilliseconds) / 1000)]
     }
 }
 
-extension Performed.Failure {
+extension ReconcileResult.Failure {
     var isAboutNewPod: Bool { if case .create(.pods, _) = change { true } else { false } }
 }

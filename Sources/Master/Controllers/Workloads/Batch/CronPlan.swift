@@ -6,7 +6,7 @@ import API
 /// The changes for one cron job.
 package struct CronPlan: Sendable {
     static let kind = GroupVersionKind("batch", "v1", "CronJob")
-    static let scheduledName = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+    static let scheduledTimeAnnotation = "batch.kubernetes.io/cronjob-scheduled-timestamp"
     /// Above this number of missed times an event warns the user.
     private static let missedMax: Int64 = 100
     /// The delay after the scheduled time before the CronJob is reconciled, to allow for small clock differences.
@@ -26,10 +26,10 @@ package struct CronPlan: Sendable {
         _ cron: JSON, jobs: [JSON], now: Int64, zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) -> [Change] {
         var plan = CronPlan(cron, jobs, now)
-        plan.observe()
-        plan.dropHistory()
-        if !cron.isBeingDeleted { plan.schedule(zones) }
-        return plan.finished()
+        plan.updateActiveJobs()
+        plan.pruneHistory()
+        if !cron.isBeingDeleted { plan.applySchedule(zones) }
+        return plan.collectChanges()
     }
 
     private init(_ cron: JSON, _ jobs: [JSON], _ now: Int64) {
@@ -41,12 +41,12 @@ package struct CronPlan: Sendable {
         lastSuccess = cron["status", "lastSuccessfulTime"]
     }
 
-    private func finished() -> [Change] {
+    private func collectChanges() -> [Change] {
         var status: JSON = [:]
         if !active.isEmpty { status["active"] = .array(active) }
         status["lastScheduleTime"] = lastScheduled
         status["lastSuccessfulTime"] = lastSuccess
-        guard status.essential != (cron["status"] ?? [:]).essential else { return changes + events }
+        guard status.withoutEmptyFields != (cron["status"] ?? [:]).withoutEmptyFields else { return changes + events }
         var object = cron
         object["status"] = status
         return changes + [.updateStatus(.cronJobs, object)] + events
@@ -57,19 +57,19 @@ package struct CronPlan: Sendable {
     }
 
     /// Updates `status.active` and the last success time from the existing Jobs.
-    private mutating func observe() {
-        let known = Set(active.compactMap { $0["uid"]?.string })
+    private mutating func updateActiveJobs() {
+        let activeUIDs = Set(active.compactMap { $0["uid"]?.string })
         for job in jobs {
-            let isKnown = known.contains(job.uid)
-            if let end = job.finishedCondition {
-                if isKnown {
+            let isListedActive = activeUIDs.contains(job.uid)
+            if let endCondition = job.finishedCondition {
+                if isListedActive {
                     active.removeAll { $0["uid"]?.string == job.uid }
-                    let text = "Saw completed job: \(job.name), condition: \(end["type"]?.string ?? "")"
+                    let text = "Saw completed job: \(job.name), condition: \(endCondition["type"]?.string ?? "")"
                     events.append(.event(cron, "SawCompletedJob", text))
                 }
-                addSuccess(job, end)
-            } else if !isKnown {
-                if job.annotations[Self.scheduledName] != nil {
+                recordSuccess(job, endCondition)
+            } else if !isListedActive {
+                if job.annotations[Self.scheduledTimeAnnotation] != nil {
                     active.append(ObjectReference(job).tree)
                 } else {
                     warn("UnexpectedJob", "Saw a job that the controller did not create or forgot: \(job.name)")
@@ -85,24 +85,24 @@ package struct CronPlan: Sendable {
         active.removeAll { !uids.contains($0["uid"]?.string ?? "") }
     }
 
-    private mutating func addSuccess(_ job: JSON, _ end: JSON) {
-        guard end["type"] == "Complete", let time = job["status", "completionTime"]?.string else { return }
+    private mutating func recordSuccess(_ job: JSON, _ endCondition: JSON) {
+        guard endCondition["type"] == "Complete", let time = job["status", "completionTime"]?.string else { return }
         let last = Timestamp.milliseconds(lastSuccess?.string ?? "") ?? 0
-        if Timestamp.milliseconds(time) ?? 0 > last { lastSuccess = .string(time) }
+        if (Timestamp.milliseconds(time) ?? 0) > last { lastSuccess = .string(time) }
     }
 
-    private mutating func dropHistory() {
+    private mutating func pruneHistory() {
         for (type, field) in [("Complete", "successfulJobsHistoryLimit"), ("Failed", "failedJobsHistoryLimit")] {
             guard let limit = cron["spec", field]?.int else { continue }
-            let ended = jobs.filter { $0.finishedCondition?["type"]?.string == type }.sorted {
-                (Self.start(of: $0), $0.name) < (Self.start(of: $1), $1.name)
+            let finishedJobs = jobs.filter { $0.finishedCondition?["type"]?.string == type }.sorted {
+                (Self.startTime(of: $0), $0.name) < (Self.startTime(of: $1), $1.name)
             }
-            let surplus = ended.prefix(max(0, ended.count - Int(clamping: max(0, limit))))
+            let surplus = finishedJobs.prefix(max(0, finishedJobs.count - Int(clamping: max(0, limit))))
             for job in surplus where !job.isBeingDeleted { delete(job) }
         }
     }
 
-    private static func start(of job: JSON) -> Int64 {
+    private static func startTime(of job: JSON) -> Int64 {
         Timestamp.milliseconds(job["status", "startTime"]?.string ?? "") ?? Int64.max
     }
 
@@ -115,7 +115,7 @@ package struct CronPlan: Sendable {
 
 // The schedule.
 extension CronPlan {
-    private mutating func schedule(_ zones: (String) -> ZoneRules?) {
+    private mutating func applySchedule(_ zones: (String) -> ZoneRules?) {
         let name = cron["spec", "timeZone"]?.string
         let text = cron["spec", "schedule"]?.string ?? ""
         guard let zone = name == nil ? .utc : zones(name ?? "") else {
@@ -124,45 +124,48 @@ extension CronPlan {
         }
         if cron["spec", "suspend"] == true { return }
         if text.contains("TZ") {
-            let place = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
+            let documentationURL = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
             warn(
                 "UnsupportedSchedule",
-                "CRON_TZ or TZ used in schedule \(Go.quote(text)) is not officially supported, see \(place) for more "
-                    + "details"
+                "CRON_TZ or TZ used in schedule \(Go.quote(text)) is not officially supported, "
+                    + "see \(documentationURL) for more details"
             )
         }
         do throws(CronError) {
-            follow(try CronSchedule(text, in: zone, zones: zones), zone, text)
+            runSchedule(try CronSchedule(text, in: zone, zones: zones), zone, text)
         } catch {
             warn("UnparseableSchedule", "unparseable schedule: \(Go.quote(text)) : \(error.message)")
         }
     }
 
-    private mutating func follow(_ schedule: CronSchedule, _ zone: ZoneRules, _ text: String) {
-        let second = now / 1000
-        let begin = (Timestamp.milliseconds(lastScheduled?.string ?? "") ?? cron.createdAt) / 1000
+    /// Starts a Job for the latest time that is due, and requeues the CronJob for the next one. Times here are in
+    /// seconds.
+    private mutating func runSchedule(_ schedule: CronSchedule, _ zone: ZoneRules, _ text: String) {
+        let nowSeconds = now / 1000
+        let lastStart = (Timestamp.milliseconds(lastScheduled?.string ?? "") ?? cron.createdAt) / 1000
         // Scheduled times before the starting deadline are skipped.
-        let earliest = max(begin, cron["spec", "startingDeadlineSeconds"]?.int.map { second &- $0 - 1 } ?? begin)
+        let earliest = max(lastStart, cron["spec", "startingDeadlineSeconds"]?.int.map { nowSeconds &- $0 - 1 } ?? lastStart)
         guard let first = schedule.next(after: earliest) else {
-            let why = "time difference between two schedules is less than 1 second"
-            return warn("InvalidSchedule", "invalid schedule: \(text) : \(why)")
+            let problem = "time difference between two schedules is less than 1 second"
+            return warn("InvalidSchedule", "invalid schedule: \(text) : \(problem)")
         }
-        if let due = schedule.last(after: earliest, upTo: second) {
-            if let next = schedule.next(after: first), (second - first) / (next - first) + 1 > Self.missedMax {
+        if let due = schedule.last(after: earliest, upTo: nowSeconds) {
+            if let next = schedule.next(after: first), (nowSeconds - first) / (next - first) + 1 > Self.missedMax {
                 let advice = "Set or decrease .spec.startingDeadlineSeconds or check clock skew"
                 warn("TooManyMissedTimes", "too many missed start times. \(advice)")
             }
-            start(due, zone)
-        } else if let missed = schedule.last(after: begin, upTo: second) {
+            startJob(due, zone)
+        } else if let missed = schedule.last(after: lastStart, upTo: nowSeconds) {
             warn("MissSchedule", "Missed scheduled time to start a job: \(Timestamp.text(Double(missed)))")
         }
-        let recent = schedule.last(after: begin, upTo: second) ?? begin
+        let recent = schedule.last(after: lastStart, upTo: nowSeconds) ?? lastStart
         if let next = schedule.next(after: recent) {
-            changes.insert(.again(milliseconds: max(1, next * 1000 + Self.delayMilliseconds - now)), at: 0)
+            changes.insert(.requeue(milliseconds: max(1, next * 1000 + Self.delayMilliseconds - now)), at: 0)
         }
     }
 
-    private mutating func start(_ due: Int64, _ zone: ZoneRules) {
+    private mutating func startJob(_ due: Int64, _ zone: ZoneRules) {
+        // As in Kubernetes, the suffix is the scheduled time in minutes since 1970.
         let name = "\(cron.name)-\(due / 60)"
         guard !jobs.contains(where: { $0.name == name }) else {
             lastScheduled = .string(Timestamp.text(Double(due)))
@@ -179,13 +182,13 @@ extension CronPlan {
             active = []
         default: break
         }
-        changes.append(.create(.jobs, job(name, due, zone)))
+        changes.append(.create(.jobs, makeJob(name, due, zone)))
         lastScheduled = .string(Timestamp.text(Double(due)))
         events.append(.event(cron, "SuccessfulCreate", "Created job \(name)"))
         events.append(.measure(.jobCreationSkewSeconds, [], max(0, Double(now) / 1000 - Double(due))))
     }
 
-    private func job(_ name: String, _ due: Int64, _ zone: ZoneRules) -> JSON {
+    private func makeJob(_ name: String, _ due: Int64, _ zone: ZoneRules) -> JSON {
         let template = cron["spec", "jobTemplate"] ?? [:]
         var metadata: JSON = [
             "name": .string(name), "namespace": .string(cron.namespace),
@@ -193,7 +196,7 @@ extension CronPlan {
         ]
         metadata["labels"] = template["metadata", "labels"]
         metadata["annotations"] = template["metadata", "annotations"] ?? [:]
-        metadata["annotations", Self.scheduledName] = .string(Timestamp.text(due, in: zone))
+        metadata["annotations", Self.scheduledTimeAnnotation] = .string(Timestamp.text(due, in: zone))
         return ["apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"] ?? [:]]
     }
 }
@@ -203,9 +206,10 @@ extension Timestamp {
     static func text(_ seconds: Int64, in zone: ZoneRules) -> String {
         let offset = zone.offset(at: seconds)
         guard offset != 0 else { return text(Double(seconds)) }
-        func two(_ value: Int64) -> String { value < 10 ? "0\(value)" : "\(value)" }
+        func twoDigits(_ value: Int64) -> String { value < 10 ? "0\(value)" : "\(value)" }
         let minutes = abs(offset) / 60
         let sign = offset < 0 ? "-" : "+"
-        return "\(text(Double(seconds + offset)).dropLast())\(sign)\(two(minutes / 60)):\(two(minutes % 60))"
+        let localTime = text(Double(seconds + offset)).dropLast()  // without the final `Z`
+        return "\(localTime)\(sign)\(twoDigits(minutes / 60)):\(twoDigits(minutes % 60))"
     }
 }

@@ -17,17 +17,17 @@ struct JobIndexes: Sendable {
 }
 
 extension JobPlan {
-    mutating func decide() {
-        if let met = status.condition("SuccessCriteriaMet"), met["status"] == "True" {
-            outcome = Self.outcome(met, isSuccess: true)
-        } else if let target = status.condition("FailureTarget"), target["status"] == "True" {
-            outcome = Self.outcome(target, isSuccess: false)
-        } else if let message = failingPod() {
+    mutating func decideOutcome() {
+        if let successCondition = status.condition("SuccessCriteriaMet"), successCondition["status"] == "True" {
+            outcome = Self.outcome(successCondition, isSuccess: true)
+        } else if let failureCondition = status.condition("FailureTarget"), failureCondition["status"] == "True" {
+            outcome = Self.outcome(failureCondition, isSuccess: false)
+        } else if let message = failJobMessage() {
             fail("PodFailurePolicy", message)
         } else {
-            judgeLimits()
+            checkBackoffAndDeadline()
         }
-        if isIndexed { judgeIndexes() }
+        if isIndexed { evaluateIndexes() }
     }
 
     private static func outcome(_ condition: JSON, isSuccess: Bool) -> JobOutcome {
@@ -40,7 +40,7 @@ extension JobPlan {
         outcome = JobOutcome(isSuccess: false, reason: reason, message: message)
     }
 
-    private func failingPod() -> String? {
+    private func failJobMessage() -> String? {
         guard job["spec", "podFailurePolicy"]?.object != nil else { return nil }
         for pod in pods where isFailed(pod) {
             if let message = rules.verdict(pod).message { return message }
@@ -48,16 +48,16 @@ extension JobPlan {
         return nil
     }
 
-    private mutating func judgeLimits() {
+    private mutating func checkBackoffAndDeadline() {
         if failed > job.number("spec", "backoffLimit", or: 6) || restartsTooOften {
             return fail("BackoffLimitExceeded", "Job has reached the specified backoff limit")
         }
         guard let seconds = job["spec", "activeDeadlineSeconds"]?.int, !isSuspended,
             let start = Timestamp.milliseconds(status.startTime?.string ?? "")
         else { return }
-        let left = start &+ seconds &* 1000 &- now
-        if left <= 0 { return fail("DeadlineExceeded", "Job was active longer than specified deadline") }
-        waits.append(.again(milliseconds: left))
+        let remainingMilliseconds = start &+ seconds &* 1000 &- now
+        if remainingMilliseconds <= 0 { return fail("DeadlineExceeded", "Job was active longer than specified deadline") }
+        requeues.append(.requeue(milliseconds: remainingMilliseconds))
     }
 
     /// Whether container restarts have reached the `backoffLimit`. They count only with `restartPolicy: OnFailure`.
@@ -69,21 +69,21 @@ extension JobPlan {
         return restarts > 0 && restarts >= limit
     }
 
-    private mutating func judgeIndexes() {
+    private mutating func evaluateIndexes() {
         let count = completions ?? 0
-        let tracked = pods.filter { $0.isTracked && hasPlace($0) }
+        let tracked = pods.filter { $0.isTracked && hasValidIndex($0) }
         indexes.counted = IndexIntervals(status.completedIndexes, below: count)
         indexes.succeeded = indexes.counted.union(
             IndexIntervals(tracked.filter { $0.phase == "Succeeded" }.compactMap { $0.job?.index }))
         succeeded = indexes.succeeded.count
-        if let limit = limitPerIndex {
+        if let limit = backoffLimitPerIndex {
             let failed = IndexIntervals(status.failedIndexes ?? "", below: count).union(
                 IndexIntervals(tracked.filter { hasFailedIndex($0, limit) }.compactMap { $0.job?.index }))
             indexes.failed = failed
-            if outcome == nil { judgeFailedIndexes(failed, count) }
+            if outcome == nil { checkFailedIndexes(failed, count) }
             indexes.retried = retriedPods(tracked)
         }
-        if outcome == nil { judgeSuccessPolicy(count) }
+        if outcome == nil { checkSuccessPolicy(count) }
     }
 
     private func hasFailedIndex(_ pod: PodView, _ limit: Int64) -> Bool {
@@ -92,8 +92,8 @@ extension JobPlan {
         return verdict.action == "FailIndex" || (verdict.counts && (pod.job?.failures ?? 0) >= limit)
     }
 
-    private mutating func judgeFailedIndexes(_ failed: IndexIntervals, _ count: Int64) {
-        if let most = job["spec", "maxFailedIndexes"]?.int, failed.count > most {
+    private mutating func checkFailedIndexes(_ failed: IndexIntervals, _ count: Int64) {
+        if let maxFailedIndexes = job["spec", "maxFailedIndexes"]?.int, failed.count > maxFailedIndexes {
             fail("MaxFailedIndexesExceeded", "Job has exceeded the specified maximal number of failed indexes")
         } else if !failed.isEmpty && failed.count + indexes.succeeded.count >= count {
             fail("FailedIndexes", "Job has failed indexes")
@@ -104,26 +104,26 @@ extension JobPlan {
         let running = Set(active.compactMap { $0.job?.index })
         var last: [Int64: PodView] = [:]
         for pod in tracked where isFailed(pod) {
-            guard let facts = pod.job, let index = facts.index, !running.contains(index),
+            guard let jobPod = pod.job, let index = jobPod.index, !running.contains(index),
                 !indexes.succeeded.contains(index), indexes.failed?.contains(index) != true
             else { continue }
-            let known = last[index]?.job
-            if known.map({ ($0.attempts, $0.finishedAt) <= (facts.attempts, facts.finishedAt) }) ?? true {
+            let previous = last[index]?.job
+            if previous.map({ ($0.attempts, $0.finishedAt) <= (jobPod.attempts, jobPod.finishedAt) }) ?? true {
                 last[index] = pod
             }
         }
         return last
     }
 
-    private mutating func judgeSuccessPolicy(_ count: Int64) {
+    private mutating func checkSuccessPolicy(_ count: Int64) {
         guard !indexes.succeeded.isEmpty else { return }
         for (i, rule) in (job["spec", "successPolicy", "rules"]?.elements ?? []).enumerated() {
-            let least = rule["succeededCount"]?.int
-            var isMet = least.map { indexes.succeeded.count >= $0 } ?? false
+            let requiredCount = rule["succeededCount"]?.int
+            var isMet = requiredCount.map { indexes.succeeded.count >= $0 } ?? false
             if let text = rule["succeededIndexes"]?.string {
                 let wanted = IndexIntervals(text, below: count)
                 let common = wanted.common(with: indexes.succeeded)
-                isMet = !wanted.isEmpty && (common == wanted.count || least.map { common >= $0 } ?? false)
+                isMet = !wanted.isEmpty && (common == wanted.count || (requiredCount.map { common >= $0 } ?? false))
             }
             guard isMet else { continue }
             outcome = JobOutcome(

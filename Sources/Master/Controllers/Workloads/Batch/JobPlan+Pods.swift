@@ -10,28 +10,29 @@ extension JobPlan {
 
     mutating func managePods() {
         let count = Int64(active.count)
-        if isSuspended { return remove(active) }
+        if isSuspended { return deleteSurplus(active) }
+        // Without `completions`, no further pod is started once one has succeeded.
         let wanted =
             completions.map { max(0, min($0 - succeeded, parallelism)) } ?? (succeeded > 0 ? count : parallelism)
         let surplus = surplus(atLeast: Int(clamping: max(0, count - wanted)))
-        if !surplus.isEmpty { return remove(Array(surplus.prefix(Self.podsMax))) }
+        if !surplus.isEmpty { return deleteSurplus(Array(surplus.prefix(Self.podsMax))) }
         let missing = wanted - count - (replacesOnlyFailed ? status.terminating : 0)
-        if missing > 0 && mayCreate { create(min(missing, Int64(Self.podsMax))) }
+        if missing > 0 && mayCreate { createPods(min(missing, Int64(Self.podsMax))) }
     }
 
     /// Deletes surplus pods. Their finalizers are removed first, so that they are not counted as failures.
-    private mutating func remove(_ surplus: [PodView]) {
+    private mutating func deleteSurplus(_ surplus: [PodView]) {
         guard !surplus.isEmpty else { return }
         let tracked = surplus.filter(\.isTracked)
-        if !tracked.isEmpty { podChanges.append(.many(tracked.map(Self.releasing))) }
-        podChanges.append(.many(surplus.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+        if !tracked.isEmpty { podChanges.append(.inParallel(tracked.map(Self.removeTrackingFinalizer))) }
+        podChanges.append(.inParallel(surplus.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
         status.active -= Int64(surplus.count)
         status.terminating += Int64(surplus.count)
         status.ready -= Int64(surplus.count(where: \.isReady))
     }
 
     /// Returns the patch that removes the Job's tracking finalizer from a pod.
-    static func releasing(_ pod: PodView) -> Change {
+    static func removeTrackingFinalizer(_ pod: PodView) -> Change {
         let patch: JSON = [
             "metadata": ["$deleteFromPrimitiveList/finalizers": [.string(finalizer)], "uid": .string(pod.uid)]
         ]
@@ -43,12 +44,12 @@ extension JobPlan {
     private func surplus(atLeast count: Int) -> [PodView] {
         let sorted = DeletionOrder.sorted(active, related: [], now: now)
         guard isIndexed else { return Array(sorted.prefix(count)) }
-        var surplus = sorted.filter { !hasPlace($0) }
+        var surplus = sorted.filter { !hasValidIndex($0) }
         var kept: [PodView] = []
-        var taken: Set<Int64> = []
+        var takenIndexes: Set<Int64> = []
         // Of several pods with the same index, the most advanced one stays.
-        for pod in sorted.reversed() where hasPlace(pod) {
-            if let index = pod.job?.index, taken.insert(index).inserted {
+        for pod in sorted.reversed() where hasValidIndex(pod) {
+            if let index = pod.job?.index, takenIndexes.insert(index).inserted {
                 kept.append(pod)
             } else {
                 surplus.append(pod)
@@ -57,26 +58,26 @@ extension JobPlan {
         return surplus + kept.reversed().prefix(max(0, count - surplus.count))
     }
 
-    private mutating func create(_ count: Int64) {
-        if limitPerIndex == nil {
+    private mutating func createPods(_ count: Int64) {
+        if backoffLimitPerIndex == nil {
             let (failures, last) = failuresSinceSuccess()
-            let rest = rest(after: failures, last)
-            if rest > 0 { return waits.append(.again(milliseconds: rest)) }
+            let remainingBackoff = remainingBackoff(after: failures, last)
+            if remainingBackoff > 0 { return requeues.append(.requeue(milliseconds: remainingBackoff)) }
         }
         let template = template()
-        var made: [JSON] = []
+        var newPods: [JSON] = []
         if isIndexed {
-            made = indexesToTry(Int(count)).map { pod(from: template, index: $0) }
+            newPods = indexesToTry(Int(count)).map { pod(from: template, index: $0) }
         } else {
-            made = Array(repeating: template, count: Int(count))
+            newPods = Array(repeating: template, count: Int(count))
         }
-        guard !made.isEmpty else { return }
-        podChanges.append(.many(made.map { .create(.pods, $0) }))
-        status.active += Int64(made.count)
+        guard !newPods.isEmpty else { return }
+        podChanges.append(.inParallel(newPods.map { .create(.pods, $0) }))
+        status.active += Int64(newPods.count)
         let isRecreated = failed > 0 || status.terminating > 0
         let reason =
             !isRecreated ? "new" : replacesOnlyFailed ? "recreate_failed" : "recreate_terminating_or_failed"
-        events.append(.measure(.jobPodsCreated, [reason, "succeeded"], Double(made.count)))
+        events.append(.measure(.jobPodsCreated, [reason, "succeeded"], Double(newPods.count)))
     }
 
     /// When the pod ended. A time more than a minute ahead comes from a wrong clock on its node, and would lengthen the
@@ -95,27 +96,28 @@ extension JobPlan {
 
     /// Returns the remaining back-off in milliseconds. The back-off starts at the time `last` and doubles with each
     /// failure.
-    private func rest(after failures: Int64, _ last: Int64) -> Int64 {
+    private func remainingBackoff(after failures: Int64, _ last: Int64) -> Int64 {
         guard failures > 0 else { return 0 }
         let pause = Self.backoffMillisecondsMin << min(failures - 1, 10)
         return max(0, last &+ min(pause, Self.backoffMillisecondsMax) &- now)
     }
 
+    /// Returns up to `count` indexes that need a pod now. An index in back-off requeues the Job instead.
     private mutating func indexesToTry(_ count: Int) -> [Int64] {
-        var taken = indexes.succeeded.union(IndexIntervals(active.compactMap { $0.job?.index }))
+        var takenIndexes = indexes.succeeded.union(IndexIntervals(active.compactMap { $0.job?.index }))
         if replacesOnlyFailed {
-            let ending = pods.filter { $0.isBeingDeleted && !$0.isFinished }
-            taken = taken.union(IndexIntervals(ending.compactMap { $0.job?.index }))
+            let terminating = pods.filter { $0.isBeingDeleted && !$0.isFinished }
+            takenIndexes = takenIndexes.union(IndexIntervals(terminating.compactMap { $0.job?.index }))
         }
-        if let failed = indexes.failed { taken = taken.union(failed) }
-        let next = taken.missing(below: completions ?? 0, limit: count)
-        guard limitPerIndex != nil else { return next }
-        let rests = next.map { index -> Int64 in
-            guard let pod = indexes.retried[index], let facts = pod.job, let end = endTime(of: pod) else { return 0 }
-            return rest(after: facts.attempts + 1, end)
+        if let failed = indexes.failed { takenIndexes = takenIndexes.union(failed) }
+        let next = takenIndexes.missing(below: completions ?? 0, limit: count)
+        guard backoffLimitPerIndex != nil else { return next }
+        let backoffs = next.map { index -> Int64 in
+            guard let pod = indexes.retried[index], let jobPod = pod.job, let end = endTime(of: pod) else { return 0 }
+            return remainingBackoff(after: jobPod.attempts + 1, end)
         }
-        let ready = zip(next, rests).filter { $0.1 == 0 }.map(\.0)
-        if let soonest = rests.filter({ $0 > 0 }).min() { waits.append(.again(milliseconds: soonest)) }
+        let ready = zip(next, backoffs).filter { _, backoff in backoff == 0 }.map { index, _ in index }
+        if let soonest = backoffs.filter({ $0 > 0 }).min() { requeues.append(.requeue(milliseconds: soonest)) }
         return ready
     }
 
@@ -124,7 +126,7 @@ extension JobPlan {
         let finalizers = pod.finalizers.filter { $0 != Self.finalizer } + [Self.finalizer]
         pod["metadata", "finalizers"] = .array(finalizers.map { .string($0) })
         guard isIndexed else { return pod }
-        let path = "metadata.labels['\(JobPodView.indexName)']"
+        let path = "metadata.labels['\(JobPodView.indexKey)']"
         let variable: JSON = [
             "name": "JOB_COMPLETION_INDEX", "valueFrom": ["fieldRef": ["fieldPath": .string(path)]]
         ]
@@ -132,10 +134,10 @@ extension JobPlan {
             guard let containers = pod["spec", list]?.array else { continue }
             pod["spec", list] = .array(
                 containers.map { container in
-                    let known = container["env"]?.elements ?? []
-                    guard !known.contains(where: { $0["name"] == variable["name"] }) else { return container }
+                    let environment = container["env"]?.elements ?? []
+                    guard !environment.contains(where: { $0["name"] == variable["name"] }) else { return container }
                     var container = container
-                    container["env"] = .array(known + [variable])
+                    container["env"] = .array(environment + [variable])
                     return container
                 })
         }
@@ -144,20 +146,20 @@ extension JobPlan {
 
     private func pod(from template: JSON, index: Int64) -> JSON {
         var pod = template
-        let end = "-\(index)-"
-        let name = job.name.prefix(Self.generatedNameMax - end.count)
-        pod["metadata", "generateName"] = .string("\(name)\(end)")
-        pod["metadata", "labels", JobPodView.indexName] = .string(String(index))
-        pod["metadata", "annotations", JobPodView.indexName] = .string(String(index))
+        let suffix = "-\(index)-"
+        let name = job.name.prefix(Self.generatedNameMax - suffix.count)
+        pod["metadata", "generateName"] = .string("\(name)\(suffix)")
+        pod["metadata", "labels", JobPodView.indexKey] = .string(String(index))
+        pod["metadata", "annotations", JobPodView.indexKey] = .string(String(index))
         pod["spec", "hostname"] = .string("\(job.name)-\(index)")
-        guard limitPerIndex != nil else { return pod }
+        guard backoffLimitPerIndex != nil else { return pod }
         var (failures, ignored): (Int64, Int64) = (0, 0)
-        if let last = indexes.retried[index], let facts = last.job {
+        if let last = indexes.retried[index], let jobPod = last.job {
             let counts = rules.verdict(last).counts
-            (failures, ignored) = (facts.failures + (counts ? 1 : 0), facts.ignoredFailures + (counts ? 0 : 1))
+            (failures, ignored) = (jobPod.failures + (counts ? 1 : 0), jobPod.ignoredFailures + (counts ? 0 : 1))
         }
-        pod["metadata", "annotations", JobPodView.failuresName] = .string(String(failures))
-        if ignored > 0 { pod["metadata", "annotations", JobPodView.ignoredFailuresName] = .string(String(ignored)) }
+        pod["metadata", "annotations", JobPodView.failureCountAnnotation] = .string(String(failures))
+        if ignored > 0 { pod["metadata", "annotations", JobPodView.ignoredFailureCountAnnotation] = .string(String(ignored)) }
         return pod
     }
 }

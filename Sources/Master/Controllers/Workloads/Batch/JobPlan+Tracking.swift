@@ -11,80 +11,81 @@ extension JobPlan {
         var changes: [Change] = []
     }
 
-    mutating func track() -> Tracking {
+    mutating func trackFinishedPods() -> Tracking {
         var tracked = Set(pods.filter(\.isTracked).map(\.uid))
         let before = (status.succeeded, status.failed)
         status.count(unless: tracked, isIndexed: isIndexed)
-        let ended = nameEnded()
-        if isIndexed { setIndexes(ended.indexes) }
+        let finished = listFinishedPods()
+        if isIndexed { setIndexes(finished.indexes) }
         announceOutcome()
         var tracking = Tracking()
-        tracking.confirmations = ended.named.isEmpty ? [] : [.many(ended.named.map(Self.confirmation))]
-        if status.isChanged { tracking.changes.append(.updateStatus(.jobs, withStatus())) }
-        if !ended.released.isEmpty { tracking.changes.append(.many(ended.released.map(Self.releasing))) }
-        let named = status.tree
-        tracked.subtract(ended.released.map(\.uid))
+        tracking.confirmations = finished.newlyListed.isEmpty ? [] : [.inParallel(finished.newlyListed.map(Self.requireFinalizer))]
+        if status.isChanged { tracking.changes.append(.updateStatus(.jobs, jobWithStatus())) }
+        if !finished.released.isEmpty { tracking.changes.append(.inParallel(finished.released.map(Self.removeTrackingFinalizer))) }
+        let statusAfterListing = status.json
+        tracked.subtract(finished.released.map(\.uid))
         status.count(unless: tracked, isIndexed: isIndexed)
-        if !ended.isCut { finish() }
-        if status.tree != named { tracking.changes.append(.updateStatus(.jobs, withStatus())) }
+        if !finished.isTruncated { finish() }
+        if status.json != statusAfterListing { tracking.changes.append(.updateStatus(.jobs, jobWithStatus())) }
         measure(since: before)
         return tracking
     }
 
-    private func withStatus() -> JSON {
+    private func jobWithStatus() -> JSON {
         var object = job
-        object["status"] = status.tree
+        object["status"] = status.json
         return object
     }
 
-    private static func confirmation(_ pod: PodView) -> Change {
-        .require(.holding(.pods, Target(pod), finalizer: finalizer))
+    private static func requireFinalizer(_ pod: PodView) -> Change {
+        .require(.hasFinalizer(.pods, Target(pod), finalizer: finalizer))
     }
 
-    private struct Ended {
+    private struct FinishedPods {
         /// Pods that lose their finalizers.
         var released: [PodView] = []
         /// The pods that this round adds to `uncountedTerminatedPods`.
-        var named: [PodView] = []
+        var newlyListed: [PodView] = []
         var indexes: [Int64] = []
         /// Whether more pods have finished than the status may list at once.
-        var isCut = false
+        var isTruncated = false
     }
 
     /// Adds the finished pods to `uncountedTerminatedPods`, and collects the pods whose finalizers can be removed.
-    private mutating func nameEnded() -> Ended {
-        var ended = Ended()
-        var known = (Set(status.uncountedSucceeded), Set(status.uncountedFailed))
+    private mutating func listFinishedPods() -> FinishedPods {
+        var finished = FinishedPods()
+        var uncountedUIDs = (succeeded: Set(status.uncountedSucceeded), failed: Set(status.uncountedFailed))
         let hasFailed = outcome.map { !$0.isSuccess } ?? false
         let sorted = isIndexed ? pods.sorted { ($0.job?.index ?? -1) < ($1.job?.index ?? -1) } : pods
         for pod in sorted where pod.isTracked && mayRelease(pod) {
-            ended.released.append(pod)
-            if pod.phase == "Succeeded" && !known.1.contains(pod.uid) {
+            finished.released.append(pod)
+            if pod.phase == "Succeeded" && !uncountedUIDs.failed.contains(pod.uid) {
                 if isIndexed {
-                    if hasPlace(pod), let index = pod.job?.index, !indexes.counted.contains(index) {
-                        ended.indexes.append(index)
+                    if hasValidIndex(pod), let index = pod.job?.index, !indexes.counted.contains(index) {
+                        finished.indexes.append(index)
                     }
-                } else if known.0.insert(pod.uid).inserted {
+                } else if uncountedUIDs.succeeded.insert(pod.uid).inserted {
                     status.uncountedSucceeded.append(pod.uid)
-                    ended.named.append(pod)
+                    finished.newlyListed.append(pod)
                 }
-            } else if isFailed(pod) || hasFailed, !known.1.contains(pod.uid), hasPlace(pod) {
+            } else if isFailed(pod) || hasFailed, !uncountedUIDs.failed.contains(pod.uid), hasValidIndex(pod) {
                 let verdict = rules.verdict(pod)
                 if let action = verdict.action { events.append(.measure(.podFailuresHandled, [action], 1)) }
                 if verdict.counts {
-                    known.1.insert(pod.uid)
+                    uncountedUIDs.failed.insert(pod.uid)
                     status.uncountedFailed.append(pod.uid)
-                    ended.named.append(pod)
+                    finished.newlyListed.append(pod)
                 }
             }
-            if ended.indexes.count + status.uncounted >= Self.uncountedMax {
-                ended.isCut = true
+            if finished.indexes.count + status.uncounted >= Self.uncountedMax {
+                finished.isTruncated = true
                 break
             }
         }
-        return ended
+        return finished
     }
 
+    /// Whether the pod may lose its finalizer. The last failed pod of a retried index keeps it until it is replaced.
     private func mayRelease(_ pod: PodView) -> Bool {
         if job.isBeingDeleted || outcome != nil || pod.phase == "Succeeded" { return true }
         guard isFailed(pod) else { return false }
@@ -134,9 +135,9 @@ extension JobPlan {
             events.append(.measure(.jobPodsFinished, [mode, result], Double(count)))
         }
         guard isIndexed else { return }
-        let limit = limitPerIndex == nil ? "global" : "perIndex"
+        let limit = backoffLimitPerIndex == nil ? "global" : "perIndex"
         let old = IndexIntervals(job["status", "failedIndexes"]?.string ?? "", below: completions ?? 0).count
-        let indexCounts = [("succeeded", counts[0].1), ("failed", (indexes.failed?.count ?? 0) - old)]
+        let indexCounts = [("succeeded", status.succeeded - before.succeeded), ("failed", (indexes.failed?.count ?? 0) - old)]
         for (result, count) in indexCounts where count > 0 {
             events.append(.measure(.jobIndexesFinished, [result, limit], Double(count)))
         }

@@ -36,17 +36,17 @@ package struct JobPlan: Sendable {
     var succeeded: Int64 = 0
     var failed: Int64 = 0
     var podChanges: [Change] = []
-    var waits: [Change] = []
+    var requeues: [Change] = []
     var events: [Change] = []
 
     /// `pods` are the Job's own pods and the orphans that it might adopt.
     package static func changes(_ job: JSON, pods: [PodView], now: Int64, mayCreate: Bool = true) -> [Change] {
         guard !job.isFinishedJob, !job.isManagedElsewhere else { return [] }
-        let claim = JobClaim(job)
-        let claims = claim.changes(pods)
+        let ownership = JobPodOwnership(job)
+        let ownershipChanges = ownership.changes(pods)
         // Adopt and release pods first. The next round then sees the adopted pods with their finalizers.
-        guard claims.isEmpty else { return claims }
-        var plan = JobPlan(job, pods.filter(claim.keeps), now, mayCreate)
+        guard ownershipChanges.isEmpty else { return ownershipChanges }
+        var plan = JobPlan(job, pods.filter(ownership.ownsOrAdopts), now, mayCreate)
         return plan.run()
     }
 
@@ -74,7 +74,7 @@ package struct JobPlan: Sendable {
     var parallelism: Int64 { job.number("spec", "parallelism", or: 1) }
     var isIndexed: Bool { job["spec", "completionMode"] == "Indexed" }
     var isSuspended: Bool { job["spec", "suspend"]?.bool ?? false }
-    var limitPerIndex: Int64? { job["spec", "backoffLimitPerIndex"]?.int }
+    var backoffLimitPerIndex: Int64? { job["spec", "backoffLimitPerIndex"]?.int }
     /// Whether a terminating pod is counted as failed and replaced only after it has reached the phase Failed.
     var replacesOnlyFailed: Bool {
         job["spec", "podReplacementPolicy"] == "Failed" || job["spec", "podFailurePolicy"]?.object != nil
@@ -85,47 +85,48 @@ package struct JobPlan: Sendable {
     }
 
     /// Whether the pod has a valid completion index. Always true if the Job is not indexed.
-    func hasPlace(_ pod: PodView) -> Bool {
-        !isIndexed || (pod.job?.index.map { $0 < completions ?? 0 } ?? false)
+    func hasValidIndex(_ pod: PodView) -> Bool {
+        !isIndexed || (pod.job?.index.map { $0 < (completions ?? 0) } ?? false)
     }
 
     private mutating func run() -> [Change] {
         if status.startTime == nil && !isSuspended { status.startTime = .string(Timestamp.seconds(now)) }
-        countEnded()
-        decide()
+        countFinishedPods()
+        decideOutcome()
         status.terminating = Int64(pods.count { $0.isBeingDeleted && !$0.isFinished })
         status.active = Int64(active.count)
         status.ready = Int64(active.count(where: \.isReady))
-        if outcome == nil { manage() } else { end() }
-        let tracking = track()
-        return waits + tracking.confirmations + podChanges + tracking.changes + events
+        if outcome == nil { manageUnfinishedJob() } else { deleteActivePods() }
+        let tracking = trackFinishedPods()
+        return requeues + tracking.confirmations + podChanges + tracking.changes + events
     }
 
-    private mutating func countEnded() {
-        let uncounted = (Set(status.uncountedSucceeded), Set(status.uncountedFailed))
-        let tracked = pods.filter { $0.isTracked && hasPlace($0) }
-        let new = tracked.count { $0.phase == "Succeeded" && !uncounted.0.contains($0.uid) }
+    private mutating func countFinishedPods() {
+        let uncounted = (succeeded: Set(status.uncountedSucceeded), failed: Set(status.uncountedFailed))
+        let tracked = pods.filter { $0.isTracked && hasValidIndex($0) }
+        let newSucceeded = tracked.count { $0.phase == "Succeeded" && !uncounted.succeeded.contains($0.uid) }
         let newFailed = tracked.count {
-            isFailed($0) && !uncounted.1.contains($0.uid) && rules.verdict($0).counts
+            isFailed($0) && !uncounted.failed.contains($0.uid) && rules.verdict($0).counts
         }
-        succeeded = status.succeeded + Int64(new + uncounted.0.count)
-        failed = status.failed + Int64(newFailed + uncounted.1.count)
+        succeeded = status.succeeded + Int64(newSucceeded + uncounted.succeeded.count)
+        failed = status.failed + Int64(newFailed + uncounted.failed.count)
     }
 
     /// Deletes the active pods of a Job that has succeeded or failed. The pods keep their finalizers until they are
     /// counted.
-    private mutating func end() {
-        podChanges.append(.many(active.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+    private mutating func deleteActivePods() {
+        podChanges.append(.inParallel(active.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
         if active.isEmpty { podChanges = [] }
         status.terminating += status.active
         status.active = 0
         status.ready = 0
     }
 
-    private mutating func manage() {
+    private mutating func manageUnfinishedJob() {
         let isManaged = !job.isBeingDeleted
         if isManaged { managePods() }
-        if completions.map({ succeeded >= $0 }) ?? (succeeded > 0), status.active == 0 {
+        let hasEnoughSuccesses = completions.map { succeeded >= $0 } ?? (succeeded > 0)
+        if hasEnoughSuccesses, status.active == 0 {
             outcome = JobOutcome(
                 isSuccess: true, reason: "CompletionsReached", message: "Reached expected number of succeeded pods")
         } else if isManaged {
@@ -136,8 +137,8 @@ package struct JobPlan: Sendable {
     /// Updates the Suspended condition. Resuming resets `startTime`, so that the time in suspension does not count
     /// towards the deadline.
     private mutating func updateSuspension() {
-        let isNoted = status.isTrue("Suspended")
-        guard isSuspended != isNoted else { return }
+        let isMarkedSuspended = status.isTrue("Suspended")
+        guard isSuspended != isMarkedSuspended else { return }
         let (state, reason, message) =
             isSuspended ? ("True", "JobSuspended", "Job suspended") : ("False", "JobResumed", "Job resumed")
         setCondition("Suspended", state, reason, message)
@@ -148,8 +149,8 @@ package struct JobPlan: Sendable {
     mutating func setCondition(_ type: String, _ state: String, _ reason: String, _ message: String) {
         var condition = Conditions.make(type, state, reason, message, now: now)
         condition["lastProbeTime"] = condition["lastTransitionTime"]
-        let place = status.conditions.firstIndex { $0["type"]?.string == type } ?? status.conditions.count
-        status.conditions.replaceSubrange(place..<min(place + 1, status.conditions.count), with: [condition])
+        let position = status.conditions.firstIndex { $0["type"]?.string == type } ?? status.conditions.count
+        status.conditions.replaceSubrange(position..<min(position + 1, status.conditions.count), with: [condition])
     }
 }
 
@@ -159,19 +160,19 @@ extension PodView {
 }
 
 /// The ownership of a job's pods: adoption adds the job's finalizer, and release removes it.
-private struct JobClaim {
+private struct JobPodOwnership {
     let job: JSON
-    let claim: Claim
+    let ownership: ControllerRefManager
 
     init(_ job: JSON) {
         self.job = job
-        claim = Claim(job, .jobs, JobPlan.kind, MatchSelector(job["spec", "selector"]))
+        ownership = ControllerRefManager(job, .jobs, JobPlan.kind, MatchSelector(job["spec", "selector"]))
     }
 
-    func keeps(_ pod: PodView) -> Bool { claim.keeps(pod) }
+    func ownsOrAdopts(_ pod: PodView) -> Bool { ownership.ownsOrAdopts(pod) }
 
     func changes(_ pods: [PodView]) -> [Change] {
-        claim.changes(pods).map { change in
+        ownership.changes(pods).map { change in
             guard case .patch(.pods, let target, let subresource, let type, var patch) = change else { return change }
             let isRelease = patch["metadata", "ownerReferences"]?[0]?["$patch"] == "delete"
             let list = isRelease ? "$deleteFromPrimitiveList/finalizers" : "finalizers"

@@ -58,27 +58,27 @@ struct JobStatus: Sendable {
     }
 
     /// The status as JSON, with the same fields omitted as by Kubernetes' controller.
-    var tree: JSON {
-        var tree: JSON = [:]
-        if !conditions.isEmpty { tree["conditions"] = .array(conditions) }
-        tree["startTime"] = startTime
-        tree["completionTime"] = completionTime
+    var json: JSON {
+        var json: JSON = [:]
+        if !conditions.isEmpty { json["conditions"] = .array(conditions) }
+        json["startTime"] = startTime
+        json["completionTime"] = completionTime
         for (name, count) in [("active", active), ("succeeded", succeeded), ("failed", failed)] where count != 0 {
-            tree[name] = .int(count)
+            json[name] = .int(count)
         }
-        tree["terminating"] = .int(terminating)
-        if !completedIndexes.isEmpty { tree["completedIndexes"] = .string(completedIndexes) }
-        tree["failedIndexes"] = failedIndexes.map { .string($0) }
+        json["terminating"] = .int(terminating)
+        if !completedIndexes.isEmpty { json["completedIndexes"] = .string(completedIndexes) }
+        json["failedIndexes"] = failedIndexes.map { .string($0) }
         var lists: JSON = [:]
         if !uncountedSucceeded.isEmpty { lists["succeeded"] = .array(uncountedSucceeded.map { .string($0) }) }
         if !uncountedFailed.isEmpty { lists["failed"] = .array(uncountedFailed.map { .string($0) }) }
-        tree["uncountedTerminatedPods"] = .some(lists)
-        tree["ready"] = .int(ready)
-        return tree
+        json["uncountedTerminatedPods"] = .some(lists)
+        json["ready"] = .int(ready)
+        return json
     }
 
     /// Whether this status differs from the stored one.
-    var isChanged: Bool { tree.essential != original.essential }
+    var isChanged: Bool { json.withoutEmptyFields != original.withoutEmptyFields }
 }
 
 extension JSON {

@@ -18,20 +18,20 @@ struct PodFailureRules: Sendable {
     func verdict(_ pod: PodView) -> Verdict {
         for (i, rule) in rules.enumerated() {
             let action = rule["action"]?.string ?? ""
-            guard let found = match(rule, pod, action) else { continue }
-            return Verdict(action: action, message: action == "FailJob" ? "\(found) rule at index \(i)" : nil)
+            guard let description = match(rule, pod, action) else { continue }
+            return Verdict(action: action, message: action == "FailJob" ? "\(description) rule at index \(i)" : nil)
         }
         return Verdict()
     }
 
     /// Describes how the rule matches the pod, in Kubernetes' words. Returns nil if it does not match.
     private func match(_ rule: JSON, _ pod: PodView, _ action: String) -> String? {
-        guard let facts = pod.job else { return nil }
+        guard let jobPod = pod.job else { return nil }
         if let wanted = rule["onExitCodes"], !wanted.isNull {
             let codes = Set((wanted["values"]?.elements ?? []).compactMap(\.int))
             let name = wanted["containerName"]?.string
             let isIn = wanted["operator"] == "In"
-            let exit = facts.exits.first {
+            let exit = jobPod.exits.first {
                 (name == nil || $0.container == name) && codes.contains($0.code) == isIn
             }
             return exit.map {
@@ -41,7 +41,7 @@ struct PodFailureRules: Sendable {
         let patterns = (rule["onPodConditions"]?.elements ?? []).map {
             JobPodView.Condition(type: $0["type"]?.string ?? "", status: $0["status"]?.string ?? "True")
         }
-        return facts.conditions.first(where: patterns.contains).map {
+        return jobPod.conditions.first(where: patterns.contains).map {
             "Pod \(pod.key) has condition \($0.type) matching \(action)"
         }
     }

@@ -19,7 +19,7 @@ struct ControllerSizes: Sendable {
     func read(_ owners: [Owner]) async -> [Owner: Size] {
         var sizes: [Owner: Size] = [:]
         for owner in owners where sizes[owner] == nil {
-            let size = if let known = cached(owner) { Size.success(known) } else { await ask(owner) }
+            let size = if let cachedScale = cached(owner) { Size.success(cachedScale) } else { await readScale(owner) }
             sizes[owner] = size
             if case .failure = size { break }
         }
@@ -30,21 +30,21 @@ struct ControllerSizes: Sendable {
         var kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
         kind.version = ""
         guard Self.builtIn.contains(kind) else { return nil }
-        let shelf =
+        let cache =
             switch kind.kind {
             case "ReplicationController": caches.replicationControllers
             case "ReplicaSet": caches.replicaSets
             case "StatefulSet": caches.statefulSets
             default: caches.deployments
             }
-        guard let found = shelf.get("\(namespace)/\(owner.name)"), found.uid == owner.uid else { return nil }
-        if kind.kind == "ReplicaSet", let above = Owner(found.controllerReference), above.kind == "Deployment" {
-            return cached(above)
+        guard let object = cache.get("\(namespace)/\(owner.name)"), object.uid == owner.uid else { return nil }
+        if kind.kind == "ReplicaSet", let parent = Owner(object.controllerReference), parent.kind == "Deployment" {
+            return cached(parent)
         }
-        return ControllerScale(uid: found.uid, replicas: found.number("spec", "replicas", or: 1))
+        return ControllerScale(uid: object.uid, replicas: object.number("spec", "replicas", or: 1))
     }
 
-    private func ask(_ owner: Owner) async -> Size {
+    private func readScale(_ owner: Owner) async -> Size {
         let kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
         do throws(StatusError) {
             let target = try await scales.target(kind, namespace: namespace, name: owner.name)

@@ -12,35 +12,35 @@ struct DisruptionLoops: ControllerArea {
         let served = setup.options.served
         self.caches = caches
         budgets = Loop("disruption-controller", setup, seed: { caches.disruptionBudgets.keys }) { key, leader in
-            guard let budget = caches.disruptionBudgets.get(key) else { return Performed() }
+            guard let budget = caches.disruptionBudgets.get(key) else { return ReconcileResult() }
             let selector = MatchSelector(budget["spec", "selector"])
-            let pods = caches.pods.picked(by: selector, in: budget.namespace)
+            let pods = caches.pods.selected(by: selector, in: budget.namespace)
             let sizes = ControllerSizes(
                 namespace: budget.namespace, caches: caches, scales: ScaleReader(client: leader.client, served: served))
-            let found = DisruptionPlan.needsSizes(budget) ? await sizes.read(pods.compactMap(\.owner)) : [:]
-            var performed = await leader.perform(
-                DisruptionPlan.changes(budget, pods: pods, now: leader.now()) { found[$0] ?? .success(nil) })
+            let ownerSizes = DisruptionPlan.needsSizes(budget) ? await sizes.read(pods.compactMap(\.owner)) : [:]
+            var result = await leader.perform(
+                DisruptionPlan.changes(budget, pods: pods, now: leader.now()) { ownerSizes[$0] ?? .success(nil) })
             // Retry on a timer, because no cache event reports when an owner's replica count becomes available.
-            if found.values.contains(where: { $0.isUnknown }) {
-                performed.again = min(performed.again ?? .max, Self.retryMilliseconds)
+            if ownerSizes.values.contains(where: { $0.isUnknown }) {
+                result.requeueAfter = min(result.requeueAfter ?? .max, Self.retryMilliseconds)
             }
-            return performed
+            return result
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.disruptionBudgets.onChange { [budgets] key, _, new in if new != nil { budgets.enqueue(key) } }
         caches.pods.onChange { [caches, budgets] _, old, new in
-            if Self.areAlike(old, new) { return }
+            if Self.isIrrelevantUpdate(old, new) { return }
             for pod in [old, new].compactMap({ $0 }) {
-                for budget in caches.disruptionBudgets.picking(pod.labels, in: pod.namespace)
+                for budget in caches.disruptionBudgets.maybeSelecting(pod.labels, in: pod.namespace)
                 where MatchSelector(budget["spec", "selector"]).matches(pod.labels) { budgets.enqueue(budget.key) }
             }
         }
     }
 
     /// Whether a pod update changes none of the fields that affect a budget.
-    private static func areAlike(_ old: PodView?, _ new: PodView?) -> Bool {
+    private static func isIrrelevantUpdate(_ old: PodView?, _ new: PodView?) -> Bool {
         guard let old, let new else { return false }
         return old.uid == new.uid && old.labels == new.labels && old.isReady == new.isReady
             && old.isBeingDeleted == new.isBeingDeleted && old.owner == new.owner

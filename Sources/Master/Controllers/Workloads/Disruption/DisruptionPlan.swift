@@ -46,9 +46,9 @@ package struct DisruptionPlan: Sendable {
     private mutating func run(_ scale: Scale) -> [Change] {
         if pods.isEmpty { events.append(.event(budget, "NoPods", "No matching pods found")) }
         let needed: (expected: Int64, healthy: Int64)
-        switch demand(scale) {
-        case .success(let found): needed = found
-        case .failure(let failure): return failed(failure)
+        switch requiredCounts(scale) {
+        case .success(let counts): needed = counts
+        case .failure(let failure): return reportFailure(failure)
         }
         let (disrupted, wait) = disruptedPods()
         let healthy = Int64(pods.count { $0.isReady && !$0.isBeingDeleted && disrupted[$0.name] == nil })
@@ -61,11 +61,11 @@ package struct DisruptionPlan: Sendable {
         status["expectedPods"] = .int(needed.expected)
         let reason = allowed > 0 ? "SufficientPods" : "InsufficientPods"
         status["conditions"] = conditions(allowed > 0, reason, "", generation: budget.generation)
-        return (wait.map { [.again(milliseconds: $0)] } ?? []) + update(status) + events
+        return (wait.map { [.requeue(milliseconds: $0)] } ?? []) + statusUpdate(status) + events
     }
 
-    private func update(_ status: JSON) -> [Change] {
-        guard status.essential != (budget["status"] ?? .null).essential else { return [] }
+    private func statusUpdate(_ status: JSON) -> [Change] {
+        guard status.withoutEmptyFields != (budget["status"] ?? .null).withoutEmptyFields else { return [] }
         var object = budget
         object["status"] = status
         return [.updateStatus(.podDisruptionBudgets, object)]
@@ -88,55 +88,55 @@ package struct DisruptionPlan: Sendable {
     }
 
     /// The budget allows no eviction while the expected number of pods is unknown.
-    private mutating func failed(_ failure: Failure) -> [Change] {
+    private mutating func reportFailure(_ failure: Failure) -> [Change] {
         var status = budget["status"] ?? [:]
         status["disruptionsAllowed"] = 0
         let generation = status.number("observedGeneration")
         status["conditions"] = conditions(false, "SyncFailed", failure.message, generation: generation)
         let text = "Failed to calculate the number of expected pods: \(failure.message)"
         events.append(.event(budget, warning: true, "CalculateExpectedPodCountFailed", text))
-        return update(status) + events
+        return statusUpdate(status) + events
     }
 
     /// Whether the budget depends on the sizes of the pods' controllers.
     static func needsSizes(_ budget: JSON) -> Bool {
-        if let most = budget["spec", "maxUnavailable"], !most.isNull { return true }
+        if let maxUnavailable = budget["spec", "maxUnavailable"], !maxUnavailable.isNull { return true }
         return budget["spec", "minAvailable"]?.string != nil
     }
 
-    private mutating func demand(_ scale: Scale) -> Result<(expected: Int64, healthy: Int64), Failure> {
+    private mutating func requiredCounts(_ scale: Scale) -> Result<(expected: Int64, healthy: Int64), Failure> {
         let spec = budget["spec"]
-        if let most = spec?["maxUnavailable"], !most.isNull {
-            return expected(scale).map { ($0, max(0, $0 - Portion.resolve(most, of: $0, roundUp: true))) }
+        if let maxUnavailable = spec?["maxUnavailable"], !maxUnavailable.isNull {
+            return expectedPodCount(scale).map { ($0, max(0, $0 - IntOrPercent.resolve(maxUnavailable, of: $0, roundUp: true))) }
         }
-        guard let least = spec?["minAvailable"], !least.isNull else { return .success((0, 0)) }
-        if let number = least.int { return .success((Int64(pods.count), number)) }
-        return expected(scale).map { ($0, Portion.resolve(least, of: $0, roundUp: true)) }
+        guard let minAvailable = spec?["minAvailable"], !minAvailable.isNull else { return .success((0, 0)) }
+        if let number = minAvailable.int { return .success((Int64(pods.count), number)) }
+        return expectedPodCount(scale).map { ($0, IntOrPercent.resolve(minAvailable, of: $0, roundUp: true)) }
     }
 
     /// Returns the sum of the desired replicas of the pods' controllers.
-    private mutating func expected(_ scale: Scale) -> Result<Int64, Failure> {
+    private mutating func expectedPodCount(_ scale: Scale) -> Result<Int64, Failure> {
         var sizes: [String: Int64] = [:]
-        var known: Set<String> = []
+        var seenOwners: Set<String> = []
         var hasUnmanaged = false
         for pod in pods {
             guard let owner = pod.owner else {
                 hasUnmanaged = true
                 continue
             }
-            guard known.insert(owner.uid).inserted else { continue }
+            guard seenOwners.insert(owner.uid).inserted else { continue }
             switch scale(owner) {
-            case .success(let found?): sizes[found.uid] = found.replicas
+            case .success(let controller?): sizes[controller.uid] = controller.replicas
             case .success(nil):
                 return .failure(Failure(message: "found no controllers for pod \(Go.quote(pod.name))"))
             case .failure(let failure): return .failure(failure)
             }
         }
-        if hasUnmanaged { events.append(unmanaged) }
+        if hasUnmanaged { events.append(unmanagedPodsEvent) }
         return .success(sizes.values.reduce(0, +))
     }
 
-    private var unmanaged: Change {
+    private var unmanagedPodsEvent: Change {
         let text =
             "Pods selected by this PodDisruptionBudget (selector: \(budget["spec", "selector"]?.text ?? "")) were "
             + "found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may "
@@ -148,16 +148,16 @@ package struct DisruptionPlan: Sendable {
     /// Returns the entries of `disruptedPods` to keep: pods whose eviction was allowed recently and that are not
     /// terminating yet. `wait` is the time until the first entry expires.
     private mutating func disruptedPods() -> ([String: String], wait: Int64?) {
-        let given = budget["status", "disruptedPods"]?.stringMap ?? [:]
-        guard !given.isEmpty else { return ([:], nil) }
+        let recorded = budget["status", "disruptedPods"]?.stringMap ?? [:]
+        guard !recorded.isEmpty else { return ([:], nil) }
         var kept: [String: String] = [:]
         var wait: Int64?
         for pod in pods where !pod.isBeingDeleted {
-            guard let text = given[pod.name] else { continue }
-            let left = (Timestamp.milliseconds(text) ?? 0) &+ Self.evictionMilliseconds &- now
-            if left > 0 {
+            guard let text = recorded[pod.name] else { continue }
+            let remainingMilliseconds = (Timestamp.milliseconds(text) ?? 0) &+ Self.evictionMilliseconds &- now
+            if remainingMilliseconds > 0 {
                 kept[pod.name] = text
-                wait = min(wait ?? left, left)
+                wait = min(wait ?? remainingMilliseconds, remainingMilliseconds)
             } else {
                 let text = "Pod was expected by PDB \(budget.namespace)/\(budget.name) to be deleted but it wasn't"
                 events.append(.event(pod, warning: true, "NotDeleted", text))

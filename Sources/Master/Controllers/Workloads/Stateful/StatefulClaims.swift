@@ -10,14 +10,14 @@ struct StatefulClaims: Sendable {
 
     let set: JSON
     private let templates: [JSON]
-    private let find: @Sendable (String) -> JSON?
+    private let lookUpClaim: @Sendable (String) -> JSON?
     private let deletesWithSet: Bool
     private let deletesWhenScaled: Bool
 
-    /// `find` looks up a claim by name in the StatefulSet's namespace.
-    init(_ set: JSON, _ find: @escaping @Sendable (String) -> JSON?) {
+    /// `lookUpClaim` looks up a claim by name in the StatefulSet's namespace.
+    init(_ set: JSON, _ lookUpClaim: @escaping @Sendable (String) -> JSON?) {
         self.set = set
-        self.find = find
+        self.lookUpClaim = lookUpClaim
         templates = set["spec", "volumeClaimTemplates"]?.elements ?? []
         let policy = set["spec", "persistentVolumeClaimRetentionPolicy"]
         deletesWithSet = policy?["whenDeleted"] == "Delete"
@@ -42,18 +42,18 @@ struct StatefulClaims: Sendable {
         var missing: [JSON] = []
         for template in templates {
             let name = name(template, ordinal)
-            guard let found = find(name) else {
-                missing.append(make(template, name))
+            guard let existing = lookUpClaim(name) else {
+                missing.append(makeClaim(template, name))
                 continue
             }
             let pod = "\(set.name)-\(ordinal)"
-            let isStale = found.ownerReferences.contains { $0["kind"] == "Pod" && $0["name"]?.string == pod }
-            if found.isBeingDeleted || (deletesWhenScaled && isStale) { return nil }
+            let isStale = existing.ownerReferences.contains { $0["kind"] == "Pod" && $0["name"]?.string == pod }
+            if existing.isBeingDeleted || (deletesWhenScaled && isStale) { return nil }
         }
         return missing
     }
 
-    private func make(_ template: JSON, _ name: String) -> JSON {
+    private func makeClaim(_ template: JSON, _ name: String) -> JSON {
         var labels = template["metadata", "labels"]?.stringMap ?? [:]
         labels.merge(set["spec", "selector", "matchLabels"]?.stringMap ?? [:]) { $1 }
         var claim: JSON = ["apiVersion": "v1", "kind": "PersistentVolumeClaim"]
@@ -67,9 +67,9 @@ struct StatefulClaims: Sendable {
 
     /// Updates those claims of a pod whose owner references do not match the retention policy. `isCondemned` means that
     /// a scale-down removes the pod.
-    func corrections(_ pod: PodView, _ ordinal: Int64, isCondemned: Bool) -> [Change] {
+    func ownerUpdates(_ pod: PodView, _ ordinal: Int64, isCondemned: Bool) -> [Change] {
         templates.compactMap { template in
-            guard var claim = find(name(template, ordinal)), !claim.isBeingDeleted,
+            guard var claim = lookUpClaim(name(template, ordinal)), !claim.isBeingDeleted,
                 let owners = owners(of: claim, pod, isCondemned: isCondemned)
             else { return nil }
             claim["metadata", "ownerReferences"] = owners.isEmpty ? JSON?.none : .array(owners)
@@ -97,9 +97,9 @@ struct StatefulClaims: Sendable {
                 wanted = [set.controllerReference(StatefulPlan.kind)]
             }
         }
-        let isRight =
+        let isCorrect =
             ours.count == wanted.count
             && zip(ours, wanted).allSatisfy { $0["uid"] == $1["uid"] && $0["controller"] == true }
-        return isRight ? nil : others + wanted
+        return isCorrect ? nil : others + wanted
     }
 }

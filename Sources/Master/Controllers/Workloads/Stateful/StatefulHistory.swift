@@ -12,7 +12,7 @@ struct StatefulHistory: Sendable {
     let set: JSON
     private let revisions: [JSON]
     /// The newest revision that has the StatefulSet's current pod template.
-    private let same: JSON?
+    private let matching: JSON?
     private let orphans: [JSON]
 
     /// `revisions` are the StatefulSet's own revisions and the orphans that it might adopt.
@@ -20,13 +20,13 @@ struct StatefulHistory: Sendable {
         self.set = set
         self.revisions = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.createdAt, $0.name) < ($1.number("revision"), $1.createdAt, $1.name) }
-        orphans = RevisionClaim.orphans(revisions, for: set)
-        let wanted = DaemonHistory.data(set).essential
-        same = self.revisions.last { ($0["data"] ?? .null).essential == wanted }
+        orphans = RevisionOwnership.orphans(revisions, for: set)
+        let wanted = DaemonHistory.data(set).withoutEmptyFields
+        matching = self.revisions.last { ($0["data"] ?? .null).withoutEmptyFields == wanted }
     }
 
     /// The revision to which pods are updated; nil until `changes` is carried out.
-    var update: JSON? { orphans.isEmpty && same?.name == revisions.last?.name ? same : nil }
+    var update: JSON? { orphans.isEmpty && matching?.name == revisions.last?.name ? matching : nil }
 
     /// The revision that the pods below the partition keep.
     var current: JSON? {
@@ -41,18 +41,18 @@ struct StatefulHistory: Sendable {
 
     /// Adopts the revisions that an earlier set of the name left, then makes the template's revision the last one.
     func changes() -> [Change] {
-        if !orphans.isEmpty { return RevisionClaim.adoptions(orphans, by: set, .statefulSets, StatefulPlan.kind) }
+        if !orphans.isEmpty { return RevisionOwnership.adoptions(orphans, by: set, .statefulSets, StatefulPlan.kind) }
         let next = Revision.next(after: revisions.last?.number("revision") ?? 0)
-        guard var same else { return [.create(.controllerRevisions, make(next))] }
-        guard same.name != revisions.last?.name else { return [] }
-        same["revision"] = .int(next)
-        return [.update(.controllerRevisions, same)]
+        guard var matching else { return [.create(.controllerRevisions, makeRevision(next))] }
+        guard matching.name != revisions.last?.name else { return [] }
+        matching["revision"] = .int(next)
+        return [.update(.controllerRevisions, matching)]
     }
 
-    private func make(_ revision: Int64) -> JSON {
+    private func makeRevision(_ revision: Int64) -> JSON {
         let collisions = set["status", "collisionCount"]?.int ?? 0
         let template = set["spec", "template"] ?? .null
-        let hash = Hash.template(template, collisions: collisions == 0 ? nil : collisions)
+        let hash = NameHash.template(template, collisions: collisions == 0 ? nil : collisions)
         var labels = template["metadata", "labels"] ?? [:]
         labels[Self.hashLabel] = .string(hash)
         var metadata: JSON = [
@@ -66,13 +66,13 @@ struct StatefulHistory: Sendable {
         ]
     }
 
-    /// Old revisions that no pod has, beyond the limit; a negative limit keeps all.
+    /// Deletes the old revisions that no pod has, beyond `revisionHistoryLimit`; a negative limit keeps all.
     func surplus(_ pods: [PodView]) -> [Change] {
         let limit = set.number("spec", "revisionHistoryLimit", or: 10)
         guard limit >= 0 else { return [] }
         let live = Set(pods.compactMap { $0.labels[Self.revisionLabel] } + [current, update].compactMap { $0?.name })
-        let idle = revisions.filter { !live.contains($0.name) }
-        return idle.prefix(max(0, idle.count - Int(clamping: limit))).map {
+        let unused = revisions.filter { !live.contains($0.name) }
+        return unused.prefix(max(0, unused.count - Int(clamping: limit))).map {
             .delete(
                 .controllerRevisions, Target($0), DeleteOptions(uid: $0.uid, resourceVersion: $0.resourceVersion))
         }

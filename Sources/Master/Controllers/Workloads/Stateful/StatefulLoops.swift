@@ -10,12 +10,12 @@ struct StatefulLoops: ControllerArea {
         let caches = setup.caches
         self.caches = caches
         sets = Loop("statefulset-controller", setup, seed: { caches.statefulSets.keys }) { key, leader in
-            guard let set = caches.statefulSets.get(key) else { return Performed() }
-            return await Self.work(set, caches, leader)
+            guard let set = caches.statefulSets.get(key) else { return ReconcileResult() }
+            return await Self.reconcile(set, caches, leader)
         }
     }
 
-    func connect() {
+    func registerHandlers() {
         caches.statefulSets.onChange { [sets] key, _, new in if new != nil { sets.enqueue(key) } }
         caches.controllerRevisions.onChange { [sets] _, old, new in
             for revision in [old, new].compactMap({ $0 }) {
@@ -39,20 +39,20 @@ struct StatefulLoops: ControllerArea {
         if caches.statefulSets.get(key) != nil { sets.enqueue(key) }
     }
 
-    private static func work(_ set: JSON, _ caches: Caches, _ leader: ActingLeader) async -> Performed {
+    private static func reconcile(_ set: JSON, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {
         let changes = StatefulPlan.changes(
-            set, pods: caches.pods.family(of: set, MatchSelector(set["spec", "selector"])),
-            revisions: caches.controllerRevisions.family(of: set),
+            set, pods: caches.pods.ownedOrAdoptable(by: set, MatchSelector(set["spec", "selector"])),
+            revisions: caches.controllerRevisions.ownedOrAdoptable(by: set),
             now: leader.now(), claim: { caches.storage.claims.get("\(set.namespace)/\($0)") })
-        let performed = await leader.perform(changes)
-        guard let failure = performed.failures.first else { return performed }
-        if let next = await RevisionClaim.resolveCollision(performed, of: set, .statefulSets, leader) { return next }
-        let rest = events(about: failure, set) + changes.filter(\.isStatusUpdate)
-        return rest.isEmpty ? performed : performed.merged(with: await leader.perform(rest))
+        let result = await leader.perform(changes)
+        guard let failure = result.failures.first else { return result }
+        if let next = await RevisionOwnership.resolveCollision(result, of: set, .statefulSets, leader) { return next }
+        let followUps = events(about: failure, set) + changes.filter(\.isStatusUpdate)
+        return followUps.isEmpty ? result : result.merged(with: await leader.perform(followUps))
     }
 
     /// Events about a refused pod or claim. The status is written anyway, since it counts existing pods.
-    private static func events(about failure: Performed.Failure, _ set: JSON) -> [Change] {
+    private static func events(about failure: ReconcileResult.Failure, _ set: JSON) -> [Change] {
         let text = failure.error.message
         switch failure.change {
         case .create(.pods, let pod):

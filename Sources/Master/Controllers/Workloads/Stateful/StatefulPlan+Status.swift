@@ -3,7 +3,7 @@
 import API
 
 extension StatefulPlan {
-    func status(_ current: JSON, _ update: JSON) -> (waits: [Change], changes: [Change]) {
+    func status(_ current: JSON, _ update: JSON) -> (requeues: [Change], changes: [Change]) {
         let pods = all.map(\.pod)
         func count(_ isCounted: (StatefulPod) -> Bool) -> Int64 { Int64(all.count(where: isCounted)) }
         var currentReplicas = count { $0.revision == current.name && !$0.pod.isBeingDeleted } - deletedCurrent
@@ -19,21 +19,21 @@ extension StatefulPlan {
         var status: JSON = [
             "observedGeneration": .int(set.generation), "replicas": .int(Int64(pods.count))
         ]
-        let optional = [
+        let optionalCounts = [
             ("readyReplicas", ready), ("currentReplicas", max(0, currentReplicas)), ("updatedReplicas", updated)
         ]
-        for (name, number) in optional where number > 0 { status[name] = .int(number) }
+        for (name, number) in optionalCounts where number > 0 { status[name] = .int(number) }
         status["currentRevision"] = .string(currentName)
         status["updateRevision"] = .string(update.name)
         status["collisionCount"] = .int(set.number("status", "collisionCount"))
         status["conditions"] = set["status", "conditions"]
         status["availableReplicas"] = .int(
             count { isReady($0.pod) && $0.pod.isAvailable(minReadySeconds, now: now) })
-        let waits = pods.filter { $0.isReady && !$0.isAvailable(minReadySeconds, now: now) }
+        let requeues = pods.filter { $0.isReady && !$0.isAvailable(minReadySeconds, now: now) }
             .map { max(1, $0.readySince &+ minReadySeconds &* 1000 &- now) }.min()
         var object = set
         object["status"] = status
-        let isChanged = status.essential != (set["status"] ?? .null).essential
-        return (waits.map { [.again(milliseconds: $0)] } ?? [], isChanged ? [.updateStatus(.statefulSets, object)] : [])
+        let isChanged = status.withoutEmptyFields != (set["status"] ?? .null).withoutEmptyFields
+        return (requeues.map { [.requeue(milliseconds: $0)] } ?? [], isChanged ? [.updateStatus(.statefulSets, object)] : [])
     }
 }

@@ -14,7 +14,8 @@ struct StatefulPod: Sendable {
         let prefix = "\(set)-"
         guard pod.name.hasPrefix(prefix) else { return nil }
         let digits = pod.name.dropFirst(prefix.count)
-        guard !digits.isEmpty, digits.utf8.allSatisfy({ (48...57).contains($0) }), let ordinal = Int32(digits) else {
+        let asciiDigits = UInt8(ascii: "0")...UInt8(ascii: "9")
+        guard !digits.isEmpty, digits.utf8.allSatisfy({ asciiDigits.contains($0) }), let ordinal = Int32(digits) else {
             return nil
         }
         self.pod = pod
@@ -40,8 +41,10 @@ package struct StatefulPlan: Sendable {
     /// range.
     private(set) var replicas: [StatefulPod] = []
     private(set) var condemned: [StatefulPod] = []
+    /// The ordinals that should have a pod.
     let range: Range<Int64>
     var changes: [Change] = []
+    /// The number of outdated pods that the rolling update deletes in this round.
     var deletedCurrent: Int64 = 0
 
     /// `pods` and `revisions` are the StatefulSet's own objects and the orphans that it might adopt. `claim` looks up a
@@ -52,19 +55,19 @@ package struct StatefulPlan: Sendable {
     ) -> [Change] {
         let selector = MatchSelector(set["spec", "selector"])
         guard selector.requirements?.isEmpty == false else { return [] }
-        let ownership = Claim(set, .statefulSets, kind, selector)
+        let ownership = ControllerRefManager(set, .statefulSets, kind, selector)
         let members = pods.filter { $0.owner != nil || StatefulPod($0, of: set.name) != nil }
-        let claimed = ownership.changes(members)
+        let ownershipChanges = ownership.changes(members)
         let history = StatefulHistory(set, revisions)
-        let revised = set.isBeingDeleted ? [] : history.changes()
+        let revisionChanges = set.isBeingDeleted ? [] : history.changes()
         // Settle ownership and revisions first, and leave the pods to the next round.
-        guard claimed.isEmpty && revised.isEmpty, let update = history.update, let current = history.current else {
-            return claimed + revised
+        guard ownershipChanges.isEmpty && revisionChanges.isEmpty, let update = history.update, let current = history.current else {
+            return ownershipChanges + revisionChanges
         }
-        var plan = StatefulPlan(set, members.filter(ownership.keeps), history, StatefulClaims(set, claim), now)
+        var plan = StatefulPlan(set, members.filter(ownership.ownsOrAdopts), history, StatefulClaims(set, claim), now)
         if !set.isBeingDeleted { plan.run(current, update) }
         let status = plan.status(current, update)
-        return status.waits + plan.changes + status.changes + (set.isBeingDeleted ? [] : history.surplus(pods))
+        return status.requeues + plan.changes + status.changes + (set.isBeingDeleted ? [] : history.surplus(pods))
     }
 
     private init(_ set: JSON, _ pods: [PodView], _ history: StatefulHistory, _ claims: StatefulClaims, _ now: Int64) {
@@ -87,9 +90,9 @@ package struct StatefulPlan: Sendable {
     func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) && !pod.isBeingDeleted }
 
     private mutating func run(_ current: JSON, _ update: JSON) {
-        guard keepReplicas(current, update) else { return }
-        for one in condemned { changes += claims.corrections(one.pod, one.ordinal, isCondemned: true) }
-        guard dropCondemned() else { return }
+        guard syncReplicas(current, update) else { return }
+        for member in condemned { changes += claims.ownerUpdates(member.pod, member.ordinal, isCondemned: true) }
+        guard deleteCondemned() else { return }
         self.update(to: update.name)
     }
 
@@ -97,18 +100,18 @@ package struct StatefulPlan: Sendable {
 
     /// Creates the missing pods and repairs the existing ones. Returns false if an ordered StatefulSet must wait for a
     /// pod before it does anything else.
-    private mutating func keepReplicas(_ current: JSON, _ update: JSON) -> Bool {
+    private mutating func syncReplicas(_ current: JSON, _ update: JSON) -> Bool {
         var next = range.lowerBound
         var created = 0
-        for one in replicas {
-            while next < one.ordinal && created < Self.burstMax {
+        for member in replicas {
+            while next < member.ordinal && created < Self.burstMax {
                 create(next, current, update)
                 if isOrdered { return false }
                 created += 1
                 next += 1
             }
-            next = one.ordinal + 1
-            if !keep(one) && isOrdered { return false }
+            next = member.ordinal + 1
+            if !syncPod(member) && isOrdered { return false }
         }
         while next < range.upperBound && created < Self.burstMax {
             create(next, current, update)
@@ -121,22 +124,22 @@ package struct StatefulPlan: Sendable {
 
     /// Deletes a finished pod, or repairs the labels and claims of a live one. Returns false if the pod is not ready
     /// or, in an ordered StatefulSet, not yet available.
-    private mutating func keep(_ one: StatefulPod) -> Bool {
-        let pod = one.pod
+    private mutating func syncPod(_ member: StatefulPod) -> Bool {
+        let pod = member.pod
         if pod.isFinished {
-            if !pod.isBeingDeleted { delete(one) }
+            if !pod.isBeingDeleted { delete(member) }
             return false
         }
-        if pod.phase == "Pending", let missing = claims.missing(one.ordinal) { createClaims(missing, pod.name) }
+        if pod.phase == "Pending", let missing = claims.missing(member.ordinal) { createClaims(missing, pod.name) }
         guard isReady(pod), isAvailable(pod) || !isOrdered else { return false }
         if pod.labels[Self.nameLabel] != pod.name {
             let labels: JSON = [
-                Self.nameLabel: .string(pod.name), Self.indexLabel: .string(String(one.ordinal))
+                Self.nameLabel: .string(pod.name), Self.indexLabel: .string(String(member.ordinal))
             ]
             let patch: JSON = ["metadata": ["labels": labels, "uid": .string(pod.uid)]]
             changes += [.patch(.pods, Target(pod), .strategic, patch), event("Update", pod.name)]
         }
-        changes += claims.corrections(pod, one.ordinal, isCondemned: false)
+        changes += claims.ownerUpdates(pod, member.ordinal, isCondemned: false)
         return true
     }
 
@@ -154,10 +157,10 @@ package struct StatefulPlan: Sendable {
     private mutating func create(_ ordinal: Int64, _ current: JSON, _ update: JSON) {
         let name = "\(set.name)-\(ordinal)"
         // Wait while a claim is being deleted, because the new pod would lose its volume.
-        guard let missing = claims.missing(ordinal) else { return changes.append(.again(milliseconds: 1000)) }
+        guard let missing = claims.missing(ordinal) else { return changes.append(.requeue(milliseconds: 1000)) }
         createClaims(missing, name)
-        let keepsOld = ordinal < range.lowerBound + partition
-        changes += [.create(.pods, pod(name, ordinal, keepsOld ? current : update)), event("Create", name)]
+        let isBelowPartition = ordinal < range.lowerBound + partition
+        changes += [.create(.pods, pod(name, ordinal, isBelowPartition ? current : update)), event("Create", name)]
     }
 
     /// The partition of the rolling update: this many pods, from the lowest ordinal, keep the current revision.
@@ -187,24 +190,24 @@ package struct StatefulPlan: Sendable {
         return pod
     }
 
-    private mutating func delete(_ one: StatefulPod) {
-        changes += [.delete(.pods, Target(one.pod), DeleteOptions(uid: one.pod.uid)), event("Delete", one.pod.name)]
+    private mutating func delete(_ member: StatefulPod) {
+        changes += [.delete(.pods, Target(member.pod), DeleteOptions(uid: member.pod.uid)), event("Delete", member.pod.name)]
     }
 
     // Deletes the surplus pods, the highest ordinal first. Returns false if an ordered StatefulSet still has any, so
     // that the rolling update must wait.
 
-    private mutating func dropCondemned() -> Bool {
+    private mutating func deleteCondemned() -> Bool {
         guard isOrdered else {
-            for one in condemned.reversed().prefix(Self.burstMax) where !one.pod.isBeingDeleted { delete(one) }
+            for member in condemned.reversed().prefix(Self.burstMax) where !member.pod.isBeingDeleted { delete(member) }
             return true
         }
         guard let last = condemned.last else { return true }
         // The pod with the highest ordinal is deleted if it is available, or if it is the first surplus pod that is
         // not.
-        let firstDown = condemned.first { !isAvailable($0.pod) }
+        let firstUnavailable = condemned.first { !isAvailable($0.pod) }
         if last.pod.isBeingDeleted { return false }
-        if isAvailable(last.pod) && isReady(last.pod) || firstDown?.ordinal == last.ordinal { delete(last) }
+        if (isAvailable(last.pod) && isReady(last.pod)) || firstUnavailable?.ordinal == last.ordinal { delete(last) }
         return false
     }
 
@@ -215,23 +218,23 @@ package struct StatefulPlan: Sendable {
         let strategy = set["spec", "updateStrategy"]
         guard strategy?["type"] != "OnDelete" else { return }
         let lowest = range.lowerBound + (strategy?["rollingUpdate"]?.number("partition") ?? 0)
-        let down = range.count - replicas.count(where: { isAvailable($0.pod) })
+        let unavailableCount = range.count - replicas.count(where: { isAvailable($0.pod) })
         var budget = 1
-        if let most = strategy?["rollingUpdate"]?["maxUnavailable"], !most.isNull {
-            let allowed = Portion.resolve(most, of: Int64(range.count), roundUp: false)
-            budget = Int(clamping: max(1, allowed)) - down
+        if let maxUnavailable = strategy?["rollingUpdate"]?["maxUnavailable"], !maxUnavailable.isNull {
+            let allowed = IntOrPercent.resolve(maxUnavailable, of: Int64(range.count), roundUp: false)
+            budget = Int(clamping: max(1, allowed)) - unavailableCount
         }
-        let isPlain = strategy?["rollingUpdate"]?["maxUnavailable"] == nil
+        let isOneAtATime = strategy?["rollingUpdate"]?["maxUnavailable"] == nil
         var expected = range.upperBound
-        for one in replicas.reversed() where one.ordinal >= lowest && budget > 0 {
+        for member in replicas.reversed() where member.ordinal >= lowest && budget > 0 {
             // A gap in the ordinals is a pod that has yet to be created, so wait for it.
-            if isPlain && one.ordinal != expected - 1 { return }
-            expected = one.ordinal
-            if one.revision != revision && !one.pod.isBeingDeleted {
-                delete(one)
+            if isOneAtATime && member.ordinal != expected - 1 { return }
+            expected = member.ordinal
+            if member.revision != revision && !member.pod.isBeingDeleted {
+                delete(member)
                 deletedCurrent += 1
                 budget -= 1
-            } else if isPlain && !isAvailable(one.pod) {
+            } else if isOneAtATime && !isAvailable(member.pod) {
                 return
             }
         }

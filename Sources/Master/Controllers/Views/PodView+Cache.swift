@@ -1,9 +1,9 @@
 // Queries on the pod cache: pods by selector, and pods by owner.
 import API
 
-extension Shelf where Value == PodView {
+extension IndexedCache where Value == PodView {
     /// The pods of a namespace that match a selector, ordered by key.
-    func picked(by selector: MatchSelector, in namespace: String) -> [PodView] {
+    func selected(by selector: MatchSelector, in namespace: String) -> [PodView] {
         guard let requirements = selector.requirements else { return [] }
         let labels = requirements.filter { $0.operation == .in && $0.values.count == 1 }
         let entries = labels.map { "label:\(namespace)/\($0.key)=\($0.values[0])" }
@@ -12,7 +12,7 @@ extension Shelf where Value == PodView {
     }
 
     /// The pods that `owner` controls, and the orphans that match its selector.
-    package func family(of owner: JSON, _ selector: MatchSelector) -> [PodView] {
-        values("owner:\(owner.uid)") + picked(by: selector, in: owner.namespace).filter { $0.owner == nil }
+    package func ownedOrAdoptable(by owner: JSON, _ selector: MatchSelector) -> [PodView] {
+        values("owner:\(owner.uid)") + selected(by: selector, in: owner.namespace).filter { $0.owner == nil }
     }
 }

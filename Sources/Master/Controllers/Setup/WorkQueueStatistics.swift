@@ -1,6 +1,6 @@
 // Counters and histograms of a controller's work queue, for metrics.
 
-package struct QueueFigures: Sendable {
+package struct WorkQueueStatistics: Sendable {
     /// Upper bounds of waiting times in seconds, as upstream's.
     package static let seconds: [Double] = [1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 0.01, 0.1, 1, 10, 100, 1000]
 
@@ -14,9 +14,10 @@ package struct QueueFigures: Sendable {
 
     package init() {}
 
+    /// Records how long a key was in the queue.
     mutating func waited(_ nanoseconds: Int64) {
         let seconds = Double(nanoseconds) / 1e9
-        if let place = Self.seconds.firstIndex(where: { seconds <= $0 }) { buckets[place] += 1 }
+        if let bucket = Self.seconds.firstIndex(where: { seconds <= $0 }) { buckets[bucket] += 1 }
         waits += 1
         waitedSeconds += seconds
     }

@@ -11,7 +11,7 @@ enum ZoneHealth: Sendable, Hashable {
     case fullyDisrupted
 }
 
-package struct EvictionPace: Sendable {
+package struct EvictionRateLimiter: Sendable {
     private struct Zone: Sendable {
         var health = ZoneHealth.normal
         var nodes = 0
@@ -47,15 +47,17 @@ package struct EvictionPace: Sendable {
         return wasSuspended && !isSuspended
     }
 
+    /// `ready` has one entry for each node of the zone. As in Kubernetes, two unready nodes are not a partial
+    /// disruption.
     static func health(_ ready: [Bool], _ options: NodeLifecycleOptions) -> ZoneHealth {
         let unready = ready.count { !$0 }
         if unready > 0 && unready == ready.count { return .fullyDisrupted }
-        let share = Double(unready) / Double(max(1, ready.count))
-        return unready > 2 && share >= options.unhealthyZoneThreshold ? .partlyDisrupted : .normal
+        let unreadyFraction = Double(unready) / Double(max(1, ready.count))
+        return unready > 2 && unreadyFraction >= options.unhealthyZoneThreshold ? .partlyDisrupted : .normal
     }
 
     /// Whether an unready node may get the NoExecute taint now. The rate limit applies only to a node's first request.
-    package mutating func grants(_ node: String, in zone: String, now: Int64, _ options: NodeLifecycleOptions) -> Bool {
+    package mutating func allowsEviction(_ node: String, in zone: String, now: Int64, _ options: NodeLifecycleOptions) -> Bool {
         guard !isSuspended else { return false }
         if granted.contains(node) { return true }
         let state = zones[zone] ?? Zone()
@@ -68,16 +70,16 @@ package struct EvictionPace: Sendable {
     }
 
     /// Exempts a node from the rate limit because it already has the taint, for example from an earlier leader.
-    package mutating func keep(_ node: String) { if !isSuspended { granted.insert(node) } }
+    package mutating func exempt(_ node: String) { if !isSuspended { granted.insert(node) } }
 }
 
 extension NodeLifecycleOptions {
     /// The minimum time in milliseconds between the evictions of two nodes in a zone; nil if the zone allows no
     /// evictions.
     func evictionPause(_ health: ZoneHealth, nodes: Int) -> Int64? {
-        let isSlow = health == .partlyDisrupted
-        if isSlow && nodes <= largeClusterNodes { return nil }
-        let rate = isSlow ? secondaryEvictionsPerSecond : evictionsPerSecond
+        let isPartlyDisrupted = health == .partlyDisrupted
+        if isPartlyDisrupted && nodes <= largeClusterNodes { return nil }
+        let rate = isPartlyDisrupted ? secondaryEvictionsPerSecond : evictionsPerSecond
         return rate > 0 ? Int64(1000 / rate) : nil
     }
 }

@@ -1,7 +1,7 @@
 // A monotonic clock for durations that only this master measures. The wall clock is used only for timestamps in
 // objects, because setting it back would lengthen a wait.
 
-enum SteadyTime {
+enum MonotonicClock {
     private static let start = ContinuousClock.now
 
     /// Monotonic nanoseconds since the first reading.

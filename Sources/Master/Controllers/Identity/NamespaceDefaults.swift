@@ -25,7 +25,7 @@ package enum RootCAPublisher {
     package static func changes(_ namespace: JSON?, existing: JSON?, ca: String) -> [Change] {
         guard let namespace, !namespace.isBeingDeleted else { return [] }
         guard var map = existing else {
-            let made: JSON = [
+            let configMap: JSON = [
                 "apiVersion": "v1", "kind": "ConfigMap",
                 "metadata": [
                     "name": .string(name), "namespace": .string(namespace.name),
@@ -33,7 +33,7 @@ package enum RootCAPublisher {
                 ],
                 "data": ["ca.crt": .string(ca)]
             ]
-            return [.create(.configMaps, made)]
+            return [.create(.configMaps, configMap)]
         }
         guard map["data"] != ["ca.crt": .string(ca)] else { return [] }
         map["data"] = ["ca.crt": .string(ca)]

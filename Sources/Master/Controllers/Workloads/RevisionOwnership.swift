@@ -3,7 +3,7 @@
 
 import API
 
-enum RevisionClaim {
+enum RevisionOwnership {
     /// The revisions without a controller that the set's selector matches.
     static func orphans(_ revisions: [JSON], for set: JSON) -> [JSON] {
         let selector = MatchSelector(set["spec", "selector"])
@@ -13,28 +13,28 @@ enum RevisionClaim {
     static func adoptions(
         _ orphans: [JSON], by set: JSON, _ resource: GroupVersionResource, _ kind: GroupVersionKind
     ) -> [Change] {
-        [Claim.confirmation(of: set, resource)]
+        [ControllerRefManager.confirmation(of: set, resource)]
             + orphans.map {
-                .patch(.controllerRevisions, Target($0), .strategic, Claim.adoption(set, kind, uid: $0.uid))
+                .patch(.controllerRevisions, Target($0), .strategic, ControllerRefManager.adoption(set, kind, uid: $0.uid))
             }
     }
 
-    /// Handles a plan that failed because a revision of the wanted name exists; nil for any other result. If that revision
-    /// has the same template and is the set's own or can be adopted, the cache will show it soon. Otherwise a raised
-    /// `collisionCount` gives the next attempt another name.
+    /// Handles a plan that failed because a revision of the wanted name exists; nil for any other result. If that
+    /// revision has the same template and is the set's own or can be adopted, the cache will show it soon. Otherwise a
+    /// raised `collisionCount` gives the next attempt another name.
     static func resolveCollision(
-        _ performed: Performed, of set: JSON, _ resource: GroupVersionResource, _ leader: ActingLeader
-    ) async -> Performed? {
-        guard let failure = performed.failures.first, case .create(.controllerRevisions, let wanted) = failure.change,
+        _ result: ReconcileResult, of set: JSON, _ resource: GroupVersionResource, _ leader: ActingLeader
+    ) async -> ReconcileResult? {
+        guard let failure = result.failures.first, case .create(.controllerRevisions, let wanted) = failure.change,
             failure.error.isAlreadyExists
         else { return nil }
         do throws(StatusError) {
-            let found = try await leader.client.get(
+            let existing = try await leader.client.get(
                 .controllerRevisions, namespace: wanted.namespace, name: wanted.name)
-            let isOurs = found.controllerReference?["uid"]?.string == set.uid || !orphans([found], for: set).isEmpty
-            if isOurs && found["data"]?.essential == wanted["data"]?.essential { return Performed(again: 20) }
+            let isOurs = existing.controllerReference?["uid"]?.string == set.uid || !orphans([existing], for: set).isEmpty
+            if isOurs && existing["data"]?.withoutEmptyFields == wanted["data"]?.withoutEmptyFields { return ReconcileResult(requeueAfter: 20) }
         } catch {
-            return performed
+            return result
         }
         var object = set
         object["status", "collisionCount"] = .int(set.number("status", "collisionCount") + 1)

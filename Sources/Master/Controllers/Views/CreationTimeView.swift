@@ -2,7 +2,7 @@
 import API
 
 /// An object's identity and creation time.
-struct Aged: Sendable {
+struct CreationTimeView: Sendable {
     var target: Target
     var createdAt: Int64
 

@@ -2,7 +2,7 @@
 // only completed work is counted; the master keeps the sums.
 
 /// One observation.
-package struct Measure: Sendable, Hashable {
+package struct MetricObservation: Sendable, Hashable {
     package enum Name: Sendable, Hashable, CaseIterable {
         case jobSyncs, jobSyncSeconds, jobsFinished, jobPodsFinished, jobPodsCreated, jobIndexesFinished
         case podFailuresHandled
@@ -13,7 +13,7 @@ package struct Measure: Sendable, Hashable {
     package var value: Double
 }
 
-extension Measure.Name {
+extension MetricObservation.Name {
     package var text: String {
         switch self {
         case .jobSyncs: "job_controller_job_syncs_total"
@@ -56,20 +56,20 @@ extension Measure.Name {
 
     /// Upper bounds of a histogram; nil for a counter.
     package var buckets: [Double]? {
-        func doubled(_ first: Double, _ count: Int) -> [Double] {
+        func exponentialBuckets(_ first: Double, _ count: Int) -> [Double] {
             (0..<count).map { first * Double(1 << $0) }
         }
         return switch self {
-        case .jobSyncSeconds: doubled(0.004, 15)
-        case .jobCreationSkewSeconds: doubled(1, 10)
-        case .jobDeletionSeconds: doubled(0.1, 14)
+        case .jobSyncSeconds: exponentialBuckets(0.004, 15)
+        case .jobCreationSkewSeconds: exponentialBuckets(1, 10)
+        case .jobDeletionSeconds: exponentialBuckets(0.1, 14)
         default: nil
         }
     }
 }
 
 extension Change {
-    static func measure(_ name: Measure.Name, _ labels: [String], _ value: Double) -> Change {
-        .measure(Measure(name: name, labels: labels, value: value))
+    static func measure(_ name: MetricObservation.Name, _ labels: [String], _ value: Double) -> Change {
+        .measure(MetricObservation(name: name, labels: labels, value: value))
     }
 }

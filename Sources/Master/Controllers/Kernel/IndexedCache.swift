@@ -1,47 +1,50 @@
-// A shelf is the controllers' cache of one kind: an informer with indexes, so that a plan can find its objects without
-// a scan. Shelves are filled on every master, not only on the leader. Handlers run in the order of the changes and must
+// The controllers' cache of one kind: an informer with indexes, so that a plan can find its objects without
+// a scan. Caches are filled on every master, not only on the leader. Handlers run in the order of the changes and must
 // not block.
 
 import API
 import Synchronization
 
-/// The part of a shelf that `Caches` uses for every kind.
-package protocol AnyShelf: Sendable {
+/// The part of an `IndexedCache` that `Caches` uses for every kind.
+package protocol AnyIndexedCache: Sendable {
     var resource: GroupVersionResource { get }
+    /// The store revision that the cache has reached.
     var revision: UInt64 { get }
+    /// The informer, as `ObjectClient.bringUpToDate` takes it.
     var copy: any LocalCopy { get }
-    func showsAlive(_ target: Target) -> Bool
+    /// Whether the cache has an object with this name and UID that is not being deleted.
+    func containsLiveObject(_ target: Target) -> Bool
     func start()
     func stop()
 }
 
-/// The list of all shelves. Every shelf registers here when it is created, so that none is forgotten when the caches
+/// The list of all caches. Every cache registers here when it is created, so that none is forgotten when the caches
 /// are started or synced.
-final class ShelfRegister {
+final class CacheRegistry {
     let client: any ObjectClient
-    private(set) var all: [any AnyShelf] = []
+    private(set) var all: [any AnyIndexedCache] = []
 
     init(_ client: any ObjectClient) { self.client = client }
 
-    fileprivate func add(_ shelf: any AnyShelf) { all.append(shelf) }
+    fileprivate func add(_ cache: any AnyIndexedCache) { all.append(cache) }
 }
 
 /// The cached objects of one resource. They can be looked up by key, or by the index entries that `indexes` computes
 /// for each object.
-package final class Shelf<Value: Sendable>: AnyShelf {
+package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
     package let resource: GroupVersionResource
     private let informer: Informer<Value>
     private let identity: @Sendable (Value) -> (uid: String, isBeingDeleted: Bool)
 
     init(
-        _ register: ShelfRegister, _ scope: InformerScope, transform: @escaping @Sendable (JSON) -> Value?,
+        _ registry: CacheRegistry, _ scope: InformerScope, transform: @escaping @Sendable (JSON) -> Value?,
         identity: @escaping @Sendable (Value) -> (uid: String, isBeingDeleted: Bool),
         indexes: (@Sendable (Value) -> [String])? = nil
     ) {
         resource = scope.resource
         self.identity = identity
-        informer = Informer(register.client, scope, transform: transform, indexes: indexes)
-        register.add(self)
+        informer = Informer(registry.client, scope, transform: transform, indexes: indexes)
+        registry.add(self)
     }
 
     /// Registers a handler that receives the key, the old value and the new value. The old value is nil for an
@@ -69,14 +72,14 @@ package final class Shelf<Value: Sendable>: AnyShelf {
     func values(underShortestOf entries: [String]) -> [Value] { informer.values(underShortestOf: entries) }
 
     /// The objects that `owner` controls, and the orphans in its namespace that it might adopt.
-    package func family(of owner: JSON) -> [Value] {
+    package func ownedOrAdoptable(by owner: JSON) -> [Value] {
         values("owner:\(owner.uid)") + values("orphan:\(owner.namespace)")
     }
 
     package var copy: any LocalCopy { informer }
     package var revision: UInt64 { UInt64(informer.resourceVersion) ?? 0 }
 
-    package func showsAlive(_ target: Target) -> Bool {
+    package func containsLiveObject(_ target: Target) -> Bool {
         guard let value = get(target.namespace.isEmpty ? target.name : "\(target.namespace)/\(target.name)") else {
             return false
         }
@@ -88,29 +91,30 @@ package final class Shelf<Value: Sendable>: AnyShelf {
     package func stop() { informer.stop() }
 }
 
-extension Shelf where Value == JSON {
-    /// Creates a shelf that holds whole objects, except for their managedFields.
-    static func trees(
-        _ register: ShelfRegister, _ scope: InformerScope,
-        indexes: @escaping @Sendable (JSON) -> [String] = Shelf.byNamespaceAndOwner
-    ) -> Shelf<JSON> {
-        Shelf(
-            register, scope,
-            transform: { tree in
-                var tree = tree
-                tree["metadata", "managedFields"] = nil
-                return tree
+extension IndexedCache where Value == JSON {
+    /// Creates a cache that holds whole objects, except for their managedFields.
+    static func wholeObjects(
+        _ registry: CacheRegistry, _ scope: InformerScope,
+        indexes: @escaping @Sendable (JSON) -> [String] = IndexedCache.byNamespaceAndOwner
+    ) -> IndexedCache<JSON> {
+        IndexedCache(
+            registry, scope,
+            transform: { json in
+                var json = json
+                json["metadata", "managedFields"] = nil
+                return json
             }, identity: { ($0.uid, $0.isBeingDeleted) }, indexes: indexes)
     }
 
-    @Sendable static func byNamespaceAndOwner(_ tree: JSON) -> [String] {
-        let owner = tree.controllerReference?["uid"]?.string
-        return ["ns:\(tree.namespace)", owner.map { "owner:\($0)" } ?? "orphan:\(tree.namespace)"]
+    /// The default index entries: `ns:NAMESPACE`, and `owner:UID` or, without a controller, `orphan:NAMESPACE`.
+    @Sendable static func byNamespaceAndOwner(_ json: JSON) -> [String] {
+        let owner = json.controllerReference?["uid"]?.string
+        return ["ns:\(json.namespace)", owner.map { "owner:\($0)" } ?? "orphan:\(json.namespace)"]
     }
 }
 
-/// A value that several closures share.
-final class Shared<Value: Sendable>: Sendable {
+/// A value behind a mutex. Unlike a `Mutex`, the reference can be copied into several closures.
+final class Locked<Value: Sendable>: Sendable {
     private let mutex: Mutex<Value>
 
     init(_ value: Value) { mutex = Mutex(value) }
