@@ -25,7 +25,7 @@ package struct TokenLimits: Sendable, Hashable {
             secret["data", key]?.string.map { String(decoding: Base64.bytes($0) ?? [], as: UTF8.self) }
         }
         node = value(Self.secretKeys.node)
-        uses = value(Self.secretKeys.uses).map { Int($0) ?? 0 }
+        uses = value(Self.secretKeys.uses).map { max(0, Int($0) ?? 0) }
         users = (value(Self.secretKeys.users) ?? "").split(separator: ",").map(String.init)
     }
 

@@ -85,7 +85,8 @@ enum IntOrPercent {
         }
         let product = total.multipliedReportingOverflow(by: percent)
         guard !product.overflow else { return total }
-        return roundUp ? (product.partialValue &+ 99) / 100 : product.partialValue / 100
+        let (quotient, remainder) = product.partialValue.quotientAndRemainder(dividingBy: 100)
+        return roundUp && remainder > 0 ? quotient + 1 : quotient
     }
 }
 

@@ -36,7 +36,7 @@ package final class JobPodView: Sendable {
         func count(_ name: String) -> Int64 {
             Int64(annotations[name] ?? "").flatMap { (0...Int64(Int32.max)).contains($0) ? $0 : nil } ?? 0
         }
-        index = Int64(annotations[Self.indexKey] ?? "").flatMap { $0 < 0 ? nil : $0 }
+        index = Int64(annotations[Self.indexKey] ?? "").flatMap { (0...Int64(Int32.max)).contains($0) ? $0 : nil }
         failures = count(Self.failureCountAnnotation)
         ignoredFailures = count(Self.ignoredFailureCountAnnotation)
         let containers = pod["status", "containerStatuses"]?.elements ?? []

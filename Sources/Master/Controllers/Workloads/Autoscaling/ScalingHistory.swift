@@ -111,10 +111,12 @@ package struct ScalingHistory: Sendable {
                 entries.filter { $0.time > cutoff }.reduce(0) { $0 + $1.amount }
             }
             let periodStartReplicas = current - sum(added) + sum(removed)
-            let value = policy.number("value")
+            // A `behavior` from an annotation of autoscaling/v1 is not limited to 32 bits.
+            let value = Int64(Int32(clamping: policy.number("value")))
             guard policy["type"] == "Percent" else { return isUp ? periodStartReplicas + value : periodStartReplicas - value }
             let factor = 1 + (isUp ? 1 : -1) * Double(value) / 100
-            return Int64((Double(periodStartReplicas) * factor).rounded(isUp ? .up : .towardZero))
+            let limit = (Double(periodStartReplicas) * factor).rounded(isUp ? .up : .towardZero)
+            return Int64(min(max(limit, Double(Int32.min)), Double(Int32.max)))
         }
         // `Max` selects the largest change: the highest limit for a scale-up, and the lowest for a scale-down.
         let takesLargest = (selectPolicy == "Min") != isUp

@@ -55,7 +55,7 @@ extension JobPlan {
         guard let seconds = job["spec", "activeDeadlineSeconds"]?.int, !isSuspended,
             let start = Timestamp.milliseconds(status.startTime?.string ?? "")
         else { return }
-        let remainingMilliseconds = start &+ seconds &* 1000 &- now
+        let remainingMilliseconds = start &+ min(seconds, Self.deadlineSecondsMax) &* 1000 &- now
         if remainingMilliseconds <= 0 { return fail("DeadlineExceeded", "Job was active longer than specified deadline") }
         requeues.append(.requeue(milliseconds: remainingMilliseconds))
     }

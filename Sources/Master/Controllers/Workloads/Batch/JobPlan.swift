@@ -21,6 +21,8 @@ package struct JobPlan: Sendable {
     package static let podsMax = 500
     /// The maximum number of pods in `uncountedTerminatedPods`.
     static let uncountedMax = 500
+    /// A limit far beyond any real `activeDeadlineSeconds`, so that the deadline in milliseconds cannot overflow.
+    static let deadlineSecondsMax: Int64 = 1 << 40
 
     let job: JSON
     let now: Int64
