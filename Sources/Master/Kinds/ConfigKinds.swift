@@ -5,27 +5,28 @@ import Objects
 struct ConfigMapKind: StoredKind {
     init() {}
     /// The limit on the total size of the values.
-    static let bytesMax = 1 << 20
+    static let bytesMax = 1024 * 1024
 
     func check(_ object: JSON, _ issues: inout Issues) {
         var bytes = 0
-        for member in ConfigData.sorted(object["data"]) {
-            issues.invalid(FieldPath("data").key(member.key), .string(member.key), Names.configMapKey(member.key))
-            if object["binaryData", member.key] != nil {
+        for entry in ConfigData.sorted(object["data"]) {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
+            issues.invalid(FieldPath("data").key(entry.key), .string(entry.key), Names.configMapKey(entry.key))
+            if object["binaryData", entry.key] != nil {
                 issues.invalid(
-                    FieldPath("data").key(member.key), .string(member.key), "duplicate of key present in binaryData")
+                    FieldPath("data").key(entry.key), .string(entry.key), "duplicate of key present in binaryData")
             }
-            bytes += member.value.string?.utf8.count ?? 0
+            bytes += entry.value.string?.utf8.count ?? 0
         }
-        for member in ConfigData.sorted(object["binaryData"]) {
-            issues.invalid(FieldPath("binaryData").key(member.key), .string(member.key), Names.configMapKey(member.key))
-            bytes += Base64.decodedCount(member.value.string ?? "")
+        for entry in ConfigData.sorted(object["binaryData"]) {
+            issues.invalid(FieldPath("binaryData").key(entry.key), .string(entry.key), Names.configMapKey(entry.key))
+            bytes += Base64.decodedCount(entry.value.string ?? "")
         }
         if bytes > Self.bytesMax { issues.tooLong(.root, bytesMax: Self.bytesMax) }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        ConfigData.immutability(new, old, members: ["data", "binaryData"], &issues)
+        ConfigData.validateImmutability(new, old, members: ["data", "binaryData"], &issues)
         check(new, &issues)
     }
 }
@@ -34,36 +35,36 @@ struct SecretKind: StoredKind {
     init() {}
 
     func prepareForCreate(_ write: inout WriteRequest) {
-        mergeStrings(&write.object)
-        for member in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
-            write.object.setValue(nil, at: ["metadata", member])
+        mergeStringData(&write.object)
+        for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
+            write.object.setValue(nil, at: ["metadata", field])
         }
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        mergeStrings(&write.object)
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        mergeStringData(&write.object)
         if (write.object["type"]?.string ?? "").isEmpty { write.object["type"] = old["type"] }
     }
 
     /// Merges the write-only `stringData` into `data`.
-    private func mergeStrings(_ object: inout JSON) {
-        for member in object["stringData"]?.object?.members ?? [] {
-            object["data", member.key] = .string(Base64.encode(Array((member.value.string ?? "").utf8)))
+    private func mergeStringData(_ object: inout JSON) {
+        for entry in object["stringData"]?.object?.members ?? [] {
+            object["data", entry.key] = .string(Base64.encode(Array((entry.value.string ?? "").utf8)))
         }
         object["stringData"] = nil
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         var bytes = 0
-        for member in ConfigData.sorted(object["data"]) {
-            issues.invalid(FieldPath("data").key(member.key), .string(member.key), Names.configMapKey(member.key))
-            bytes += Base64.decodedCount(member.value.string ?? "")
+        for entry in ConfigData.sorted(object["data"]) {
+            issues.invalid(FieldPath("data").key(entry.key), .string(entry.key), Names.configMapKey(entry.key))
+            bytes += Base64.decodedCount(entry.value.string ?? "")
         }
         if bytes > ConfigMapKind.bytesMax { issues.tooLong("data", bytesMax: ConfigMapKind.bytesMax) }
-        typed(object, &issues)
+        validateKeysForType(object, &issues)
     }
 
-    private func typed(_ object: JSON, _ issues: inout Issues) {
+    private func validateKeysForType(_ object: JSON, _ issues: inout Issues) {
         let data = object["data"]
         func require(_ keys: [String]) {
             for key in keys where data?[key] == nil { issues.required(FieldPath("data").key(key)) }
@@ -73,8 +74,8 @@ struct SecretKind: StoredKind {
             if (object.annotations["kubernetes.io/service-account.name"] ?? "").isEmpty {
                 issues.required("metadata.annotations[kubernetes.io/service-account.name]")
             }
-        case "kubernetes.io/dockercfg": registry(".dockercfg", data, &issues)
-        case "kubernetes.io/dockerconfigjson": registry(".dockerconfigjson", data, &issues)
+        case "kubernetes.io/dockercfg": validateDockerConfig(".dockercfg", data, &issues)
+        case "kubernetes.io/dockerconfigjson": validateDockerConfig(".dockerconfigjson", data, &issues)
         case "kubernetes.io/basic-auth":
             if data?["username"] == nil && data?["password"] == nil { require(["username", "password"]) }
         case "kubernetes.io/ssh-auth":
@@ -88,14 +89,14 @@ struct SecretKind: StoredKind {
     func warnings(_ write: WriteRequest) -> [String] {
         let object = write.object
         guard object["type"] == "kubernetes.io/tls" else { return [] }
-        for (key, shown) in [("tls.crt", "certificate"), ("tls.key", "key")] {
+        for (key, inputName) in [("tls.crt", "certificate"), ("tls.key", "key")] {
             let text = Base64.bytes(object["data", key]?.string ?? "").map { String(decoding: $0, as: UTF8.self) } ?? ""
-            if !text.contains("-----BEGIN ") { return ["tls: failed to find any PEM data in \(shown) input"] }
+            if !text.contains("-----BEGIN ") { return ["tls: failed to find any PEM data in \(inputName) input"] }
         }
         return []
     }
 
-    private func registry(_ key: String, _ data: JSON?, _ issues: inout Issues) {
+    private func validateDockerConfig(_ key: String, _ data: JSON?, _ issues: inout Issues) {
         guard let text = data?[key]?.string else { return issues.required(FieldPath("data").key(key)) }
         if let problem = Self.problem(ofRegistries: Base64.bytes(text) ?? []) {
             issues.invalid(FieldPath("data").key(key), "<secret contents redacted>", problem)
@@ -104,7 +105,7 @@ struct SecretKind: StoredKind {
 
     private static func problem(ofRegistries bytes: [UInt8]) -> String? {
         do throws(JSONError) {
-            let found =
+            let wrongType =
                 switch try JSON.parse(bytes) {
                 case .object, .null: ""
                 case .array: "array"
@@ -112,7 +113,7 @@ struct SecretKind: StoredKind {
                 case .bool: "bool"
                 default: "number"
                 }
-            return found.isEmpty ? nil : "json: cannot unmarshal \(found) into Go value of type map[string]interface {}"
+            return wrongType.isEmpty ? nil : "json: cannot unmarshal \(wrongType) into Go value of type map[string]interface {}"
         } catch {
             return error.message
         }
@@ -120,7 +121,7 @@ struct SecretKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         issues.immutable("type", new["type"], old["type"])
-        ConfigData.immutability(new, old, members: ["data"], &issues)
+        ConfigData.validateImmutability(new, old, members: ["data"], &issues)
         check(new, &issues)
     }
 }
@@ -128,12 +129,12 @@ struct SecretKind: StoredKind {
 enum ConfigData {
     static func sorted(_ map: JSON?) -> [JSONObject.Member] { (map?.object?.members ?? []).sorted { $0.key < $1.key } }
 
-    static func immutability(_ new: JSON, _ old: JSON, members: [String], _ issues: inout Issues) {
+    static func validateImmutability(_ new: JSON, _ old: JSON, members: [String], _ issues: inout Issues) {
         guard old["immutable"]?.bool == true else { return }
-        let text = "field is immutable when `immutable` is set"
-        if new["immutable"]?.bool != true { issues.forbidden("immutable", text) }
-        for member in members where (new[member] ?? [:]) != (old[member] ?? [:]) {
-            issues.forbidden(FieldPath(member), text)
+        let detail = "field is immutable when `immutable` is set"
+        if new["immutable"]?.bool != true { issues.forbidden("immutable", detail) }
+        for field in members where (new[field] ?? [:]) != (old[field] ?? [:]) {
+            issues.forbidden(FieldPath(field), detail)
         }
     }
 }

@@ -10,7 +10,7 @@ package struct KindTable: Sendable {
         var resource: String
     }
     private let kinds: [GroupResource: any KindBehavior]
-    private let unknown = UnknownKind()
+    private let unknownKind = UnknownKind()
 
     package init(network: ServiceNetwork = ServiceNetwork()) {
         var kinds: [GroupResource: any KindBehavior] = [:]
@@ -46,8 +46,8 @@ package struct KindTable: Sendable {
         add("rbac.authorization.k8s.io", "clusterroles", RoleKind(isNamespaced: false))
         add("rbac.authorization.k8s.io", "rolebindings", RoleBindingKind(isNamespaced: true))
         add("rbac.authorization.k8s.io", "clusterrolebindings", RoleBindingKind(isNamespaced: false))
-        for one in Self.platform { add(one.group, one.resource, one.kind) }
-        for one in Self.admission { add(Self.admissionGroup, one.resource, one.kind) }
+        for entry in Self.platform { add(entry.group, entry.resource, entry.kind) }
+        for entry in Self.admission { add(Self.admissionGroup, entry.resource, entry.kind) }
         add(
             "apiextensions.k8s.io", "customresourcedefinitions",
             CustomResourceDefinitionKind(language: SchemaExpressions()))
@@ -56,6 +56,6 @@ package struct KindTable: Sendable {
     }
 
     package func behavior(_ resource: GroupVersionResource) -> any KindBehavior {
-        kinds[GroupResource(group: resource.group, resource: resource.resource)] ?? unknown
+        kinds[GroupResource(group: resource.group, resource: resource.resource)] ?? unknownKind
     }
 }

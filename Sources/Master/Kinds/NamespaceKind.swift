@@ -5,13 +5,13 @@ import Objects
 
 struct NamespaceKind: StoredKind {
     init() {}
-    var names: NameRule { .label }
+    var nameRule: NameRule { .label }
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
     static let nameLabel = "kubernetes.io/metadata.name"
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["phase": "Active"]
         var finalizers = write.object["spec", "finalizers"]?.elements ?? []
         if !finalizers.contains("kubernetes") { finalizers.append("kubernetes") }
@@ -21,19 +21,20 @@ struct NamespaceKind: StoredKind {
         }
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         if subresource != "finalize" { write.object["spec"] = old["spec"] }
         write.object["metadata", "labels", Self.nameLabel] = .string(old.name)
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         for finalizer in object["spec", "finalizers"]?.elements ?? [] {
-            self.finalizer(finalizer, at: "spec.finalizers", &issues)
+            validateFinalizer(finalizer, at: "spec.finalizers", &issues)
         }
     }
 
-    private func finalizer(_ finalizer: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateFinalizer(_ finalizer: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = finalizer.string ?? ""
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid(path, finalizer, Names.qualifiedName(name))
         if !name.contains("/") && !["kubernetes", "orphan", "foregroundDeletion"].contains(name) {
             issues.invalid(path, finalizer, "name is neither a standard finalizer name nor is it fully qualified")
@@ -43,7 +44,7 @@ struct NamespaceKind: StoredKind {
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "finalize" {
             for (i, finalizer) in (new["spec", "finalizers"]?.elements ?? []).enumerated() {
-                self.finalizer(finalizer, at: FieldPath("spec.finalizers")[i], &issues)
+                validateFinalizer(finalizer, at: FieldPath("spec.finalizers")[i], &issues)
             }
         }
         if subresource == "status" {

@@ -10,17 +10,17 @@ struct NodeKind: StoredKind {
 
     /// Keeps the given status, unlike other kinds, because a kubelet registers its Node together with its first status.
     func prepareForCreate(_ write: inout WriteRequest) {
-        for member in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
-            write.object.setValue(nil, at: ["metadata", member])
+        for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
+            write.object.setValue(nil, at: ["metadata", field])
         }
         write.object.setValue(nil, at: ["spec", "configSource"])
         write.object.setValue(nil, at: ["status", "config"])
         syncPodCIDR(&write.object)
-        fillStatus(&write.object)
+        addEmptyStatusFields(&write.object)
     }
 
     /// Adds the empty status fields that upstream always serializes.
-    private func fillStatus(_ node: inout JSON) {
+    private func addEmptyStatusFields(_ node: inout JSON) {
         let fields = [
             "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion",
             "machineID", "operatingSystem", "osImage", "systemUUID"
@@ -31,10 +31,10 @@ struct NodeKind: StoredKind {
         }
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         if subresource == "status" {
             write.object.setValue(nil, at: ["status", "config"])
-            fillStatus(&write.object)
+            addEmptyStatusFields(&write.object)
         } else {
             write.object.setValue(nil, at: ["spec", "configSource"])
             syncPodCIDR(&write.object)
@@ -57,22 +57,22 @@ struct NodeKind: StoredKind {
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        taints(object["spec", "taints"], &issues)
-        resources(object, &issues)
+        validateTaints(object["spec", "taints"], &issues)
+        validateResources(object, &issues)
         let path: FieldPath = "spec.podCIDRs"
         let ranges = object["spec", "podCIDRs"]?.elements ?? []
         for (i, range) in ranges.enumerated() where !Names.isCIDR(range.string ?? "") {
             issues.invalid(path[i], range, Names.cidrText)
         }
-        let broken = ranges.firstIndex { !Names.isCIDR($0.string ?? "") }
+        let malformedIndex = ranges.firstIndex { !Names.isCIDR($0.string ?? "") }
         // As in upstream, a malformed CIDR among several causes two more errors, with exactly this wording.
-        if let broken, ranges.count > 1 {
-            let text = ranges[broken].string ?? ""
-            let why = "invalid CIDR[\(broken)]: <nil> (invalid CIDR address: \(text))"
-            issues.internalError(path, "invalid PodCIDRs. failed to check with dual stack with error:\(why)")
+        if let malformedIndex, ranges.count > 1 {
+            let text = ranges[malformedIndex].string ?? ""
+            let cause = "invalid CIDR[\(malformedIndex)]: <nil> (invalid CIDR address: \(text))"
+            issues.internalError(path, "invalid PodCIDRs. failed to check with dual stack with error:\(cause)")
         }
         let families = Set(ranges.map { $0.string?.contains(":") ?? false })
-        if ranges.count > families.count || (ranges.count > 1 && broken != nil) {
+        if ranges.count > families.count || (ranges.count > 1 && malformedIndex != nil) {
             issues.invalid(path, .array(ranges), "may specify no more than one CIDR for each IP family")
         }
     }
@@ -80,30 +80,31 @@ struct NodeKind: StoredKind {
     /// Rejects a pod CIDR that overlaps another node's, because traffic could then go to either node. Unlike other
     /// kinds, a Node allocates nothing in this step; the check is here because it needs the other Nodes.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
-        let before = NodeRanges.podCIDRs(write.old?["spec"])
-        let new = NodeRanges.podCIDRs(write.object["spec"]).filter { !before.contains($0) }
-        if new.isEmpty { return }
-        guard let (range, other) = NodeRanges.overlap(new, with: view, except: write.objectName) else { return }
+        let oldRanges = NodeRanges.podCIDRs(write.old?["spec"])
+        let addedRanges = NodeRanges.podCIDRs(write.object["spec"]).filter { !oldRanges.contains($0) }
+        if addedRanges.isEmpty { return }
+        guard let (range, other) = NodeRanges.overlap(addedRanges, with: view, except: write.objectName) else { return }
         throw write.forbidden("the range \(range) overlaps a range of the node \(Go.quote(other))")
     }
 
-    private func resources(_ node: JSON, _ issues: inout Issues) {
+    private func validateResources(_ node: JSON, _ issues: inout Issues) {
         for list in ["capacity", "allocatable"] {
-            for member in node["status", list]?.sortedMembers ?? [] {
-                let path = FieldPath("status")[list][member.key]
-                ResourceValidation.amount(member.key, member.value, at: path, &issues)
+            for entry in node["status", list]?.sortedMembers ?? [] {
+                let path = FieldPath("status")[list][entry.key]
+                ResourceValidation.validateAmount(entry.key, entry.value, at: path, &issues)
             }
         }
     }
 
     /// Checks the taints. As in upstream, errors are reported under `metadata`, not `spec`.
-    private func taints(_ taints: JSON?, _ issues: inout Issues) {
+    private func validateTaints(_ taints: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.taints"
         var seen = Set<String>()
         for (i, taint) in (taints?.elements ?? []).enumerated() {
             let key = taint["key"]?.string ?? ""
             let value = taint["value"]?.string ?? ""
             let effect = taint["effect"]?.string ?? ""
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path[i]["key"], .string(key), Names.qualifiedName(key))
             let problems = Names.labelValue(value)
             if !problems.isEmpty {
@@ -115,25 +116,25 @@ struct NodeKind: StoredKind {
                 issues.oneOf(path[i]["effect"], .string(effect), ["NoSchedule", "PreferNoSchedule", "NoExecute"])
             }
             if !seen.insert("\(key)/\(effect)").inserted {
-                let shown = taint.printed(
+                let printedTaint = taint.printed(
                     ["key", "value", "effect", "timeAdded"], stringFields: ["key", "value", "effect"])
-                issues.duplicate(path[i], shown, "taints must be unique by key and effect pair")
+                issues.duplicate(path[i], printedTaint, "taints must be unique by key and effect pair")
             }
         }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource == "status" { resources(new, &issues) } else { check(new, &issues) }
-        addresses(new, &issues)
-        let before = old["spec", "podCIDRs"]?.elements ?? []
-        let now = new["spec", "podCIDRs"]?.elements ?? []
+        if subresource == "status" { validateResources(new, &issues) } else { check(new, &issues) }
+        validateAddresses(new, &issues)
+        let oldRanges = old["spec", "podCIDRs"]?.elements ?? []
+        let newRanges = new["spec", "podCIDRs"]?.elements ?? []
         // Allow adding a second pod CIDR, which a node gets when the cluster becomes dual-stack. The first one must
         // stay.
-        let isWidened = before.count == 1 && now.count == 2 && now[0] == before[0]
-        if !before.isEmpty && before != now && !isWidened {
+        let addsSecondFamily = oldRanges.count == 1 && newRanges.count == 2 && newRanges[0] == oldRanges[0]
+        if !oldRanges.isEmpty && oldRanges != newRanges && !addsSecondFamily {
             issues.forbidden("spec.podCIDRs", "node updates may not change podCIDR except from \"\" to valid")
         }
-        if new["spec", "externalID"]?.string ?? "" != old["spec", "externalID"]?.string ?? "" {
+        if (new["spec", "externalID"]?.string ?? "") != (old["spec", "externalID"]?.string ?? "") {
             issues.forbidden("spec.externalID", "may not be updated")
         }
         if let provider = old["spec", "providerID"]?.string, !provider.isEmpty,
@@ -143,11 +144,11 @@ struct NodeKind: StoredKind {
         }
     }
 
-    private func addresses(_ node: JSON, _ issues: inout Issues) {
+    private func validateAddresses(_ node: JSON, _ issues: inout Issues) {
         var seen = Set<JSON>()
         for (i, address) in (node["status", "addresses"]?.elements ?? []).enumerated() {
-            let shown = address.printed(["type", "address"], stringFields: ["type", "address"])
-            if !seen.insert(shown).inserted { issues.duplicate(FieldPath("status.addresses")[i], shown) }
+            let printedAddress = address.printed(["type", "address"], stringFields: ["type", "address"])
+            if !seen.insert(printedAddress).inserted { issues.duplicate(FieldPath("status.addresses")[i], printedAddress) }
         }
     }
 }

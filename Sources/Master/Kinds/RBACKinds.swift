@@ -6,12 +6,12 @@ import Objects
 struct RoleKind: StoredKind {
     var isNamespaced: Bool
     init(isNamespaced: Bool) { self.isNamespaced = isNamespaced }
-    var names: NameRule { .pathSegment }
+    var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         for (i, rule) in (object["rules"]?.elements ?? []).enumerated() {
-            self.rule(rule, at: FieldPath("rules")[i], &issues)
+            validateRule(rule, at: FieldPath("rules")[i], &issues)
         }
         let selectors = object["aggregationRule", "clusterRoleSelectors"]
         guard !isNamespaced, let rule = object["aggregationRule"], !rule.isNull else { return }
@@ -25,8 +25,8 @@ struct RoleKind: StoredKind {
         }
     }
 
-    private func rule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
-        func isEmpty(_ member: String) -> Bool { (rule[member]?.elements ?? []).isEmpty }
+    private func validateRule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
+        func isEmpty(_ field: String) -> Bool { (rule[field]?.elements ?? []).isEmpty }
         if isEmpty("verbs") { issues.required(path["verbs"], "verbs must contain at least one value") }
         if !isEmpty("nonResourceURLs") {
             if isNamespaced {
@@ -53,14 +53,14 @@ struct RoleKind: StoredKind {
 struct RoleBindingKind: StoredKind {
     var isNamespaced: Bool
     init(isNamespaced: Bool) { self.isNamespaced = isNamespaced }
-    var names: NameRule { .pathSegment }
+    var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
     private static let group = "rbac.authorization.k8s.io"
 
-    func prepareForCreate(_ write: inout WriteRequest) { defaults(&write.object) }
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) { defaults(&write.object) }
+    func prepareForCreate(_ write: inout WriteRequest) { setDefaultAPIGroups(&write.object) }
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { setDefaultAPIGroups(&write.object) }
 
-    private func defaults(_ object: inout JSON) {
+    private func setDefaultAPIGroups(_ object: inout JSON) {
         if (object["roleRef", "apiGroup"]?.string ?? "").isEmpty {
             object["roleRef", "apiGroup"] = .string(Self.group)
         }
@@ -83,14 +83,15 @@ struct RoleBindingKind: StoredKind {
         if name.isEmpty {
             issues.required(path["name"])
         } else {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["name"], .string(name), Names.pathSegment(name))
         }
         for (i, subject) in (object["subjects"]?.elements ?? []).enumerated() {
-            self.subject(subject, at: FieldPath("subjects")[i], &issues)
+            validateSubject(subject, at: FieldPath("subjects")[i], &issues)
         }
     }
 
-    private func subject(_ subject: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateSubject(_ subject: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = subject["name"]?.string ?? ""
         let group = subject["apiGroup"]?.string ?? ""
         if name.isEmpty { issues.required(path["name"]) }
@@ -109,10 +110,10 @@ struct RoleBindingKind: StoredKind {
         check(new, &issues)
         guard new["roleRef"] != old["roleRef"] else { return }
         let reference = new["roleRef"]
-        let shown: JSON = [
+        let printedReference: JSON = [
             "APIGroup": reference?["apiGroup"] ?? "", "Kind": reference?["kind"] ?? "",
             "Name": reference?["name"] ?? ""
         ]
-        issues.invalid("roleRef", shown, "cannot change roleRef")
+        issues.invalid("roleRef", printedReference, "cannot change roleRef")
     }
 }

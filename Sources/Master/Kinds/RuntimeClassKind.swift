@@ -13,10 +13,11 @@ struct RuntimeClassKind: StoredKind {
         if handler.isEmpty {
             issues.required("handler")
         } else {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid("handler", .string(handler), Names.label(handler))
         }
         if let overhead = object["overhead", "podFixed"], !overhead.isNull {
-            ResourceValidation(claims: []).container(["limits": overhead], at: "overhead", &issues)
+            ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: "overhead", &issues)
         }
         let scheduling = object["scheduling"] ?? [:]
         Metadata.labels(scheduling["nodeSelector"], at: "scheduling.nodeSelector", &issues)

@@ -76,8 +76,8 @@ package struct MatchConditions: Sendable {
     private let conditions: [AdmissionExpression]
     private let ignoresFailures: Bool
 
-    package init(_ tree: JSON?, _ environment: CELEnvironment, ignoresFailures: Bool) {
-        conditions = (tree?.elements ?? []).map {
+    package init(_ json: JSON?, _ environment: CELEnvironment, ignoresFailures: Bool) {
+        conditions = (json?.elements ?? []).map {
             AdmissionExpression($0["expression"]?.string ?? "", environment, returning: [.bool])
         }
         self.ignoresFailures = ignoresFailures

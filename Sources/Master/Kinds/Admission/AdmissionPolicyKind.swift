@@ -19,35 +19,36 @@ struct AdmissionPolicyKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) { check(object, skipsConditions: false, &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource == "status" { return Self.status(new["status"] ?? [:], &issues) }
-        let isSame = ["paramKind", "matchConditions"].allSatisfy { new["spec", $0] == old["spec", $0] }
-        check(new, skipsConditions: isSame, &issues)
+        if subresource == "status" { return Self.validateStatus(new["status"] ?? [:], &issues) }
+        let areConditionsUnchanged = ["paramKind", "matchConditions"].allSatisfy { new["spec", $0] == old["spec", $0] }
+        check(new, skipsConditions: areConditionsUnchanged, &issues)
     }
 
+    /// `skipsConditions` is true for an update that changes neither `matchConditions` nor `paramKind`.
     private func check(_ object: JSON, skipsConditions: Bool, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
         issues.oneOf(path["failurePolicy"], spec["failurePolicy"], AdmissionRuleValidation.failurePolicies)
         let hasParams = spec.has("paramKind")
-        if hasParams { parameterKind(spec["paramKind"] ?? [:], at: path["paramKind"], &issues) }
-        constraints(spec, at: path["matchConstraints"], &issues)
+        if hasParams { validateParamKind(spec["paramKind"] ?? [:], at: path["paramKind"], &issues) }
+        validateMatchConstraints(spec, at: path["matchConstraints"], &issues)
         if !skipsConditions {
-            AdmissionRuleValidation.conditions(
+            AdmissionRuleValidation.validateMatchConditions(
                 spec[list: "matchConditions"], hasParams: hasParams, at: path["matchConditions"], &issues)
         }
         var expressions = PolicyExpressions(hasParams: hasParams)
-        expressions.define(spec[list: "variables"], at: path["variables"], &issues)
+        expressions.defineVariables(spec[list: "variables"], at: path["variables"], &issues)
         if isMutating {
-            expressions.mutations(spec[list: "mutations"], at: path["mutations"], &issues)
-            reinvocation(spec, at: path["reinvocationPolicy"], &issues)
+            expressions.validateMutations(spec[list: "mutations"], at: path["mutations"], &issues)
+            validateReinvocationPolicy(spec, at: path["reinvocationPolicy"], &issues)
         } else {
-            validations(object, spec, expressions, at: path, &issues)
+            validateValidationsAndAuditAnnotations(object, spec, expressions, at: path, &issues)
         }
     }
 
-    private func constraints(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateMatchConstraints(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec.has("matchConstraints"), let match = spec["matchConstraints"] else { return issues.required(path) }
-        AdmissionRuleValidation.match(match, at: path, &issues)
+        AdmissionRuleValidation.validateMatchResources(match, at: path, &issues)
         let rules = match[list: "resourceRules"]
         if rules.isEmpty { issues.required(path["resourceRules"]) }
         guard isMutating else { return }
@@ -57,56 +58,56 @@ struct AdmissionPolicyKind: StoredKind {
         }
     }
 
-    private func reinvocation(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateReinvocationPolicy(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         if spec[text: "reinvocationPolicy"].isEmpty { return issues.required(path) }
         issues.oneOf(path, spec["reinvocationPolicy"], AdmissionRuleValidation.reinvocationPolicies)
     }
 
-    private func parameterKind(_ kind: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateParamKind(_ kind: JSON, at path: FieldPath, _ issues: inout Issues) {
         let parts = kind.apiVersion.split(separator: "/", omittingEmptySubsequences: false)
         if kind.apiVersion.isEmpty {
             issues.required(path["apiVersion"])
         } else if parts.count > 2 {
-            let text = "unexpected GroupVersion string: \(kind.apiVersion)"
-            issues.invalid(path["apiVersion"], .string(kind.apiVersion), text)
+            let detail = "unexpected GroupVersion string: \(kind.apiVersion)"
+            issues.invalid(path["apiVersion"], .string(kind.apiVersion), detail)
         } else {
             let parsed = GroupVersionKind(apiVersion: kind.apiVersion, kind: "")
-            let problems = parsed.group.isEmpty ? [] : Names.dnsSubdomain(parsed.group)
-            if !problems.isEmpty {
-                issues.invalid(path["apiVersion"], .string(parsed.group), problems.joined(separator: ","))
+            let nameProblems = parsed.group.isEmpty ? [] : Names.dnsSubdomain(parsed.group)
+            if !nameProblems.isEmpty {
+                issues.invalid(path["apiVersion"], .string(parsed.group), nameProblems.joined(separator: ","))
             }
-            let flaws = parsed.version.isEmpty ? [] : Names.dns1035Label(parsed.version)
+            let versionProblems = parsed.version.isEmpty ? [] : Names.dns1035Label(parsed.version)
             if parsed.version.isEmpty {
                 issues.invalid(path["apiVersion"], .string(kind.apiVersion), "version must be specified")
-            } else if !flaws.isEmpty {
-                issues.invalid(path["apiVersion"], .string(parsed.version), flaws.joined(separator: ","))
+            } else if !versionProblems.isEmpty {
+                issues.invalid(path["apiVersion"], .string(parsed.version), versionProblems.joined(separator: ","))
             }
         }
         if kind.kind.isEmpty { return issues.required(path["kind"]) }
-        let problems = Names.dns1035Label(kind.kind.lowercased())
-        if problems.isEmpty { return }
-        let text = "may have mixed case, but should otherwise match: \(problems.joined(separator: ","))"
-        issues.invalid(path["kind"], .string(kind.kind), text)
+        let nameProblems = Names.dns1035Label(kind.kind.lowercased())
+        if nameProblems.isEmpty { return }
+        let detail = "may have mixed case, but should otherwise match: \(nameProblems.joined(separator: ","))"
+        issues.invalid(path["kind"], .string(kind.kind), detail)
     }
 
-    private func validations(
+    private func validateValidationsAndAuditAnnotations(
         _ object: JSON, _ spec: JSON, _ expressions: PolicyExpressions, at path: FieldPath, _ issues: inout Issues
     ) {
         let validations = spec[list: "validations"]
         let annotations = spec[list: "auditAnnotations"]
         if validations.isEmpty && annotations.isEmpty {
-            for member in ["validations", "auditAnnotations"] {
-                let text = "validations or auditAnnotations must contain at least one item"
-                issues.required(path[member], text)
+            for field in ["validations", "auditAnnotations"] {
+                let detail = "validations or auditAnnotations must contain at least one item"
+                issues.required(path[field], detail)
             }
         }
-        for (i, one) in validations.enumerated() {
-            expressions.validation(one, at: path["validations"][i], &issues)
+        for (i, validation) in validations.enumerated() {
+            expressions.validateValidationRule(validation, at: path["validations"][i], &issues)
         }
-        expressions.annotations(annotations, of: object.name, at: path["auditAnnotations"], &issues)
+        expressions.validateAuditAnnotations(annotations, of: object.name, at: path["auditAnnotations"], &issues)
     }
 
-    private static func status(_ status: JSON, _ issues: inout Issues) {
+    private static func validateStatus(_ status: JSON, _ issues: inout Issues) {
         let path: FieldPath = "status.typeChecking.expressionWarnings"
         for (i, warning) in (status["typeChecking"]?[list: "expressionWarnings"] ?? []).enumerated() {
             if warning[text: "warning"].isEmpty { issues.required(path[i]["warning"]) }

@@ -21,43 +21,44 @@ struct PolicyBindingKind: StoredKind {
         if policy.isEmpty {
             issues.required(path["policyName"])
         } else {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["policyName"], .string(policy), Names.dnsSubdomain(policy))
         }
-        if spec.has("paramRef") { parameter(spec["paramRef"] ?? [:], at: path["paramRef"], &issues) }
+        if spec.has("paramRef") { validateParamRef(spec["paramRef"] ?? [:], at: path["paramRef"], &issues) }
         if spec.has("matchResources") {
-            AdmissionRuleValidation.match(spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
+            AdmissionRuleValidation.validateMatchResources(spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
         }
-        if !isMutating { actions(spec[list: "validationActions"], at: path["validationActions"], &issues) }
+        if !isMutating { validateActions(spec[list: "validationActions"], at: path["validationActions"], &issues) }
     }
 
-    private func parameter(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateParamRef(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = reference[text: "name"]
         let hasSelector = reference.has("selector")
-        let both = "name and selector are mutually exclusive"
+        let exclusiveDetail = "name and selector are mutually exclusive"
         if !name.isEmpty {
             issues.invalid(path["name"], .string(name), Names.pathSegment(name))
-            if hasSelector { issues.forbidden(path["name"], both) }
+            if hasSelector { issues.forbidden(path["name"], exclusiveDetail) }
         }
         if hasSelector {
             Selectors.check(reference["selector"], at: path["selector"], &issues)
-            if !name.isEmpty { issues.forbidden(path["selector"], both) }
+            if !name.isEmpty { issues.forbidden(path["selector"], exclusiveDetail) }
         }
         if name.isEmpty && !hasSelector { issues.required(path, "one of name or selector must be specified") }
-        let place = path["parameterNotFoundAction"]
-        if reference[text: "parameterNotFoundAction"].isEmpty { return issues.required(place) }
-        issues.oneOf(place, reference["parameterNotFoundAction"], ["Deny", "Allow"])
+        let actionPath = path["parameterNotFoundAction"]
+        if reference[text: "parameterNotFoundAction"].isEmpty { return issues.required(actionPath) }
+        issues.oneOf(actionPath, reference["parameterNotFoundAction"], ["Deny", "Allow"])
     }
 
-    private func actions(_ actions: [JSON], at path: FieldPath, _ issues: inout Issues) {
+    private func validateActions(_ actions: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var seen: Set<JSON> = []
         for (i, action) in actions.enumerated() {
             if !Self.actions.contains(action.string ?? "") { issues.unsupported(path[i], action, Self.actions) }
             if !seen.insert(action).inserted { issues.duplicate(path[i], action) }
         }
         if seen.contains("Deny") && seen.contains("Warn") {
-            let why =
+            let explanation =
                 "repeating the same validation failure information in the API response and headers serves no purpose"
-            issues.invalid(path, .array(actions), "must not contain both Deny and Warn (\(why))")
+            issues.invalid(path, .array(actions), "must not contain both Deny and Warn (\(explanation))")
         }
         if actions.isEmpty { issues.required(path, "at least one validation action is required") }
     }

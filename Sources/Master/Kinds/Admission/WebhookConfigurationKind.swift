@@ -9,7 +9,7 @@ struct WebhookConfigurationKind: StoredKind {
     private struct Leniency {
         var allowsSideEffects = false
         var allowsUnknownVersions = false
-        var allowsDoubledNames = false
+        var allowsDuplicateNames = false
         var skipsConditions = false
         var skipsSelectors = false
     }
@@ -31,43 +31,43 @@ struct WebhookConfigurationKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) { check(object, Leniency(), &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        let before = old[list: "webhooks"]
-        let after = new[list: "webhooks"]
+        let oldWebhooks = old[list: "webhooks"]
+        let newWebhooks = new[list: "webhooks"]
         var leniency = Leniency()
-        leniency.allowsSideEffects = !before.allSatisfy { Self.sideEffects.contains($0[text: "sideEffects"]) }
-        leniency.allowsUnknownVersions = before.contains { !Self.hasKnownVersion($0) }
-        leniency.allowsDoubledNames = Set(before.map { $0[text: "name"] }).count < before.count
+        leniency.allowsSideEffects = !oldWebhooks.allSatisfy { Self.sideEffects.contains($0[text: "sideEffects"]) }
+        leniency.allowsUnknownVersions = oldWebhooks.contains { !Self.hasKnownVersion($0) }
+        leniency.allowsDuplicateNames = Set(oldWebhooks.map { $0[text: "name"] }).count < oldWebhooks.count
         leniency.skipsConditions =
-            before.count == after.count
-            && zip(before, after).allSatisfy { $0[list: "matchConditions"] == $1[list: "matchConditions"] }
-        leniency.skipsSelectors = before.contains { webhook in
+            oldWebhooks.count == newWebhooks.count
+            && zip(oldWebhooks, newWebhooks).allSatisfy { $0[list: "matchConditions"] == $1[list: "matchConditions"] }
+        leniency.skipsSelectors = oldWebhooks.contains { webhook in
             !Self.selectors.allSatisfy { Selectors.isWellFormed(webhook[$0]) }
         }
         check(new, leniency, &issues)
     }
 
     private static func hasKnownVersion(_ webhook: JSON) -> Bool {
-        let given = webhook[list: "admissionReviewVersions"]
-        return given.isEmpty || given.contains { versions.contains($0.string ?? "") }
+        let requestedVersions = webhook[list: "admissionReviewVersions"]
+        return requestedVersions.isEmpty || requestedVersions.contains { versions.contains($0.string ?? "") }
     }
 
     private func check(_ object: JSON, _ leniency: Leniency, _ issues: inout Issues) {
         var names: Set<String> = []
         for (i, webhook) in object[list: "webhooks"].enumerated() {
             let path = FieldPath("webhooks")[i]
-            self.webhook(webhook, leniency, at: path, &issues)
-            reviewVersions(webhook, leniency, at: path["admissionReviewVersions"], &issues)
+            validateWebhook(webhook, leniency, at: path, &issues)
+            validateReviewVersions(webhook, leniency, at: path["admissionReviewVersions"], &issues)
             let name = webhook[text: "name"]
-            if !leniency.allowsDoubledNames && !name.isEmpty && !names.insert(name).inserted {
+            if !leniency.allowsDuplicateNames && !name.isEmpty && !names.insert(name).inserted {
                 issues.duplicate(path["name"], .string(name))
             }
         }
     }
 
-    private func webhook(_ webhook: JSON, _ leniency: Leniency, at path: FieldPath, _ issues: inout Issues) {
-        name(webhook[text: "name"], at: path["name"], &issues)
+    private func validateWebhook(_ webhook: JSON, _ leniency: Leniency, at path: FieldPath, _ issues: inout Issues) {
+        validateName(webhook[text: "name"], at: path["name"], &issues)
         for (i, rule) in webhook[list: "rules"].enumerated() {
-            AdmissionRuleValidation.rule(rule, at: path["rules"][i], &issues)
+            AdmissionRuleValidation.validateRule(rule, at: path["rules"][i], &issues)
         }
         issues.oneOf(path["failurePolicy"], webhook["failurePolicy"], AdmissionRuleValidation.failurePolicies)
         issues.oneOf(path["matchPolicy"], webhook["matchPolicy"], AdmissionRuleValidation.matchPolicies)
@@ -78,8 +78,8 @@ struct WebhookConfigurationKind: StoredKind {
             issues.required(path["sideEffects"], "must specify one of \(allowed.joined(separator: ", "))")
         }
         if let seconds = webhook["timeoutSeconds"]?.int, !(1...30).contains(seconds) {
-            let text = "the timeout value must be between 1 and 30 seconds"
-            issues.invalid(path["timeoutSeconds"], .int(seconds), text)
+            let detail = "the timeout value must be between 1 and 30 seconds"
+            issues.invalid(path["timeoutSeconds"], .int(seconds), detail)
         }
         for selector in Self.selectors where !leniency.skipsSelectors {
             Selectors.check(webhook[selector], at: path[selector], &issues)
@@ -90,60 +90,61 @@ struct WebhookConfigurationKind: StoredKind {
         }
         WebhookClientValidation.check(webhook["clientConfig"] ?? [:], at: path["clientConfig"], &issues)
         if leniency.skipsConditions { return }
-        AdmissionRuleValidation.conditions(
+        AdmissionRuleValidation.validateMatchConditions(
             webhook[list: "matchConditions"], hasParams: false, at: path["matchConditions"], &issues)
     }
 
-    private func name(_ name: String, at path: FieldPath, _ issues: inout Issues) {
+    private func validateName(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if name.isEmpty { return issues.required(path) }
         let problems = Names.dnsSubdomain(name)
         if !problems.isEmpty { return issues.invalid(path, .string(name), problems.joined(separator: ",")) }
         if name.split(separator: ".").count < 3 {
-            let text = "should be a domain with at least three segments separated by dots"
-            issues.invalid(path, .string(name), text)
+            let detail = "should be a domain with at least three segments separated by dots"
+            issues.invalid(path, .string(name), detail)
         }
     }
 
-    private func reviewVersions(
+    private func validateReviewVersions(
         _ webhook: JSON, _ leniency: Leniency, at path: FieldPath, _ issues: inout Issues
     ) {
-        let given = webhook[list: "admissionReviewVersions"]
-        let known = Self.versions.joined(separator: ", ")
-        if given.isEmpty { return issues.required(path, "must specify one of \(known)") }
+        let requestedVersions = webhook[list: "admissionReviewVersions"]
+        let supportedVersions = Self.versions.joined(separator: ", ")
+        if requestedVersions.isEmpty { return issues.required(path, "must specify one of \(supportedVersions)") }
         var seen: Set<String> = []
-        for (i, version) in given.enumerated() {
+        for (i, version) in requestedVersions.enumerated() {
             let text = version.string ?? ""
             if seen.insert(text).inserted {
+                // `invalid` adds one error per problem in the list, so none for a valid value.
                 issues.invalid(path[i], version, Names.dns1035Label(text))
             } else {
                 issues.invalid(path[i], version, "duplicate version")
             }
         }
         if !leniency.allowsUnknownVersions && !Self.hasKnownVersion(webhook) {
-            issues.invalid(path, .array(given), "must include at least one of \(known)")
+            issues.invalid(path, .array(requestedVersions), "must include at least one of \(supportedVersions)")
         }
     }
 }
 
 /// Validates a webhook's `clientConfig`.
 enum WebhookClientValidation {
-    private static let form = "; desired format: https://host[/path]"
+    private static let formatHint = "; desired format: https://host[/path]"
 
     static func check(_ client: JSON, at path: FieldPath, _ issues: inout Issues) {
         if client.has("url") == client.has("service") {
             return issues.required(path, "exactly one of url or service is required")
         }
-        if client.has("url") { return url(client[text: "url"], at: path["url"], &issues) }
-        service(client["service"] ?? [:], at: path["service"], &issues)
+        if client.has("url") { return validateURL(client[text: "url"], at: path["url"], &issues) }
+        validateService(client["service"] ?? [:], at: path["service"], &issues)
     }
 
     /// Validates a webhook's URL. It is parsed only as far as these checks require.
-    private static func url(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateURL(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         let colon = text.firstIndex(of: ":") ?? text.startIndex
         let scheme = text[..<colon].lowercased()
         var rest = text[colon...].dropFirst(scheme.isEmpty ? 0 : 1)
         if scheme != "https" {
-            issues.invalid(path, .string(scheme), "'https' is the only allowed URL scheme\(form)")
+            issues.invalid(path, .string(scheme), "'https' is the only allowed URL scheme\(formatHint)")
         }
         var authority: Substring = ""
         if rest.hasPrefix("//") {
@@ -152,7 +153,7 @@ enum WebhookClientValidation {
         }
         let user = authority.lastIndex(of: "@").map { authority[..<$0] }
         let host = user == nil ? authority : authority.split(separator: "@").last ?? ""
-        if host.isEmpty { issues.invalid(path, "", "host must be specified\(form)") }
+        if host.isEmpty { issues.invalid(path, "", "host must be specified\(formatHint)") }
         if let user { issues.invalid(path, .string(String(user)), "user information is not permitted in the URL") }
         let parts = rest.split(separator: "#", maxSplits: 1, omittingEmptySubsequences: false)
         if parts.count == 2, !parts[1].isEmpty {
@@ -164,28 +165,28 @@ enum WebhookClientValidation {
         }
     }
 
-    private static func service(_ service: JSON, at path: FieldPath, _ issues: inout Issues) {
-        for member in ["name", "namespace"] where service[text: member].isEmpty { issues.required(path[member]) }
+    private static func validateService(_ service: JSON, at path: FieldPath, _ issues: inout Issues) {
+        for field in ["name", "namespace"] where service[text: field].isEmpty { issues.required(path[field]) }
         let port = service["port"]?.int ?? 443
         if !(1...65535).contains(port) {
-            let text = "port is not valid: must be between 1 and 65535, inclusive"
-            issues.invalid(path["port"], .int(port), text)
+            let detail = "port is not valid: must be between 1 and 65535, inclusive"
+            issues.invalid(path["port"], .int(port), detail)
         }
-        self.path(service[text: "path"], at: path["path"], &issues)
+        validateServicePath(service[text: "path"], at: path["path"], &issues)
     }
 
-    private static func path(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateServicePath(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if text.isEmpty || text == "/" { return }
         if text == "//" { return issues.invalid(path, .string(text), "segment[0] may not be empty") }
         if !text.hasPrefix("/") { issues.invalid(path, .string(text), "must start with a '/'") }
-        var checked = text.dropFirst()
-        if checked.hasSuffix("/") { checked = checked.dropLast() }
-        for (i, step) in checked.split(separator: "/", omittingEmptySubsequences: false).enumerated() {
-            if step.isEmpty {
+        var trimmedPath = text.dropFirst()
+        if trimmedPath.hasSuffix("/") { trimmedPath = trimmedPath.dropLast() }
+        for (i, segment) in trimmedPath.split(separator: "/", omittingEmptySubsequences: false).enumerated() {
+            if segment.isEmpty {
                 issues.invalid(path, .string(text), "segment[\(i)] may not be empty")
                 continue
             }
-            issues.invalid(path, .string(text), Names.dnsSubdomain(String(step)).map { "segment[\(i)]: \($0)" })
+            issues.invalid(path, .string(text), Names.dnsSubdomain(String(segment)).map { "segment[\(i)]: \($0)" })
         }
     }
 }

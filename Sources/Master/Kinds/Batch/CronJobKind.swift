@@ -10,13 +10,13 @@ struct CronJobKind: StoredKind {
     /// to 11.
     private static let nameBytesMax = 52
 
-    func fill(_ write: inout WriteRequest) { dropGated(&write.object, old: nil) }
+    func prepareNewObject(_ write: inout WriteRequest) { dropGatedFields(&write.object, old: nil) }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        dropGated(&write.object, old: old)
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        dropGatedFields(&write.object, old: old)
     }
 
-    private func dropGated(_ object: inout JSON, old: JSON?) {
+    private func dropGatedFields(_ object: inout JSON, old: JSON?) {
         let path = ["spec", "jobTemplate", "spec", "template", "spec"]
         guard var spec = object.value(at: path) else { return }
         GatedFields.drop(&spec, old: old?.value(at: path))
@@ -25,32 +25,32 @@ struct CronJobKind: StoredKind {
 
     func warnings(_ write: WriteRequest) -> [String] {
         if write.attributes.subresource == "status" { return [] }
-        var list = PodWarnings.ofName(write, use: "Pod names and hostnames")
-        list += JobValidation.warnings(write.object["spec", "jobTemplate", "spec"], at: "spec.jobTemplate.spec")
-        list += PodWarnings.ofTemplate(write, at: "spec.jobTemplate.spec.template")
+        var warnings = PodWarnings.forName(write, use: "Pod names and hostnames")
+        warnings += JobValidation.warnings(write.object["spec", "jobTemplate", "spec"], at: "spec.jobTemplate.spec")
+        warnings += PodWarnings.forTemplate(write, at: "spec.jobTemplate.spec.template")
         if write.old != nil, write.object["spec"]?[text: "schedule"].contains("TZ") == true {
-            let place = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
-            list.append(
-                "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see \(place) for more details")
+            let link = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
+            warnings.append(
+                "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see \(link) for more details")
         }
-        return list
+        return warnings
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        spec(object["spec"] ?? [:], old: nil, &issues)
+        validateSpec(object["spec"] ?? [:], old: nil, &issues)
         if object.name.utf8.count > Self.nameBytesMax {
             issues.invalid("metadata.name", .string(object.name), "must be no more than 52 characters")
         }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource.isEmpty { spec(new["spec"] ?? [:], old: old["spec"], &issues) }
+        if subresource.isEmpty { validateSpec(new["spec"] ?? [:], old: old["spec"], &issues) }
     }
 
-    private func spec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
-        schedule(spec, old: old, &issues)
+    private func validateSpec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+        validateSchedule(spec, old: old, &issues)
         issues.nonNegative("spec.startingDeadlineSeconds", spec["startingDeadlineSeconds"])
-        if old == nil || old?["timeZone"] != spec["timeZone"] { zone(spec, &issues) }
+        if old == nil || old?["timeZone"] != spec["timeZone"] { validateTimeZone(spec, &issues) }
         issues.needOneOf(spec, "concurrencyPolicy", ["Allow", "Forbid", "Replace"], at: "spec")
         let path: FieldPath = "spec.jobTemplate.spec"
         let job = spec["jobTemplate", "spec"] ?? [:]
@@ -59,18 +59,19 @@ struct CronJobKind: StoredKind {
             issues.invalid(path["selector"], job["selector"], "`selector` will be auto-generated")
         }
         if job["manualSelector"] == true { issues.unsupported(path["manualSelector"], true, ["nil", "false"]) }
-        for member in ["successfulJobsHistoryLimit", "failedJobsHistoryLimit"] {
-            issues.nonNegative(FieldPath("spec")[member], spec[member])
+        for field in ["successfulJobsHistoryLimit", "failedJobsHistoryLimit"] {
+            issues.nonNegative(FieldPath("spec")[field], spec[field])
         }
     }
 
-    private func schedule(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    private func validateSchedule(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         let text = spec[text: "schedule"]
         let path: FieldPath = "spec.schedule"
         guard !text.isEmpty else { return issues.required(path) }
         do throws(CronError) { _ = try CronSchedule(text) } catch {
             issues.invalid(path, .string(text), error.message)
         }
+        // Only a CronJob whose stored schedule already names a time zone may keep doing so.
         guard text.contains("TZ") else { return }
         if old?[text: "schedule"].contains("TZ") != true {
             issues.invalid(path, .string(text), "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
@@ -79,26 +80,27 @@ struct CronJobKind: StoredKind {
         }
     }
 
-    private func zone(_ spec: JSON, _ issues: inout Issues) {
+    private func validateTimeZone(_ spec: JSON, _ issues: inout Issues) {
         guard spec.has("timeZone") else { return }
         let name = spec[text: "timeZone"]
         let path: FieldPath = "spec.timeZone"
         if name.isEmpty { return issues.invalid(path, "", "timeZone must be nil or non-empty string") }
         let parts = name.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.allSatisfy(Self.isZonePart) else {
+        guard parts.allSatisfy(Self.isValidTimeZoneSegment) else {
             return issues.invalid(path, .string(name), "unknown time zone \(name)")
         }
         if name.lowercased() == "local" {
-            let place = "https://www.iana.org/time-zones"
-            return issues.invalid(path, .string(name), "timeZone must be an explicit time zone as defined in \(place)")
+            let link = "https://www.iana.org/time-zones"
+            return issues.invalid(path, .string(name), "timeZone must be an explicit time zone as defined in \(link)")
         }
         if ZoneFiles.zone(name) == nil { issues.invalid(path, .string(name), "unknown time zone \(name)") }
     }
 
-    private static func isZonePart(_ part: Substring) -> Bool {
-        let isClean = part.utf8.allSatisfy { byte in
-            (97...122).contains(byte | 0x20) || Names.isDigit(byte) || ".-_+".utf8.contains(byte)
+    /// Whether a part of a name such as `Europe/Berlin` follows the naming rules of the IANA time zone database.
+    private static func isValidTimeZoneSegment(_ part: Substring) -> Bool {
+        let hasValidCharacters = part.utf8.allSatisfy { byte in
+            Names.isLetter(byte) || Names.isDigit(byte) || ".-_+".utf8.contains(byte)
         }
-        return (1...14).contains(part.utf8.count) && isClean && part != "." && part != ".." && !part.hasPrefix("-")
+        return (1...14).contains(part.utf8.count) && hasValidCharacters && part != "." && part != ".." && !part.hasPrefix("-")
     }
 }

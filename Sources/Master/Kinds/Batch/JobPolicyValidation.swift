@@ -9,121 +9,122 @@ struct JobPolicyValidation {
     let spec: JSON
     let path: FieldPath
 
-    func replacement(_ issues: inout Issues) {
+    func validateReplacementPolicy(_ issues: inout Issues) {
         guard spec.has("podReplacementPolicy") else { return }
         let allowed = spec.has("podFailurePolicy") ? ["Failed"] : ["Failed", "TerminatingOrFailed"]
         issues.oneOf(path["podReplacementPolicy"], spec["podReplacementPolicy"], allowed)
     }
 
-    func failure(_ issues: inout Issues) {
+    func validateFailurePolicy(_ issues: inout Issues) {
         let rules = spec["podFailurePolicy"]?[list: "rules"] ?? []
-        let place = path["podFailurePolicy"]["rules"]
-        if rules.count > Self.rulesMax { issues.tooMany(place, count: rules.count, max: Self.rulesMax) }
+        let rulesPath = path["podFailurePolicy"]["rules"]
+        if rules.count > Self.rulesMax { issues.tooMany(rulesPath, count: rules.count, max: Self.rulesMax) }
         let template = spec["template", "spec"] ?? [:]
-        let names = Set((template[list: "containers"] + template[list: "initContainers"]).map { $0[text: "name"] })
-        for (i, rule) in rules.enumerated() { failureRule(rule, names, at: place[i], &issues) }
+        let containerNames = Set((template[list: "containers"] + template[list: "initContainers"]).map { $0[text: "name"] })
+        for (i, rule) in rules.enumerated() { validateFailureRule(rule, containerNames, at: rulesPath[i], &issues) }
     }
 
-    private func failureRule(_ rule: JSON, _ names: Set<String>, at place: FieldPath, _ issues: inout Issues) {
+    private func validateFailureRule(_ rule: JSON, _ containerNames: Set<String>, at rulePath: FieldPath, _ issues: inout Issues) {
         let actions = ["Count", "FailIndex", "FailJob", "Ignore"]
-        needValue(rule, "action", actions, at: place, &issues)
+        requireOneOf(rule, "action", actions, at: rulePath, &issues)
         if rule["action"] == "FailIndex" && !spec.has("backoffLimitPerIndex") {
-            issues.invalid(place["action"], rule["action"], "requires the backoffLimitPerIndex to be set")
+            issues.invalid(rulePath["action"], rule["action"], "requires the backoffLimitPerIndex to be set")
         }
         let codes = rule["onExitCodes"]
         let conditions = rule[list: "onPodConditions"]
-        if let codes, !codes.isNull { exitCodes(codes, names, at: place["onExitCodes"], &issues) }
-        self.conditions(conditions, at: place["onPodConditions"], &issues)
+        if let codes, !codes.isNull { validateOnExitCodes(codes, containerNames, at: rulePath["onExitCodes"], &issues) }
+        validateOnPodConditions(conditions, at: rulePath["onPodConditions"], &issues)
         let hasCodes = rule.has("onExitCodes")
         if hasCodes && !conditions.isEmpty {
-            issues.invalidWhole(place, "specifying both OnExitCodes and OnPodConditions is not supported")
+            issues.invalidWithoutValue(rulePath, "specifying both OnExitCodes and OnPodConditions is not supported")
         }
         if !hasCodes && conditions.isEmpty {
-            issues.invalidWhole(place, "specifying one of OnExitCodes and OnPodConditions is required")
+            issues.invalidWithoutValue(rulePath, "specifying one of OnExitCodes and OnPodConditions is required")
         }
     }
 
-    private func conditions(_ patterns: [JSON], at place: FieldPath, _ issues: inout Issues) {
-        if patterns.count > Self.rulesMax { issues.tooMany(place, count: patterns.count, max: Self.rulesMax) }
+    private func validateOnPodConditions(_ patterns: [JSON], at patternsPath: FieldPath, _ issues: inout Issues) {
+        if patterns.count > Self.rulesMax { issues.tooMany(patternsPath, count: patterns.count, max: Self.rulesMax) }
         for (i, pattern) in patterns.enumerated() {
-            issues.invalid(place[i]["type"], pattern["type"] ?? "", Names.qualifiedName(pattern[text: "type"]))
-            needValue(pattern, "status", ["False", "True", "Unknown"], at: place[i], &issues)
+            // `invalid` adds one error per problem in the list, so none for a valid value.
+            issues.invalid(patternsPath[i]["type"], pattern["type"] ?? "", Names.qualifiedName(pattern[text: "type"]))
+            requireOneOf(pattern, "status", ["False", "True", "Unknown"], at: patternsPath[i], &issues)
         }
     }
 
-    private func exitCodes(_ codes: JSON, _ names: Set<String>, at place: FieldPath, _ issues: inout Issues) {
-        needValue(codes, "operator", ["In", "NotIn"], at: place, &issues)
-        if codes.has("containerName"), !names.contains(codes[text: "containerName"]) {
-            let text = "must be one of the container or initContainer names in the pod template"
-            issues.invalid(place["containerName"], codes["containerName"], text)
+    private func validateOnExitCodes(_ codes: JSON, _ containerNames: Set<String>, at codesPath: FieldPath, _ issues: inout Issues) {
+        requireOneOf(codes, "operator", ["In", "NotIn"], at: codesPath, &issues)
+        if codes.has("containerName"), !containerNames.contains(codes[text: "containerName"]) {
+            let detail = "must be one of the container or initContainer names in the pod template"
+            issues.invalid(codesPath["containerName"], codes["containerName"], detail)
         }
         let values = codes[list: "values"]
-        let list = place["values"]
-        if values.isEmpty { issues.invalid(list, codes["values"] ?? .null, "at least one value is required") }
-        if values.count > Self.valuesMax { issues.tooMany(list, count: values.count, max: Self.valuesMax) }
+        let valuesPath = codesPath["values"]
+        if values.isEmpty { issues.invalid(valuesPath, codes["values"] ?? .null, "at least one value is required") }
+        if values.count > Self.valuesMax { issues.tooMany(valuesPath, count: values.count, max: Self.valuesMax) }
         var seen = Set<JSON>()
         for (i, value) in values.enumerated() {
             if codes["operator"] == "In" && value == 0 {
-                issues.invalid(list[i], value, "must not be 0 for the In operator")
+                issues.invalid(valuesPath[i], value, "must not be 0 for the In operator")
             }
-            if !seen.insert(value).inserted { issues.duplicate(list[i], value) }
+            if !seen.insert(value).inserted { issues.duplicate(valuesPath[i], value) }
         }
         let numbers = values.compactMap(\.int)
-        if numbers != numbers.sorted() { issues.invalid(list, codes["values"], "must be ordered") }
+        if numbers != numbers.sorted() { issues.invalid(valuesPath, codes["values"], "must be ordered") }
     }
 
-    private func needValue(
-        _ object: JSON, _ member: String, _ allowed: [String], at place: FieldPath, _ issues: inout Issues
+    private func requireOneOf(
+        _ object: JSON, _ field: String, _ allowed: [String], at objectPath: FieldPath, _ issues: inout Issues
     ) {
-        if object[text: member].isEmpty {
-            let list = allowed.map(Go.quote).joined(separator: " ")
-            issues.required(place[member], "valid values: [\(list)]")
+        if object[text: field].isEmpty {
+            let quotedValues = allowed.map(Go.quote).joined(separator: " ")
+            issues.required(objectPath[field], "valid values: [\(quotedValues)]")
         } else {
-            issues.oneOf(place[member], object[member], allowed)
+            issues.oneOf(objectPath[field], object[field], allowed)
         }
     }
 
-    func success(_ issues: inout Issues) {
-        let place = path["successPolicy"]
+    func validateSuccessPolicy(_ issues: inout Issues) {
+        let policyPath = path["successPolicy"]
         guard spec["completionMode"] == "Indexed" else {
-            return issues.invalid(place, spec["successPolicy"], "requires indexed completion mode")
+            return issues.invalid(policyPath, spec["successPolicy"], "requires indexed completion mode")
         }
         let rules = spec["successPolicy"]?[list: "rules"] ?? []
         if rules.isEmpty {
-            let text = "at least one rules must be specified when the successPolicy is specified"
-            issues.required(place["rules"], text)
+            let detail = "at least one rules must be specified when the successPolicy is specified"
+            issues.required(policyPath["rules"], detail)
         }
-        if rules.count > Self.rulesMax { issues.tooMany(place["rules"], count: rules.count, max: Self.rulesMax) }
-        for (i, rule) in rules.enumerated() { successRule(rule, at: place["rules"][i], &issues) }
+        if rules.count > Self.rulesMax { issues.tooMany(policyPath["rules"], count: rules.count, max: Self.rulesMax) }
+        for (i, rule) in rules.enumerated() { validateSuccessRule(rule, at: policyPath["rules"][i], &issues) }
     }
 
-    private func successRule(_ rule: JSON, at place: FieldPath, _ issues: inout Issues) {
+    private func validateSuccessRule(_ rule: JSON, at rulePath: FieldPath, _ issues: inout Issues) {
         let completions = spec["completions"]?.int ?? 0
         if !rule.has("succeededCount") && !rule.has("succeededIndexes") {
-            issues.required(place, "at least one of succeededCount or succeededIndexes must be specified")
+            issues.required(rulePath, "at least one of succeededCount or succeededIndexes must be specified")
         }
-        var total: Int64?
+        var indexCount: Int64?
         if rule.has("succeededIndexes") {
             let text = rule[text: "succeededIndexes"]
-            let list = place["succeededIndexes"]
-            if text.utf8.count > Self.indexesBytesMax { issues.tooLong(list, bytesMax: Self.indexesBytesMax) }
+            let indexesPath = rulePath["succeededIndexes"]
+            if text.utf8.count > Self.indexesBytesMax { issues.tooLong(indexesPath, bytesMax: Self.indexesBytesMax) }
             switch JobIndexText.count(text, below: completions) {
-            case .success(let count): total = count
+            case .success(let count): indexCount = count
             case .failure(let error):
-                total = 0
-                issues.invalid(list, .string(text), "error parsing succeededIndexes: \(error.message)")
+                indexCount = 0
+                issues.invalid(indexesPath, .string(text), "error parsing succeededIndexes: \(error.message)")
             }
         }
         guard let count = rule["succeededCount"]?.int else { return }
-        let number = place["succeededCount"]
-        issues.nonNegative(number, .int(count))
+        let countPath = rulePath["succeededCount"]
+        issues.nonNegative(countPath, .int(count))
         if count > completions {
-            let text = "must be less than or equal to \(completions) (the number of specified completions)"
-            issues.invalid(number, .int(count), text)
+            let detail = "must be less than or equal to \(completions) (the number of specified completions)"
+            issues.invalid(countPath, .int(count), detail)
         }
-        if let total, count > total {
-            let what = "(the number of indexes in the specified succeededIndexes field)"
-            issues.invalid(number, .int(count), "must be less than or equal to \(total) \(what)")
+        if let indexCount, count > indexCount {
+            let explanation = "(the number of indexes in the specified succeededIndexes field)"
+            issues.invalid(countPath, .int(count), "must be less than or equal to \(indexCount) \(explanation)")
         }
     }
 }
@@ -142,8 +143,8 @@ enum JobIndexText {
             case .failure(let problem): return .failure(problem)
             case .success(let range):
                 if let last, last >= range.lowerBound {
-                    let text = "non-increasing order, previous: \(last), current: \(range.lowerBound)"
-                    return .failure(Problem(message: text))
+                    let detail = "non-increasing order, previous: \(last), current: \(range.lowerBound)"
+                    return .failure(Problem(message: detail))
                 }
                 total += range.upperBound - range.lowerBound + 1
                 last = range.upperBound
@@ -152,24 +153,24 @@ enum JobIndexText {
         return .success(total)
     }
 
-    private static func range(_ part: Substring, below most: Int64) -> Result<ClosedRange<Int64>, Problem> {
-        func refuse(_ message: String) -> Result<ClosedRange<Int64>, Problem> { .failure(Problem(message: message)) }
-        let ends = part.split(separator: "-", omittingEmptySubsequences: false).map(String.init)
-        if ends.count > 2 {
+    private static func range(_ part: Substring, below completions: Int64) -> Result<ClosedRange<Int64>, Problem> {
+        func parseError(_ message: String) -> Result<ClosedRange<Int64>, Problem> { .failure(Problem(message: message)) }
+        let bounds = part.split(separator: "-", omittingEmptySubsequences: false).map(String.init)
+        if bounds.count > 2 {
             let rule = "an index interval can have at most two parts separated by '-'"
-            return refuse("the fragment \(Go.quote(String(part))) violates the requirement that \(rule)")
+            return parseError("the fragment \(Go.quote(String(part))) violates the requirement that \(rule)")
         }
         var numbers: [Int64] = []
-        for end in ends {
-            guard let number = Int64(end) else {
-                return refuse("cannot convert string to integer for index: \(Go.quote(end))")
+        for bound in bounds {
+            guard let number = Int64(bound) else {
+                return parseError("cannot convert string to integer for index: \(Go.quote(bound))")
             }
-            if number >= most { return refuse("too large index: \(Go.quote(end))") }
+            if number >= completions { return parseError("too large index: \(Go.quote(bound))") }
             numbers.append(number)
         }
-        guard let first = numbers.first, let last = numbers.last else { return refuse("no index") }
+        guard let first = numbers.first, let last = numbers.last else { return parseError("no index") }
         if numbers.count == 2 && first >= last {
-            return refuse("non-increasing order, previous: \(first), current: \(last)")
+            return parseError("non-increasing order, previous: \(first), current: \(last)")
         }
         return .success(first...last)
     }
@@ -177,7 +178,7 @@ enum JobIndexText {
 
 extension Issues {
     /// Reports an invalid field without its value, which is too large to show.
-    mutating func invalidWhole(_ path: FieldPath, _ detail: String) {
+    mutating func invalidWithoutValue(_ path: FieldPath, _ detail: String) {
         add([
             FieldError(reason: "FieldValueInvalid", message: "Invalid value: \(detail)", field: path.text)
         ])

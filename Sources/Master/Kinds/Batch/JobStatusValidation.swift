@@ -8,191 +8,195 @@ struct JobStatusValidation {
     private let new: JSON
     private let spec: JSON
     private let status: JSON
-    private let before: JSON
-    private let now: JobConditions
-    private let then: JobConditions
+    private let oldStatus: JSON
+    private let newConditions: JobConditions
+    private let oldConditions: JobConditions
     private let path: FieldPath = "status"
 
     init(_ new: JSON, _ old: JSON) {
         self.new = new
         spec = new["spec"] ?? [:]
         status = new["status"] ?? [:]
-        before = old["status"] ?? [:]
-        now = JobConditions(status)
-        then = JobConditions(before)
+        oldStatus = old["status"] ?? [:]
+        newConditions = JobConditions(status)
+        oldConditions = JobConditions(oldStatus)
     }
 
     private var isIndexed: Bool { spec["completionMode"] == "Indexed" }
     private var completions: Int64? { spec["completions"]?.int }
-    private func changes(_ members: String...) -> Bool { members.contains { status[$0] != before[$0] } }
-    private func count(_ member: String) -> Int64 { status[member]?.int ?? 0 }
-    private func time(_ member: String) -> Double? { status[member]?.string.flatMap(Timestamp.parse) }
-    private var endChanges: Bool { now.isFinished != then.isFinished }
+    /// Whether the update changes any of these status fields.
+    private func hasChanged(_ fields: String...) -> Bool { fields.contains { status[$0] != oldStatus[$0] } }
+    private func count(_ field: String) -> Int64 { status[field]?.int ?? 0 }
+    private func time(_ field: String) -> Double? { status[field]?.string.flatMap(Timestamp.parse) }
+    private var isCompleteChanged: Bool { newConditions.isComplete != oldConditions.isComplete }
+    private var isFailedChanged: Bool { newConditions.isFailed != oldConditions.isFailed }
+    private var isFinishedChanged: Bool { newConditions.isFinished != oldConditions.isFinished }
 
     func check(_ issues: inout Issues) {
-        for member in ["active", "succeeded", "failed", "ready", "terminating"] {
-            issues.nonNegative(path[member], status[member])
+        for field in ["active", "succeeded", "failed", "ready", "terminating"] {
+            issues.nonNegative(path[field], status[field])
         }
-        uncounted(&issues)
-        contradictions(&issues)
-        times(&issues)
-        ends(&issues)
-        indexes(&issues)
-        pods(&issues)
-        successCriteria(&issues)
-        history(&issues)
+        validateUncountedPods(&issues)
+        validateConditionsDoNotConflict(&issues)
+        validateCompletionTime(&issues)
+        validateFinishedJob(&issues)
+        validateIndexes(&issues)
+        validatePodCounts(&issues)
+        validateSuccessCriteria(&issues)
+        validateTransitions(&issues)
     }
 
-    private func uncounted(_ issues: inout Issues) {
+    private func validateUncountedPods(_ issues: inout Issues) {
         var seen = Set<String>()
         for list in ["succeeded", "failed"] {
             for (i, entry) in (status["uncountedTerminatedPods"]?[list: list] ?? []).enumerated() {
-                let place = path["uncountedTerminatedPods"][list][i]
+                let uidPath = path["uncountedTerminatedPods"][list][i]
                 let uid = entry.string ?? ""
                 if uid.isEmpty {
-                    issues.invalid(place, "", "must not be empty")
+                    issues.invalid(uidPath, "", "must not be empty")
                 } else if !seen.insert(uid).inserted {
-                    issues.duplicate(place, entry)
+                    issues.duplicate(uidPath, entry)
                 }
             }
         }
     }
 
-    private func contradictions(_ issues: inout Issues) {
-        let conditions = path["conditions"]
-        let changesEnd = now.isComplete != then.isComplete
-        if changesEnd || now.isFailed != then.isFailed, now.isComplete && now.isFailed {
-            issues.invalidWhole(conditions, "cannot set Complete=True and Failed=true conditions")
+    private func validateConditionsDoNotConflict(_ issues: inout Issues) {
+        let conditionsPath = path["conditions"]
+        if isCompleteChanged || isFailedChanged, newConditions.isComplete && newConditions.isFailed {
+            issues.invalidWithoutValue(conditionsPath, "cannot set Complete=True and Failed=true conditions")
         }
-        if changesEnd || now.isTrue("FailureTarget") != then.isTrue("FailureTarget"),
-            now.isComplete && now.isTrue("FailureTarget")
+        if isCompleteChanged || newConditions.isTrue("FailureTarget") != oldConditions.isTrue("FailureTarget"),
+            newConditions.isComplete && newConditions.isTrue("FailureTarget")
         {
-            issues.invalidWhole(conditions, "cannot set Complete=True and FailureTarget=true conditions")
+            issues.invalidWithoutValue(conditionsPath, "cannot set Complete=True and FailureTarget=true conditions")
         }
     }
 
-    private func times(_ issues: inout Issues) {
-        let completion = path["completionTime"]
-        if now.isComplete != then.isComplete || changes("completionTime") {
-            if status.has("completionTime") && !now.isComplete {
-                let text = "cannot set completionTime when there is no Complete=True condition"
-                issues.invalid(completion, status["completionTime"], text)
+    private func validateCompletionTime(_ issues: inout Issues) {
+        let completionTimePath = path["completionTime"]
+        if isCompleteChanged || hasChanged("completionTime") {
+            if status.has("completionTime") && !newConditions.isComplete {
+                let detail = "cannot set completionTime when there is no Complete=True condition"
+                issues.invalid(completionTimePath, status["completionTime"], detail)
             }
-            if !status.has("completionTime") && now.isComplete {
-                issues.required(completion, "completionTime is required for Complete jobs")
+            if !status.has("completionTime") && newConditions.isComplete {
+                issues.required(completionTimePath, "completionTime is required for Complete jobs")
             }
         }
-        if changes("startTime", "completionTime"), let start = time("startTime"), let end = time("completionTime"),
+        if hasChanged("startTime", "completionTime"), let start = time("startTime"), let end = time("completionTime"),
             end < start
         {
-            issues.invalid(completion, status["completionTime"], "must be equal to or after `startTime`")
+            issues.invalid(completionTimePath, status["completionTime"], "must be equal to or after `startTime`")
         }
     }
 
-    private func ends(_ issues: inout Issues) {
-        let conditions = path["conditions"]
-        if now.isFailed != then.isFailed || changes("failedIndexes"), now.isFailed && !now.isTrue("FailureTarget") {
-            issues.invalidWhole(
-                conditions, "cannot set Failed=True condition without the FailureTarget=true condition")
+    private func validateFinishedJob(_ issues: inout Issues) {
+        let conditionsPath = path["conditions"]
+        if isFailedChanged || hasChanged("failedIndexes"), newConditions.isFailed && !newConditions.isTrue("FailureTarget") {
+            issues.invalidWithoutValue(
+                conditionsPath, "cannot set Failed=True condition without the FailureTarget=true condition")
         }
-        let changesMet = now.isTrue("SuccessCriteriaMet") != then.isTrue("SuccessCriteriaMet")
-        if now.isComplete != then.isComplete || changesMet, now.isComplete && !now.isTrue("SuccessCriteriaMet") {
-            issues.invalidWhole(
-                conditions, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition")
+        let isCriteriaMetChanged = newConditions.isTrue("SuccessCriteriaMet") != oldConditions.isTrue("SuccessCriteriaMet")
+        if isCompleteChanged || isCriteriaMetChanged, newConditions.isComplete && !newConditions.isTrue("SuccessCriteriaMet") {
+            issues.invalidWithoutValue(
+                conditionsPath, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition")
         }
-        guard now.isFinished else { return }
-        if endChanges || changes("active"), count("active") > 0 {
+        guard newConditions.isFinished else { return }
+        if isFinishedChanged || hasChanged("active"), count("active") > 0 {
             issues.invalid(path["active"], status["active"], "active>0 is invalid for finished job")
         }
         let neverRan = spec["suspend"] == true && completions == 0
-        if endChanges || changes("startTime"), !neverRan, !status.has("startTime") {
+        if isFinishedChanged || hasChanged("startTime"), !neverRan, !status.has("startTime") {
             issues.required(path["startTime"], "startTime is required for finished job")
         }
-        let lists = status["uncountedTerminatedPods"] ?? [:]
-        if endChanges || changes("uncountedTerminatedPods"),
-            !(lists[list: "failed"] + lists[list: "succeeded"]).isEmpty
+        let uncountedPods = status["uncountedTerminatedPods"] ?? [:]
+        if isFinishedChanged || hasChanged("uncountedTerminatedPods"),
+            !(uncountedPods[list: "failed"] + uncountedPods[list: "succeeded"]).isEmpty
         {
-            issues.invalid(path["uncountedTerminatedPods"], lists, "must be empty for finished job")
+            issues.invalid(path["uncountedTerminatedPods"], uncountedPods, "must be empty for finished job")
         }
     }
 
-    private func indexes(_ issues: inout Issues) {
-        for member in ["completedIndexes", "failedIndexes"] where changes(member) {
-            let text = status[text: member]
-            if let completions, member == "completedIndexes" || spec.has("backoffLimitPerIndex"),
+    private func validateIndexes(_ issues: inout Issues) {
+        for field in ["completedIndexes", "failedIndexes"] where hasChanged(field) {
+            let text = status[text: field]
+            if let completions, field == "completedIndexes" || spec.has("backoffLimitPerIndex"),
                 case .failure(let problem) = JobIndexText.count(text, below: completions)
             {
-                issues.invalid(path[member], .string(text), "error parsing \(member): \(problem.message)")
+                issues.invalid(path[field], .string(text), "error parsing \(field): \(problem.message)")
             }
         }
         let completed = status[text: "completedIndexes"]
-        if changes("completedIndexes"), !completed.isEmpty && !isIndexed {
-            let text = "cannot set non-empty completedIndexes when non-indexed completion mode"
-            issues.invalid(path["completedIndexes"], .string(completed), text)
+        if hasChanged("completedIndexes"), !completed.isEmpty && !isIndexed {
+            let detail = "cannot set non-empty completedIndexes when non-indexed completion mode"
+            issues.invalid(path["completedIndexes"], .string(completed), detail)
         }
-        guard changes("failedIndexes", "completedIndexes"), status.has("failedIndexes") else { return }
+        guard hasChanged("failedIndexes", "completedIndexes"), status.has("failedIndexes") else { return }
         let failed = status[text: "failedIndexes"]
-        if changes("failedIndexes"), !spec.has("backoffLimitPerIndex") {
-            let text = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
-            issues.invalid(path["failedIndexes"], .string(failed), text)
+        if hasChanged("failedIndexes"), !spec.has("backoffLimitPerIndex") {
+            let detail = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
+            issues.invalid(path["failedIndexes"], .string(failed), detail)
         }
         let count = completions ?? 0
-        let both = IndexIntervals(failed, below: count).firstCommon(with: IndexIntervals(completed, below: count))
-        if let both {
-            let text = "failedIndexes and completedIndexes overlap at index: \(both)"
-            issues.invalid(path["failedIndexes"], .string(failed), text)
+        let commonIndex = IndexIntervals(failed, below: count).firstCommon(with: IndexIntervals(completed, below: count))
+        if let commonIndex {
+            let detail = "failedIndexes and completedIndexes overlap at index: \(commonIndex)"
+            issues.invalid(path["failedIndexes"], .string(failed), detail)
         }
     }
 
-    private func pods(_ issues: inout Issues) {
-        if endChanges || changes("terminating"), now.isFinished, count("terminating") > 0 {
+    private func validatePodCounts(_ issues: inout Issues) {
+        if isFinishedChanged || hasChanged("terminating"), newConditions.isFinished, count("terminating") > 0 {
             issues.invalid(path["terminating"], status["terminating"], "terminating>0 is invalid for finished job")
         }
-        if changes("ready", "active"), count("ready") > count("active") {
+        if hasChanged("ready", "active"), count("ready") > count("active") {
             issues.invalid(path["ready"], status["ready"], "cannot set more ready pods than active")
         }
     }
 
-    private func successCriteria(_ issues: inout Issues) {
-        let conditions = path["conditions"]
-        let isMet = now.isTrue("SuccessCriteriaMet")
-        if isMet && now.isFailed {
-            issues.invalidWhole(conditions, "cannot set SuccessCriteriaMet=True and Failed=true conditions")
+    private func validateSuccessCriteria(_ issues: inout Issues) {
+        let conditionsPath = path["conditions"]
+        let isMet = newConditions.isTrue("SuccessCriteriaMet")
+        if isMet && newConditions.isFailed {
+            issues.invalidWithoutValue(conditionsPath, "cannot set SuccessCriteriaMet=True and Failed=true conditions")
         }
-        if isMet && now.isTrue("FailureTarget") {
-            issues.invalidWhole(conditions, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
+        if isMet && newConditions.isTrue("FailureTarget") {
+            issues.invalidWithoutValue(conditionsPath, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
         }
-        if spec.has("successPolicy") && !isMet && now.isComplete {
-            let text = "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
-            issues.invalidWhole(conditions, text)
+        if spec.has("successPolicy") && !isMet && newConditions.isComplete {
+            let detail = "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
+            issues.invalidWithoutValue(conditionsPath, detail)
         }
     }
 
-    private func history(_ issues: inout Issues) {
-        let conditions = path["conditions"]
-        for type in ["Failed", "Complete", "FailureTarget"] where then.isTrue(type) && !now.isTrue(type) {
-            issues.invalidWhole(conditions, "cannot disable the terminal \(type)=True condition")
+    /// Rejects changes that undo progress: a removed terminal condition, a lower counter or a changed timestamp.
+    private func validateTransitions(_ issues: inout Issues) {
+        let conditionsPath = path["conditions"]
+        for type in ["Failed", "Complete", "FailureTarget"] where oldConditions.isTrue(type) && !newConditions.isTrue(type) {
+            issues.invalidWithoutValue(conditionsPath, "cannot disable the terminal \(type)=True condition")
         }
-        let mayShrink = isIndexed && spec["completions"] == spec["parallelism"]
-        for member in mayShrink ? ["failed"] : ["failed", "succeeded"] where count(member) < before[member]?.int ?? 0 {
-            issues.invalid(path[member], .int(count(member)), "cannot decrease the \(member) counter")
+        // An elastic indexed Job may be scaled down, which lowers `succeeded`.
+        let isElasticIndexed = isIndexed && spec["completions"] == spec["parallelism"]
+        for field in isElasticIndexed ? ["failed"] : ["failed", "succeeded"] where count(field) < (oldStatus[field]?.int ?? 0) {
+            issues.invalid(path[field], .int(count(field)), "cannot decrease the \(field) counter")
         }
-        if status.has("completionTime"), before.has("completionTime"), changes("completionTime") {
+        if status.has("completionTime"), oldStatus.has("completionTime"), hasChanged("completionTime") {
             issues.invalid(path["completionTime"], status["completionTime"], "field is immutable")
         }
-        let isResuming = then.isTrue("Suspended") && now.isFalse("Suspended")
-        if changes("startTime"), !isResuming, before.has("startTime"), spec["suspend"] != true {
+        let isResuming = oldConditions.isTrue("Suspended") && newConditions.isFalse("Suspended")
+        if hasChanged("startTime"), !isResuming, oldStatus.has("startTime"), spec["suspend"] != true {
             issues.invalid(
                 path["startTime"], status["startTime"], "field is immutable for unsuspended job once set")
         }
-        let wasMet = then.isTrue("SuccessCriteriaMet")
-        let isMet = now.isTrue("SuccessCriteriaMet")
+        let wasMet = oldConditions.isTrue("SuccessCriteriaMet")
+        let isMet = newConditions.isTrue("SuccessCriteriaMet")
         if wasMet && !isMet {
-            issues.invalidWhole(conditions, "cannot disable the SuccessCriteriaMet=True condition")
+            issues.invalidWithoutValue(conditionsPath, "cannot disable the SuccessCriteriaMet=True condition")
         }
-        if then.isComplete && !wasMet && isMet {
-            let text = "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions"
-            issues.invalidWhole(conditions, text)
+        if oldConditions.isComplete && !wasMet && isMet {
+            let detail = "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions"
+            issues.invalidWithoutValue(conditionsPath, detail)
         }
     }
 }

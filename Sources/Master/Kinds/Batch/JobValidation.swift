@@ -5,16 +5,18 @@ import Objects
 struct JobValidation {
     private static let indexedParallelismMax: Int64 = 100_000
     private static let failedIndexesMax: Int64 = 100_000
+    /// Above this number of completions, a Job with `backoffLimitPerIndex` must keep `parallelism` and
+    /// `maxFailedIndexes` within `limitForHighCompletions`.
     private static let completionsSoftMax: Int64 = 100_000
-    private static let manyCompletionsMax: Int64 = 10_000
+    private static let limitForHighCompletions: Int64 = 10_000
     private static let managedByBytesMax = 63
 
     let spec: JSON
     let path: FieldPath
 
     static func warnings(_ spec: JSON?, at path: FieldPath) -> [String] {
-        guard let spec, spec["completionMode"] == "Indexed", spec["completions"]?.int ?? 0 > completionsSoftMax,
-            spec["parallelism"]?.int ?? 0 > manyCompletionsMax
+        guard let spec, spec["completionMode"] == "Indexed", (spec["completions"]?.int ?? 0) > completionsSoftMax,
+            (spec["parallelism"]?.int ?? 0) > limitForHighCompletions
         else { return [] }
         return [
             "\(path.text): In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than "
@@ -23,7 +25,7 @@ struct JobValidation {
     }
 
     /// Checks the spec of a Job, which has its selector by now.
-    static func withSelector(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    static func validateSpecAndSelector(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         JobValidation(spec: spec, path: "spec").check(old: old, &issues)
         let selector = spec["selector"]
         if spec.has("selector") {
@@ -42,28 +44,28 @@ struct JobValidation {
             "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished",
             "backoffLimitPerIndex", "maxFailedIndexes"
         ]
-        for member in counts { issues.nonNegative(path[member], spec[member]) }
+        for field in counts { issues.nonNegative(path[field], spec[field]) }
         if spec.has("maxFailedIndexes") && !spec.has("backoffLimitPerIndex") {
             issues.required(path["backoffLimitPerIndex"], "when maxFailedIndexes is specified")
         }
-        if spec.has("managedBy") { manager(&issues) }
+        if spec.has("managedBy") { validateManagedBy(&issues) }
         let mode = spec["completionMode"]?.string ?? "NonIndexed"
         issues.oneOf(path["completionMode"], .string(mode), ["NonIndexed", "Indexed"])
-        if mode == "Indexed" { indexed(&issues) }
+        if mode == "Indexed" { validateIndexedJob(&issues) }
         if mode == "NonIndexed" {
-            for member in ["backoffLimitPerIndex", "maxFailedIndexes"] where spec.has(member) {
-                issues.invalid(path[member], spec[member], "requires indexed completion mode")
+            for field in ["backoffLimitPerIndex", "maxFailedIndexes"] where spec.has(field) {
+                issues.invalid(path[field], spec[field], "requires indexed completion mode")
             }
         }
         let policies = JobPolicyValidation(spec: spec, path: path)
-        if spec.has("podFailurePolicy") { policies.failure(&issues) }
-        if spec.has("successPolicy") { policies.success(&issues) }
-        policies.replacement(&issues)
-        PodSpecValidation.template(spec["template"], replacing: old?["template"], at: path["template"], &issues)
-        restart(&issues)
+        if spec.has("podFailurePolicy") { policies.validateFailurePolicy(&issues) }
+        if spec.has("successPolicy") { policies.validateSuccessPolicy(&issues) }
+        policies.validateReplacementPolicy(&issues)
+        PodSpecValidation.validateTemplate(spec["template"], replacing: old?["template"], at: path["template"], &issues)
+        validateRestartPolicy(&issues)
     }
 
-    private func manager(_ issues: inout Issues) {
+    private func validateManagedBy(_ issues: inout Issues) {
         let text = spec[text: "managedBy"]
         let path = path["managedBy"]
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
@@ -72,13 +74,13 @@ struct JobValidation {
         } else if parts.count != 2 || parts.contains("") {
             issues.invalid(path, .string(text), "must be a domain-prefixed path (such as \"acme.io/foo\")")
         } else {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path, .string(parts[0]), Names.dnsSubdomain(parts[0]))
             let allowed = Set("/%!$&'()*+,;=:@-._~".utf8)
-            let isPath = parts[1].utf8.allSatisfy { byte in
-                let letter = byte | 0x20
-                return Names.isDigit(byte) || (97...122).contains(letter) || allowed.contains(byte)
+            let isValidPath = parts[1].utf8.allSatisfy { byte in
+                Names.isDigit(byte) || Names.isLetter(byte) || allowed.contains(byte)
             }
-            if !isPath {
+            if !isValidPath {
                 let format = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+"
                 issues.invalid(path, .string(parts[1]), "Invalid path (regex used for validation is '\(format)')")
             }
@@ -86,45 +88,45 @@ struct JobValidation {
         if text.utf8.count > Self.managedByBytesMax { issues.tooLong(path, bytesMax: Self.managedByBytesMax) }
     }
 
-    private func indexed(_ issues: inout Issues) {
+    private func validateIndexedJob(_ issues: inout Issues) {
         let completions = spec["completions"]?.int
         let parallelism = spec["parallelism"]?.int ?? 0
-        let failed = spec["maxFailedIndexes"]?.int
-        func atMost(_ member: String, _ value: Int64, _ most: Int64, _ when: String = "") {
-            if value > most {
-                issues.invalid(path[member], .int(value), "must be less than or equal to \(most)\(when)")
+        let maxFailedIndexes = spec["maxFailedIndexes"]?.int
+        func requireAtMost(_ field: String, _ value: Int64, _ limit: Int64, _ condition: String = "") {
+            if value > limit {
+                issues.invalid(path[field], .int(value), "must be less than or equal to \(limit)\(condition)")
             }
         }
         if completions == nil { issues.required(path["completions"], "when completion mode is Indexed") }
-        atMost("parallelism", parallelism, Self.indexedParallelismMax, " when completion mode is Indexed")
-        if let completions, let failed, failed > completions {
-            issues.invalid(path["maxFailedIndexes"], .int(failed), "must be less than or equal to completions")
+        requireAtMost("parallelism", parallelism, Self.indexedParallelismMax, " when completion mode is Indexed")
+        if let completions, let maxFailedIndexes, maxFailedIndexes > completions {
+            issues.invalid(path["maxFailedIndexes"], .int(maxFailedIndexes), "must be less than or equal to completions")
         }
-        if let failed { atMost("maxFailedIndexes", failed, Self.failedIndexesMax) }
+        if let maxFailedIndexes { requireAtMost("maxFailedIndexes", maxFailedIndexes, Self.failedIndexesMax) }
         guard let completions, completions > Self.completionsSoftMax, spec.has("backoffLimitPerIndex") else { return }
-        let when = " when completions are above \(Self.completionsSoftMax) and used with backoff limit per index"
-        if failed == nil {
-            let text = "must be specified when completions is above \(Self.completionsSoftMax)"
-            issues.required(path["maxFailedIndexes"], text)
+        let condition = " when completions are above \(Self.completionsSoftMax) and used with backoff limit per index"
+        if maxFailedIndexes == nil {
+            let detail = "must be specified when completions is above \(Self.completionsSoftMax)"
+            issues.required(path["maxFailedIndexes"], detail)
         }
-        atMost("parallelism", parallelism, Self.manyCompletionsMax, when)
-        if let failed { atMost("maxFailedIndexes", failed, Self.manyCompletionsMax, when) }
+        requireAtMost("parallelism", parallelism, Self.limitForHighCompletions, condition)
+        if let maxFailedIndexes { requireAtMost("maxFailedIndexes", maxFailedIndexes, Self.limitForHighCompletions, condition) }
     }
 
     /// Requires `restartPolicy` to be OnFailure or Never, because a pod that always restarts never completes. `Always`
     /// is reported as a missing value, because it is the default.
-    private func restart(_ issues: inout Issues) {
+    private func validateRestartPolicy(_ issues: inout Issues) {
         let policy = spec["template", "spec"]?[text: "restartPolicy"] ?? ""
-        let place = path["template"]["spec"]["restartPolicy"]
+        let restartPolicyPath = path["template"]["spec"]["restartPolicy"]
         switch policy {
-        case "Always", "": issues.required(place, "valid values: \"OnFailure\", \"Never\"")
+        case "Always", "": issues.required(restartPolicyPath, "valid values: \"OnFailure\", \"Never\"")
         case "Never": break
         case "OnFailure":
             if spec.has("podFailurePolicy") {
                 issues.invalid(
-                    place, .string(policy), "only \"Never\" is supported when podFailurePolicy is specified")
+                    restartPolicyPath, .string(policy), "only \"Never\" is supported when podFailurePolicy is specified")
             }
-        default: issues.unsupported(place, .string(policy), ["OnFailure", "Never"])
+        default: issues.unsupported(restartPolicyPath, .string(policy), ["OnFailure", "Never"])
         }
     }
 }

@@ -12,7 +12,7 @@ extension KindBehavior {
     package var allowsUnconditionalUpdate: Bool { true }
     package var deleteReturnsObject: Bool { false }
     package var defaultPropagation: String { "Background" }
-    package var silentPropagationWarning: String? { nil }
+    package var defaultPropagationWarning: String? { nil }
     package func graceSeconds(_ object: JSON, requested: Int?) -> Int { 0 }
     package func prepareForDelete(_ object: JSON, now: Double) -> JSON { object }
     package func release(_ object: JSON, view: KVView) -> [Op] { [] }
@@ -20,7 +20,7 @@ extension KindBehavior {
 
 /// The simplified behaviour of a stored kind: the members that each built-in kind implements.
 package protocol StoredKind: KindBehavior {
-    var names: NameRule { get }
+    var nameRule: NameRule { get }
     var isNamespaced: Bool { get }
     /// Whether `status` is written through a subresource only.
     var hasStatus: Bool { get }
@@ -29,23 +29,25 @@ package protocol StoredKind: KindBehavior {
     /// Whether each finalizer must be a standard Kubernetes finalizer or have a domain prefix.
     func requiresQualifiedFinalizers(of object: JSON) -> Bool
     /// Sets the fields that the server owns on create.
-    func fill(_ write: inout WriteRequest)
+    func prepareNewObject(_ write: inout WriteRequest)
     /// Restores the fields that this subresource may not change.
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String)
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String)
+    /// Validates a new object, apart from its metadata.
     func check(_ object: JSON, _ issues: inout Issues)
+    /// Validates an update, apart from its metadata. `subresource` is empty for the object itself.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues)
     /// Whether the update increases `metadata.generation`.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool
 }
 
 extension StoredKind {
-    package var names: NameRule { .subdomain }
+    package var nameRule: NameRule { .subdomain }
     package var isNamespaced: Bool { true }
     package var hasStatus: Bool { false }
     package var hasGeneration: Bool { false }
     package func requiresQualifiedFinalizers(of object: JSON) -> Bool { true }
-    package func fill(_ write: inout WriteRequest) {}
-    package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {}
+    package func prepareNewObject(_ write: inout WriteRequest) {}
+    package func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {}
     package func check(_ object: JSON, _ issues: inout Issues) {}
     /// By default an updated object must pass the checks of a create.
     package func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
@@ -55,10 +57,10 @@ extension StoredKind {
     package func prepareForCreate(_ write: inout WriteRequest) {
         if hasStatus { write.object["status"] = [:] }
         if hasGeneration { write.object["metadata", "generation"] = 1 }
-        for member in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
-            write.object.setValue(nil, at: ["metadata", member])
+        for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] {
+            write.object.setValue(nil, at: ["metadata", field])
         }
-        fill(&write)
+        prepareNewObject(&write)
     }
 
     package func prepareForUpdate(_ write: inout WriteRequest, subresource: String) {
@@ -66,22 +68,22 @@ extension StoredKind {
         Metadata.carryOver(&write.object, from: old)
         if hasStatus {
             if subresource == "status" {
-                keepAllButStatus(&write.object, old)
+                restoreAllButStatusAndMetadata(&write.object, old)
             } else {
                 write.object["status"] = old["status"]
             }
         }
-        fillUpdate(&write, old: old, subresource: subresource)
+        prepareUpdatedObject(&write, old: old, subresource: subresource)
         if hasGeneration && subresource != "status" && changesGeneration(write.object, old) {
             write.object["metadata", "generation"] = .int(old.generation &+ 1)
         }
     }
 
-    private func keepAllButStatus(_ object: inout JSON, _ old: JSON) {
-        var kept = old
-        kept["metadata"] = object["metadata"]
-        kept["status"] = object["status"]
-        object = kept
+    private func restoreAllButStatusAndMetadata(_ object: inout JSON, _ old: JSON) {
+        var merged = old
+        merged["metadata"] = object["metadata"]
+        merged["status"] = object["status"]
+        object = merged
     }
 
     /// By default any change outside the metadata and the status raises the generation.
@@ -96,7 +98,7 @@ extension StoredKind {
         let isStrict = requiresQualifiedFinalizers(of: write.object)
         issues.add(
             Metadata.check(
-                write.object, names: names, isNamespaced: isNamespaced, requiresQualifiedFinalizers: isStrict))
+                write.object, nameRule: nameRule, isNamespaced: isNamespaced, requiresQualifiedFinalizers: isStrict))
         check(write.object, &issues)
         return issues.list
     }
@@ -114,17 +116,17 @@ extension StoredKind {
 
 /// A kind without behaviour of its own.
 struct PlainKind: StoredKind {
-    var names: NameRule
+    var nameRule: NameRule
     var isNamespaced: Bool
     var hasStatus: Bool
     var hasGeneration: Bool
     var createsOnUpdate: Bool
 
     init(
-        names: NameRule = .subdomain, isNamespaced: Bool = true, hasStatus: Bool = false, hasGeneration: Bool = false,
+        nameRule: NameRule = .subdomain, isNamespaced: Bool = true, hasStatus: Bool = false, hasGeneration: Bool = false,
         createsOnUpdate: Bool = false
     ) {
-        self.names = names
+        self.nameRule = nameRule
         self.isNamespaced = isNamespaced
         self.hasStatus = hasStatus
         self.hasGeneration = hasGeneration
@@ -135,15 +137,15 @@ struct PlainKind: StoredKind {
 /// A kind without an entry in the table: its scope is taken from the request.
 struct UnknownKind: KindBehavior {
     init() {}
-    private func plain(_ write: WriteRequest) -> PlainKind {
+    private func plainKind(_ write: WriteRequest) -> PlainKind {
         PlainKind(isNamespaced: !write.attributes.namespace.isEmpty)
     }
-    func prepareForCreate(_ write: inout WriteRequest) { plain(write).prepareForCreate(&write) }
+    func prepareForCreate(_ write: inout WriteRequest) { plainKind(write).prepareForCreate(&write) }
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String) {
-        plain(write).prepareForUpdate(&write, subresource: subresource)
+        plainKind(write).prepareForUpdate(&write, subresource: subresource)
     }
-    func validateCreate(_ write: WriteRequest) -> [FieldError] { plain(write).validateCreate(write) }
+    func validateCreate(_ write: WriteRequest) -> [FieldError] { plainKind(write).validateCreate(write) }
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError] {
-        plain(write).validateUpdate(write, subresource: subresource)
+        plainKind(write).validateUpdate(write, subresource: subresource)
     }
 }

@@ -28,7 +28,7 @@ package protocol KindBehavior: Sendable {
     /// The propagation when the client names none: `Background` or `Orphan`.
     var defaultPropagation: String { get }
     /// The warning for a client that deletes an object without specifying a `propagationPolicy`; nil for no warning.
-    var silentPropagationWarning: String? { get }
+    var defaultPropagationWarning: String? { get }
     /// The grace period of a deletion in seconds; 0 removes the object at once. For pods it comes from the request or
     /// the spec.
     func graceSeconds(_ object: JSON, requested: Int?) -> Int

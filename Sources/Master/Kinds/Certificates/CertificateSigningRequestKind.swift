@@ -8,7 +8,7 @@ struct CertificateSigningRequestKind: StoredKind {
     init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
-    var names: NameRule { .pathSegment }
+    var nameRule: NameRule { .pathSegment }
     private static let usages = [
         "any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment",
         "decipher only",
@@ -17,11 +17,11 @@ struct CertificateSigningRequestKind: StoredKind {
         "key encipherment", "microsoft sgc", "netscape sgc", "ocsp signing", "s/mime", "server auth", "signing",
         "timestamping"
     ]
-    static let approvals = ["Approved", "Denied"]
+    static let approvalTypes = ["Approved", "Denied"]
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         let user = write.attributes.user
-        for member in ["username", "uid", "groups", "extra"] { write.object.setValue(nil, at: ["spec", member]) }
+        for field in ["username", "uid", "groups", "extra"] { write.object.setValue(nil, at: ["spec", field]) }
         write.object["spec", "username"] = .string(user.name)
         if !user.uid.isEmpty { write.object["spec", "uid"] = .string(user.uid) }
         if !user.groups.isEmpty { write.object["spec", "groups"] = .array(user.groups.map { .string($0) }) }
@@ -34,18 +34,18 @@ struct CertificateSigningRequestKind: StoredKind {
     /// status.
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String) {
         guard let old = write.old else { return }
-        let given = write.object
+        let submitted = write.object
         Metadata.carryOver(&write.object, from: old)
         write.object["spec"] = old["spec"]
         switch subresource {
         case "approval":
             write.object["status"] = old["status"] ?? [:]
-            write.object["status", "conditions"] = given["status", "conditions"].map { stamped($0, old, write.now) }
+            write.object["status", "conditions"] = submitted["status", "conditions"].map { withTimestamps($0, old, write.now) }
         case "status":
-            write.object["status"] = given["status"].map { status in
+            write.object["status"] = submitted["status"].map { status in
                 var status = status
                 if let list = status["conditions"] {
-                    status["conditions"] = stamped(keepingVerdicts(list, old), old, write.now)
+                    status["conditions"] = withTimestamps(keepingApprovalConditions(list, old), old, write.now)
                 }
                 return status
             }
@@ -55,28 +55,29 @@ struct CertificateSigningRequestKind: StoredKind {
 
     /// Replaces the Approved and Denied conditions in `list` with the stored ones, if their number is unchanged.
     /// Otherwise a client that rounds timestamps would appear to modify them.
-    private func keepingVerdicts(_ list: JSON, _ old: JSON) -> JSON {
+    private func keepingApprovalConditions(_ list: JSON, _ old: JSON) -> JSON {
         var conditions = list.elements
-        for type in Self.approvals {
-            let before = self.conditions(of: old).filter { $0["type"]?.string == type }
-            let places = conditions.indices.filter { conditions[$0]["type"]?.string == type }
-            guard before.count == places.count else { continue }
-            for (place, condition) in zip(places, before) { conditions[place] = condition }
+        for type in Self.approvalTypes {
+            let oldConditions = self.conditions(of: old).filter { $0["type"]?.string == type }
+            let indices = conditions.indices.filter { conditions[$0]["type"]?.string == type }
+            guard oldConditions.count == indices.count else { continue }
+            for (index, condition) in zip(indices, oldConditions) { conditions[index] = condition }
         }
         return .array(conditions)
     }
 
-    private func stamped(_ list: JSON, _ old: JSON, _ now: Double) -> JSON {
-        let before = conditions(of: old)
+    /// Fills in each condition's missing timestamps, from the stored condition of the same type or else with `now`.
+    private func withTimestamps(_ list: JSON, _ old: JSON, _ now: Double) -> JSON {
+        let oldConditions = conditions(of: old)
         return .array(
             list.elements.map { condition in
                 var condition = condition
-                let same = before.first { $0["type"] == condition["type"] }
+                let oldCondition = oldConditions.first { $0["type"] == condition["type"] }
                 if (condition["lastUpdateTime"]?.string ?? "").isEmpty {
-                    condition["lastUpdateTime"] = same?["lastUpdateTime"] ?? .string(Timestamp.text(now))
+                    condition["lastUpdateTime"] = oldCondition?["lastUpdateTime"] ?? .string(Timestamp.text(now))
                 }
                 if (condition["lastTransitionTime"]?.string ?? "").isEmpty {
-                    condition["lastTransitionTime"] = same?["lastTransitionTime"] ?? .string(Timestamp.text(now))
+                    condition["lastTransitionTime"] = oldCondition?["lastTransitionTime"] ?? .string(Timestamp.text(now))
                 }
                 return condition
             })
@@ -87,13 +88,13 @@ struct CertificateSigningRequestKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let request = spec[text: "request"]
-        let shown: JSON = request.isEmpty ? .null : .string(request)
+        let printedRequest: JSON = request.isEmpty ? .null : .string(request)
         let pem = String(decoding: Base64.bytes(request) ?? [], as: UTF8.self)
         if !pem.contains("-----BEGIN CERTIFICATE REQUEST-----") {
-            issues.invalid("spec.request", shown, "PEM block type must be CERTIFICATE REQUEST")
+            issues.invalid("spec.request", printedRequest, "PEM block type must be CERTIFICATE REQUEST")
         } else {
             do { _ = try CertificateRequest(pem: pem) } catch {
-                issues.invalid("spec.request", shown, "\(error)")
+                issues.invalid("spec.request", printedRequest, "\(error)")
             }
         }
         let usages = spec["usages"]?.elements ?? []
@@ -103,7 +104,7 @@ struct CertificateSigningRequestKind: StoredKind {
         for (i, usage) in usages.enumerated() where !seen.insert(usage).inserted {
             issues.duplicate(FieldPath("spec.usages")[i], usage)
         }
-        signer(spec[text: "signerName"], &issues)
+        validateSignerName(spec[text: "signerName"], &issues)
         if let seconds = spec["expirationSeconds"]?.int, seconds < 600 {
             issues.invalid(
                 "spec.expirationSeconds", .int(seconds), "may not specify a duration less than 600 seconds (10 minutes)"
@@ -111,26 +112,26 @@ struct CertificateSigningRequestKind: StoredKind {
         }
     }
 
-    private func signer(_ name: String, _ issues: inout Issues) {
+    private func validateSignerName(_ name: String, _ issues: inout Issues) {
         if name == "kubernetes.io/legacy-unknown" {
-            let text = "the legacy signerName is not allowed via this API version"
-            return issues.invalid("spec.signerName", .string(name), text)
+            let detail = "the legacy signerName is not allowed via this API version"
+            return issues.invalid("spec.signerName", .string(name), detail)
         }
         SignerName.check(name, at: "spec.signerName", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         guard subresource == "approval" || subresource == "status" else { return }
-        let now = conditions(of: new)
-        let before = conditions(of: old)
-        check(conditions: now, &issues)
-        let types = Set(now.compactMap { $0["type"]?.string })
-        for type in Self.approvals + ["Failed"] { verdict(type, before, now, subresource, &issues) }
-        if types.isSuperset(of: Self.approvals) {
-            let last = now.compactMap { $0["type"]?.string }.last { Self.approvals.contains($0) } ?? ""
-            issues.invalid("status.conditions", .string(last), "Approved and Denied conditions are mutually exclusive")
+        let newConditions = conditions(of: new)
+        let oldConditions = conditions(of: old)
+        check(conditions: newConditions, &issues)
+        let types = Set(newConditions.compactMap { $0["type"]?.string })
+        for type in Self.approvalTypes + ["Failed"] { validateConditionUpdate(type, oldConditions, newConditions, subresource, &issues) }
+        if types.isSuperset(of: Self.approvalTypes) {
+            let lastApprovalType = newConditions.compactMap { $0["type"]?.string }.last { Self.approvalTypes.contains($0) } ?? ""
+            issues.invalid("status.conditions", .string(lastApprovalType), "Approved and Denied conditions are mutually exclusive")
         }
-        if subresource == "status" { certificate(new, old, &issues) }
+        if subresource == "status" { validateCertificate(new, old, &issues) }
     }
 
     private func check(conditions: [JSON], _ issues: inout Issues) {
@@ -139,35 +140,35 @@ struct CertificateSigningRequestKind: StoredKind {
             let path = FieldPath("status.conditions")[i]
             let type = condition[text: "type"]
             if type.isEmpty { issues.required(path["type"]) }
-            let isVerdict = ["Approved", "Denied", "Failed"].contains(type)
-            issues.needOneOf(condition, "status", isVerdict ? ["True"] : ["False", "True", "Unknown"], at: path)
+            let mustBeTrue = ["Approved", "Denied", "Failed"].contains(type)
+            issues.needOneOf(condition, "status", mustBeTrue ? ["True"] : ["False", "True", "Unknown"], at: path)
             if !seen.insert(type).inserted { issues.duplicate(path["type"], .string(type)) }
         }
     }
 
     /// Checks the conditions of one type: Approved, Denied or Failed. None may be removed. Only `approval` may add or
     /// change Approved and Denied, because a user who may only write the status must not approve requests.
-    private func verdict(_ type: String, _ old: [JSON], _ new: [JSON], _ subresource: String, _ issues: inout Issues) {
+    private func validateConditionUpdate(_ type: String, _ old: [JSON], _ new: [JSON], _ subresource: String, _ issues: inout Issues) {
         let path: FieldPath = "status.conditions"
-        let before = old.filter { $0["type"]?.string == type }
-        let after = new.filter { $0["type"]?.string == type }
-        if after.count < before.count {
+        let oldOfType = old.filter { $0["type"]?.string == type }
+        let newOfType = new.filter { $0["type"]?.string == type }
+        if newOfType.count < oldOfType.count {
             issues.forbidden(path, "updates may not remove a condition of type \(Go.quote(type))")
-        } else if subresource != "approval" && Self.approvals.contains(type) {
-            if after.count > before.count {
+        } else if subresource != "approval" && Self.approvalTypes.contains(type) {
+            if newOfType.count > oldOfType.count {
                 issues.forbidden(path, "updates may not add a condition of type \(Go.quote(type))")
-            } else if after != before {
+            } else if newOfType != oldOfType {
                 issues.forbidden(path, "updates may not modify a condition of type \(Go.quote(type))")
             }
         }
     }
 
-    private func certificate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        let text = new["status", "certificate"]?.string ?? ""
-        let before = old["status", "certificate"]?.string ?? ""
-        if text == before { return }
-        let pem = String(decoding: Base64.bytes(text) ?? [], as: UTF8.self)
-        if !before.isEmpty {
+    private func validateCertificate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        let newCertificate = new["status", "certificate"]?.string ?? ""
+        let oldCertificate = old["status", "certificate"]?.string ?? ""
+        if newCertificate == oldCertificate { return }
+        let pem = String(decoding: Base64.bytes(newCertificate) ?? [], as: UTF8.self)
+        if !oldCertificate.isEmpty {
             issues.forbidden("status.certificate", "updates may not modify existing certificate content")
         } else if !pem.contains("-----BEGIN CERTIFICATE-----") {
             issues.invalid(

@@ -6,28 +6,29 @@ import NetPKI
 struct TrustBundleKind: StoredKind {
     init() {}
     var isNamespaced: Bool { false }
-    /// The general name rule is lenient, because the name of a signer's bundle contains colons. `checkNames` applies
+    /// The general name rule is lenient, because the name of a signer's bundle contains colons. `validateNames` applies
     /// the exact rule.
-    var names: NameRule { .pathSegment }
+    var nameRule: NameRule { .pathSegment }
     var allowsUnconditionalUpdate: Bool { false }
-    static let bytesMax = 1 << 20
+    static let bytesMax = 1024 * 1024
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        checkNames(object, &issues)
+        validateNames(object, &issues)
         Self.check(bundle: object["spec", "trustBundle"]?.string ?? "", at: "spec.trustBundle", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        checkNames(new, &issues)
+        validateNames(new, &issues)
         if new["spec", "trustBundle"] != old["spec", "trustBundle"] {
             Self.check(bundle: new["spec", "trustBundle"]?.string ?? "", at: "spec.trustBundle", &issues)
         }
         issues.immutable("spec.signerName", new["spec", "signerName"] ?? "", old["spec", "signerName"] ?? "")
     }
 
-    private func checkNames(_ object: JSON, _ issues: inout Issues) {
+    private func validateNames(_ object: JSON, _ issues: inout Issues) {
         let signer = object["spec", "signerName"]?.string ?? ""
         if !object.name.isEmpty {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid("metadata.name", .string(object.name), Self.problems(ofName: object.name, signer))
         }
         if !signer.isEmpty { SignerName.check(signer, at: "spec.signerName", &issues) }
@@ -49,18 +50,18 @@ struct TrustBundleKind: StoredKind {
 
     private static func check(bundle: String, at path: FieldPath, _ issues: inout Issues) {
         guard bundle.utf8.count <= bytesMax else { return issues.tooLong(path, bytesMax: bytesMax) }
-        var places: [[UInt8]: [Int]] = [:]
+        var indicesByCertificate: [[UInt8]: [Int]] = [:]
         var problems: [String] = []
         for (i, block) in PEMBlock.all(in: bundle).enumerated() {
             if let problem = problem(of: block) {
                 problems.append("entry \(i) \(problem)")
             } else {
-                places[block.bytes ?? [], default: []].append(i)
+                indicesByCertificate[block.bytes ?? [], default: []].append(i)
             }
         }
-        if problems.isEmpty && places.isEmpty { problems = ["at least one trust anchor must be provided"] }
+        if problems.isEmpty && indicesByCertificate.isEmpty { problems = ["at least one trust anchor must be provided"] }
         if problems.isEmpty {
-            problems = places.values.filter { $0.count > 1 }.sorted { $0[0] < $1[0] }.map { indices in
+            problems = indicesByCertificate.values.filter { $0.count > 1 }.sorted { $0[0] < $1[0] }.map { indices in
                 "duplicate trust anchor (indices [\(indices.map(String.init).joined(separator: " "))])"
             }
         }

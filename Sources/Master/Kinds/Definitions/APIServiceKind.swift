@@ -4,14 +4,14 @@ import Objects
 
 struct APIServiceKind: StoredKind {
     init() {}
-    var names: NameRule { .pathSegment }
+    var nameRule: NameRule { .pathSegment }
     var isNamespaced: Bool { false }
     func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     var hasStatus: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
 
     /// Marks a local APIService, which this API server serves itself, as available from the start.
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         let service = write.object["spec", "service"]
         guard service == nil || service == .null else { return }
         let condition: JSON = [
@@ -25,50 +25,51 @@ struct APIServiceKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let (group, version) = (spec[text: "group"], spec[text: "version"])
-        let wanted = "\(version).\(group)"
-        if object.name != wanted {
+        let expectedName = "\(version).\(group)"
+        if object.name != expectedName {
             issues.invalid(
-                "metadata.name", .string(object.name), "must be `spec.version+\".\"+spec.group`: \(Go.quote(wanted))")
+                "metadata.name", .string(object.name), "must be `spec.version+\".\"+spec.group`: \(Go.quote(expectedName))")
         }
         if group.isEmpty && version != "v1" {
             issues.required("spec.group", "only v1 may have an empty group and it better be legacy kube")
         }
         if !group.isEmpty { issues.invalid("spec.group", .string(group), Names.dnsSubdomain(group)) }
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid("spec.version", .string(version), Names.dns1035Label(version))
-        priority("groupPriorityMinimum", max: 20_000, spec, &issues)
-        priority("versionPriority", max: 1000, spec, &issues)
-        checkBackend(spec, &issues)
+        validatePriority("groupPriorityMinimum", max: 20_000, spec, &issues)
+        validatePriority("versionPriority", max: 1000, spec, &issues)
+        validateBackend(spec, &issues)
     }
 
-    private func priority(_ member: String, max: Int64, _ spec: JSON, _ issues: inout Issues) {
-        let value = spec[member]?.int ?? 0
+    private func validatePriority(_ field: String, max: Int64, _ spec: JSON, _ issues: inout Issues) {
+        let value = spec[field]?.int ?? 0
         if (1...max).contains(value) { return }
-        issues.invalid(FieldPath("spec")[member], .int(value), "must be positive and less than \(max)")
+        issues.invalid(FieldPath("spec")[field], .int(value), "must be positive and less than \(max)")
     }
 
-    private func checkBackend(_ spec: JSON, _ issues: inout Issues) {
+    private func validateBackend(_ spec: JSON, _ issues: inout Issues) {
         let bundle = spec[text: "caBundle"]
-        let skips = spec["insecureSkipTLSVerify"]?.bool ?? false
+        let skipsTLSVerify = spec["insecureSkipTLSVerify"]?.bool ?? false
         guard let service = spec["service"], service != .null else {
             if !bundle.isEmpty {
                 let size = "\(Base64.decodedCount(bundle)) bytes"
                 issues.invalid("spec.caBundle", .string(size), "local APIServices may not have a caBundle")
             }
-            if skips {
-                let text = "local APIServices may not have insecureSkipTLSVerify"
-                issues.invalid("spec.insecureSkipTLSVerify", true, text)
+            if skipsTLSVerify {
+                let detail = "local APIServices may not have insecureSkipTLSVerify"
+                issues.invalid("spec.insecureSkipTLSVerify", true, detail)
             }
             return
         }
-        for member in ["namespace", "name"] where service[text: member].isEmpty {
-            issues.required(FieldPath("spec.service")[member])
+        for field in ["namespace", "name"] where service[text: field].isEmpty {
+            issues.required(FieldPath("spec.service")[field])
         }
         let port = service["port"]?.int ?? 0
         if !(1...65535).contains(port) {
-            let text = "port is not valid: must be between 1 and 65535, inclusive"
-            issues.invalid("spec.service.port", .int(port), text)
+            let detail = "port is not valid: must be between 1 and 65535, inclusive"
+            issues.invalid("spec.service.port", .int(port), detail)
         }
-        if skips && !bundle.isEmpty {
+        if skipsTLSVerify && !bundle.isEmpty {
             issues.invalid("spec.insecureSkipTLSVerify", true, "may not be true if caBundle is present")
         }
     }

@@ -4,7 +4,7 @@ import API
 import Objects
 
 package struct CustomResourceDefinitionKind: StoredKind {
-    static let cleanup = "customresourcecleanup.apiextensions.k8s.io"
+    static let cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io"
     private let language: any SchemaLanguage
 
     package init(language: any SchemaLanguage) { self.language = language }
@@ -15,34 +15,34 @@ package struct CustomResourceDefinitionKind: StoredKind {
     package var hasGeneration: Bool { true }
     package var allowsUnconditionalUpdate: Bool { false }
 
-    package func fill(_ write: inout WriteRequest) {
+    package func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["conditions": nil, "acceptedNames": ["plural": "", "kind": ""], "storedVersions": []]
-        Self.noteStorage(&write.object)
+        Self.recordStorageVersion(&write.object)
     }
 
-    package func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        if subresource.isEmpty { Self.noteStorage(&write.object) }
+    package func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if subresource.isEmpty { Self.recordStorageVersion(&write.object) }
     }
 
     /// Adds the current storage version to `status.storedVersions`.
-    private static func noteStorage(_ object: inout JSON) {
-        let storage = object["spec", "versions"]?.elements.first { $0["storage"] == true }?["name"]
+    private static func recordStorageVersion(_ object: inout JSON) {
+        let storageVersion = object["spec", "versions"]?.elements.first { $0["storage"] == true }?["name"]
         var stored = object["status", "storedVersions"]?.elements ?? []
-        if let storage, !stored.contains(storage) { stored.append(storage) }
+        if let storageVersion, !stored.contains(storageVersion) { stored.append(storageVersion) }
         object["status", "storedVersions"] = .array(stored)
     }
 
     package func check(_ object: JSON, _ issues: inout Issues) {
-        let wanted = "\(object["spec", "names", "plural"]?.string ?? "").\(object["spec", "group"]?.string ?? "")"
-        if object.name != wanted {
+        let expectedName = "\(object["spec", "names", "plural"]?.string ?? "").\(object["spec", "group"]?.string ?? "")"
+        if object.name != expectedName {
             issues.invalid("metadata.name", .string(object.name), "must be spec.names.plural+\".\"+spec.group")
         }
         var check = DefinitionCheck(object, language)
-        check.spec()
+        check.validateSpec()
         issues.add(check.issues.list)
-        Self.names(object["status", "acceptedNames"], "status.acceptedNames", &issues)
-        Self.storedVersions(object, &issues)
-        Self.approval(object, nil, &issues)
+        Self.validateNames(object["status", "acceptedNames"], "status.acceptedNames", &issues)
+        Self.validateStoredVersions(object, &issues)
+        Self.validateApprovalAnnotation(object, nil, &issues)
         if object["spec", "preserveUnknownFields"] == true {
             let instead = "set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
             issues.invalid("spec.preserveUnknownFields", true, "cannot set to true, \(instead)")
@@ -50,11 +50,11 @@ package struct CustomResourceDefinitionKind: StoredKind {
     }
 
     package func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        Self.names(new["status", "acceptedNames"], "status.acceptedNames", &issues)
+        Self.validateNames(new["status", "acceptedNames"], "status.acceptedNames", &issues)
         // An unchanged spec is not validated again.
         guard subresource.isEmpty, new["spec"] != old["spec"] else { return }
         var check = DefinitionCheck(new, old: old, language)
-        check.spec()
+        check.validateSpec()
         issues.add(check.issues.list)
         if Definition.holds("Established", old) {
             issues.immutable("spec.scope", new["spec", "scope"], old["spec", "scope"])
@@ -62,8 +62,8 @@ package struct CustomResourceDefinitionKind: StoredKind {
         }
         issues.immutable("spec.group", new["spec", "group"], old["spec", "group"])
         issues.immutable("spec.names.plural", new["spec", "names", "plural"], old["spec", "names", "plural"])
-        Self.storedVersions(new, &issues)
-        Self.approval(new, old, &issues)
+        Self.validateStoredVersions(new, &issues)
+        Self.validateApprovalAnnotation(new, old, &issues)
     }
 
     /// Adds the cleanup finalizer and the Terminating condition, so that the CRD stays until a controller has deleted
@@ -71,15 +71,15 @@ package struct CustomResourceDefinitionKind: StoredKind {
     package func prepareForDelete(_ object: JSON, now: Double) -> JSON {
         if object.isBeingDeleted { return object }
         var marked = object
-        if !marked.finalizers.contains(Self.cleanup) {
-            let kept = marked["metadata", "finalizers"]?.elements ?? []
-            marked["metadata", "finalizers"] = .array(kept + [.string(Self.cleanup)])
+        if !marked.finalizers.contains(Self.cleanupFinalizer) {
+            let finalizers = marked["metadata", "finalizers"]?.elements ?? []
+            marked["metadata", "finalizers"] = .array(finalizers + [.string(Self.cleanupFinalizer)])
         }
-        let text = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
+        let message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
         var conditions = (marked["status", "conditions"]?.elements ?? []).filter { $0["type"] != "Terminating" }
         conditions.append([
             "type": "Terminating", "status": "True", "lastTransitionTime": .string(Timestamp.text(now)),
-            "reason": "InstanceDeletionPending", "message": .string(text)
+            "reason": "InstanceDeletionPending", "message": .string(message)
         ])
         marked["status", "conditions"] = .array(conditions)
         return marked
@@ -87,7 +87,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
 }
 
 extension CustomResourceDefinitionKind {
-    static func names(_ names: JSON?, _ path: FieldPath, _ issues: inout Issues) {
+    static func validateNames(_ names: JSON?, _ path: FieldPath, _ issues: inout Issues) {
         for name in ["plural", "singular", "kind", "listKind"] {
             let text = names?[name]?.string ?? ""
             if text.isEmpty { continue }
@@ -99,6 +99,7 @@ extension CustomResourceDefinitionKind {
         }
         for list in ["shortNames", "categories"] {
             for (index, item) in (names?[list]?.elements ?? []).enumerated() {
+                // `invalid` adds one error per problem in the list, so none for a valid value.
                 issues.invalid(path[list][index], item, Names.dns1035Label(item.string ?? ""))
             }
         }
@@ -107,7 +108,7 @@ extension CustomResourceDefinitionKind {
         }
     }
 
-    private static func storedVersions(_ object: JSON, _ issues: inout Issues) {
+    private static func validateStoredVersions(_ object: JSON, _ issues: inout Issues) {
         let path: FieldPath = "status.storedVersions"
         let stored = object["status", "storedVersions"]?.elements ?? []
         guard !stored.isEmpty else { return issues.invalid(path, .null, "must have at least one stored version") }
@@ -118,8 +119,8 @@ extension CustomResourceDefinitionKind {
                 issues.invalid(path, .array(stored), "must have the storage version \(name.string ?? "")")
             }
         }
-        let known = Set(versions.compactMap { $0["name"]?.string })
-        for (index, name) in stored.enumerated() where !known.contains(name.string ?? "") {
+        let specVersions = Set(versions.compactMap { $0["name"]?.string })
+        for (index, name) in stored.enumerated() where !specVersions.contains(name.string ?? "") {
             let version = name.string ?? ""
             issues.invalid(
                 path[index], name,
@@ -132,17 +133,18 @@ extension CustomResourceDefinitionKind {
     private static let approvalAnnotation = "api-approved.kubernetes.io"
 
     /// Checks the approval annotation that groups of the Kubernetes project need.
-    private static func approval(_ new: JSON, _ old: JSON?, _ issues: inout Issues) {
+    private static func validateApprovalAnnotation(_ new: JSON, _ old: JSON?, _ issues: inout Issues) {
         let group = new["spec", "group"]?.string ?? ""
         let isProtected = ["k8s.io", "kubernetes.io"].contains { group == $0 || group.hasSuffix(".\($0)") }
         let value = new.annotations[approvalAnnotation]
-        if !isProtected || old.map({ $0.annotations[approvalAnnotation] == value }) ?? false { return }
+        guard isProtected else { return }
+        if let old, old.annotations[approvalAnnotation] == value { return }
         let path = FieldPath("metadata.annotations").key(approvalAnnotation)
         let link = "see https://github.com/kubernetes/enhancements/pull/1111"
-        let text = "protected groups must have approval annotation \"\(approvalAnnotation)\""
-        guard let value, !value.isEmpty else { return issues.required(path, "\(text), \(link)") }
+        let detail = "protected groups must have approval annotation \"\(approvalAnnotation)\""
+        guard let value, !value.isEmpty else { return issues.required(path, "\(detail), \(link)") }
         if value.hasPrefix("unapproved") || value.contains("://") { return }
         issues.invalid(
-            path, .string(value), "\(text) with either a URL or a reason starting with \"unapproved\", \(link)")
+            path, .string(value), "\(detail) with either a URL or a reason starting with \"unapproved\", \(link)")
     }
 }

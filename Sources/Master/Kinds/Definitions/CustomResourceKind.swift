@@ -30,12 +30,12 @@ package struct CustomResourceKind: KindBehavior {
         }
         Metadata.carryOver(&write.object, from: old)
         if custom.traits.hasStatus { write.object["status"] = old["status"] }
-        if Self.content(write.object) != Self.content(old) {
+        if Self.withoutMetadata(write.object) != Self.withoutMetadata(old) {
             write.object["metadata", "generation"] = .int(old.generation &+ 1)
         }
     }
 
-    private static func content(_ object: JSON) -> JSON {
+    private static func withoutMetadata(_ object: JSON) -> JSON {
         var content = object
         content["metadata"] = nil
         return content
@@ -52,8 +52,8 @@ package struct CustomResourceKind: KindBehavior {
     }
 
     package func warnings(_ write: WriteRequest) -> [String] {
-        let known = write.old?.finalizers ?? []
-        return write.object.finalizers.filter { !known.contains($0) && !$0.contains("/") }.compactMap { name in
+        let oldFinalizers = write.old?.finalizers ?? []
+        return write.object.finalizers.filter { !oldFinalizers.contains($0) && !$0.contains("/") }.compactMap { name in
             if ["orphan", "foregroundDeletion", "kubernetes"].contains(name) { return nil }
             let form = name.contains(".") ? "finalizer name including a path (/)" : "finalizer name"
             return "metadata.finalizers: \(Go.quote(name)): prefer a domain-qualified \(form) to avoid accidental "
@@ -65,7 +65,7 @@ package struct CustomResourceKind: KindBehavior {
         var issues = Issues()
         issues.add(
             Metadata.check(
-                write.object, names: .subdomain, isNamespaced: resource.isNamespaced, requiresQualifiedFinalizers: false
+                write.object, nameRule: .subdomain, isNamespaced: resource.isNamespaced, requiresQualifiedFinalizers: false
             ))
         return issues.list + check(write.object, old: nil, isStatus: false)
     }
@@ -77,54 +77,56 @@ package struct CustomResourceKind: KindBehavior {
             + check(write.object, old: old, isStatus: subresource == "status")
     }
 
-    private static let takesTooLong = FieldError(
+    private static let tooComplexError = FieldError(
         reason: "FieldValueInvalid",
         message: "Invalid value: \"\": the object cannot be checked: its schema has too many alternatives for its size",
         field: "<nil>")
 
+    /// Validates the object against its schema, and then against the CEL rules. `isStatus` is true for a write to the
+    /// status subresource.
     private func check(_ object: JSON, old: JSON?, isStatus: Bool) -> [FieldError] {
         let schema = custom.schema
         var values = ValueCheck(base: isStatus ? "status" : "")
         if !isStatus {
             values.check(object, schema, old: old)
-        } else if let status = object["status"], let inner = schema.properties["status"] {
-            values.check(status, inner, old: old?["status"])
+        } else if let status = object["status"], let statusSchema = schema.properties["status"] {
+            values.check(status, statusSchema, old: old?["status"])
         }
-        guard values.isComplete else { return [Self.takesTooLong] }
-        var causes = values.causes + replicas(object, isStatus: isStatus)
+        guard values.isComplete else { return [Self.tooComplexError] }
+        var causes = values.causes + validateScaleReplicas(object, isStatus: isStatus)
         var structure = StructureCheck()
-        if !isStatus { structure.embedded(object, schema) { Self.metadata($0, at: $1) } }
-        var before = StructureCheck()
-        if let old { before.lists(old, schema) }
+        if !isStatus { structure.embedded(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) } }
+        var oldStructure = StructureCheck()
+        if let old { oldStructure.lists(old, schema) }
         // Check lists for duplicates only if the old object had none, because they may predate the rule that forbids
         // them.
-        if before.causes.isEmpty { structure.lists(object, schema) }
+        if oldStructure.causes.isEmpty { structure.lists(object, schema) }
         causes += structure.causes
         guard schema.hasRules else { return causes }
-        if causes.contains(where: { Self.blocking.contains($0.reason) }) { return causes + [Self.rulesSkipped] }
+        if causes.contains(where: { Self.blockingReasons.contains($0.reason) }) { return causes + [Self.rulesSkippedError] }
         var rules = StructureCheck()
         rules.rules(object, schema, old: old)
         return causes + rules.causes
     }
 
     /// Errors after which validation rules are skipped: the rules would fail on such values.
-    private static let blocking: Set<String> = [
+    private static let blockingReasons: Set<String> = [
         "FieldValueNotSupported", "FieldValueRequired", "FieldValueTooLong", "FieldValueTooMany",
         "FieldValueTypeInvalid"
     ]
-    private static let rulesSkipped = FieldError(
+    private static let rulesSkippedError = FieldError(
         reason: "FieldValueInvalid",
         message: "Invalid value: null: some validation rules were not checked because the object was invalid; "
             + "correct the existing errors to complete validation",
         field: "<nil>")
 
     /// Checks the metadata of an embedded resource.
-    private static func metadata(_ resource: JSON, at path: String) -> [FieldError] {
+    private static func validateEmbeddedMetadata(_ resource: JSON, at path: String) -> [FieldError] {
         var named = resource
         if named.name.isEmpty { named["metadata", "name"] = "fakename" }
         let isNamespaced = !named.namespace.isEmpty
         return Metadata.check(
-            named, names: .pathSegment, isNamespaced: isNamespaced, requiresQualifiedFinalizers: false
+            named, nameRule: .pathSegment, isNamespaced: isNamespaced, requiresQualifiedFinalizers: false
         ).map { cause in
             var cause = cause
             cause.field = path + cause.field.dropFirst("metadata".count)
@@ -133,7 +135,7 @@ package struct CustomResourceKind: KindBehavior {
     }
 
     /// Checks the replica counts that the scale subresource shows.
-    private func replicas(_ object: JSON, isStatus: Bool) -> [FieldError] {
+    private func validateScaleReplicas(_ object: JSON, isStatus: Bool) -> [FieldError] {
         guard let paths = custom.traits.scale else { return [] }
         return [isStatus ? [] : paths.specReplicas, paths.statusReplicas].filter { !$0.isEmpty }.compactMap { path in
             guard let value = object.value(at: path), !value.isNull else { return nil }

@@ -7,10 +7,10 @@ import Objects
 struct DefinitionCheck {
     private(set) var issues = Issues()
     private let object: JSON
-    private let given: JSON
+    private let specJSON: JSON
     private let versions: [JSON]
     private let language: any SchemaLanguage
-    private let allowsBadBundle: Bool
+    private let allowsInvalidCABundle: Bool
 
     /// `old` is the stored definition, if this is an update.
     init(_ object: JSON, old: JSON? = nil, _ language: any SchemaLanguage) {
@@ -19,57 +19,58 @@ struct DefinitionCheck {
         // An established CRD may keep an invalid `caBundle`, but may not replace a valid one with an invalid one.
         let isEstablished = old.map { Definition.holds("Established", $0) } ?? false
         let client = old?["spec", "conversion", "webhook", "clientConfig"]
-        allowsBadBundle = !isEstablished || WebhookPlace(client).problem != nil
-        given = object["spec"] ?? [:]
-        versions = given["versions"]?.elements ?? []
+        allowsInvalidCABundle = !isEstablished || WebhookClientConfig(client).problem != nil
+        specJSON = object["spec"] ?? [:]
+        versions = specJSON["versions"]?.elements ?? []
     }
 
-    /// Whether a member has the same value in all versions.
-    private func isShared(_ member: String) -> Bool { versions.allSatisfy { $0[member] == versions[0][member] } }
+    /// Whether a field has the same value in all versions.
+    private func isSameInAllVersions(_ field: String) -> Bool { versions.allSatisfy { $0[field] == versions[0][field] } }
 
-    mutating func spec() {
+    mutating func validateSpec() {
         let path: FieldPath = "spec"
-        group(path["group"])
-        if (given["scope"]?.string ?? "").isEmpty { issues.required(path["scope"]) }
-        issues.oneOf(path["scope"], given["scope"].flatMap { $0 == "" ? nil : $0 }, ["Cluster", "Namespaced"])
+        validateGroup(path["group"])
+        if (specJSON["scope"]?.string ?? "").isEmpty { issues.required(path["scope"]) }
+        issues.oneOf(path["scope"], specJSON["scope"].flatMap { $0 == "" ? nil : $0 }, ["Cluster", "Namespaced"])
         for (index, version) in versions.enumerated() where (version["schema", "openAPIV3Schema"] ?? .null).isNull {
             issues.required(path["versions"][index]["schema"]["openAPIV3Schema"])
         }
-        eachVersion(path["versions"])
-        for name in ["plural", "singular", "kind", "listKind"] where (given["names", name]?.string ?? "").isEmpty {
+        validateVersions(path["versions"])
+        for name in ["plural", "singular", "kind", "listKind"] where (specJSON["names", name]?.string ?? "").isEmpty {
             issues.required(path["names"][name])
         }
-        CustomResourceDefinitionKind.names(given["names"], path["names"], &issues)
-        shared(path)
-        conversion(path["conversion"])
+        CustomResourceDefinitionKind.validateNames(specJSON["names"], path["names"], &issues)
+        validateSharedFields(path)
+        validateConversion(path["conversion"])
     }
 
-    private mutating func group(_ path: FieldPath) {
-        let group = given["group"]?.string ?? ""
+    private mutating func validateGroup(_ path: FieldPath) {
+        let group = specJSON["group"]?.string ?? ""
         if group.isEmpty { return issues.required(path) }
         let problems = Names.dnsSubdomain(group)
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid(path, .string(group), problems)
         if problems.isEmpty && !group.contains(".") {
             issues.invalid(path, .string(group), "should be a domain with at least one dot")
         }
     }
 
-    private mutating func eachVersion(_ path: FieldPath) {
+    private mutating func validateVersions(_ path: FieldPath) {
         var names: Set<String> = []
         var isUnique = true
         for (index, version) in versions.enumerated() {
             let name = version["name"]?.string ?? ""
             if !names.insert(name).inserted { isUnique = false }
             issues.invalid(path[index]["name"], .string(name), Names.dns1035Label(name))
-            deprecation(version, path[index]["deprecationWarning"])
-            if !isShared("schema") { schema(version, path[index]["schema"]) }
-            if !isShared("subresources") { subresources(version, path[index]["subresources"]) }
-            if !isShared("additionalPrinterColumns") { columns(version, path[index]["additionalPrinterColumns"]) }
-            if !isShared("selectableFields") { selectable(version, path[index]["selectableFields"]) }
+            validateDeprecationWarning(version, path[index]["deprecationWarning"])
+            if !isSameInAllVersions("schema") { validateSchema(version, path[index]["schema"]) }
+            if !isSameInAllVersions("subresources") { validateSubresources(version, path[index]["subresources"]) }
+            if !isSameInAllVersions("additionalPrinterColumns") { validatePrinterColumns(version, path[index]["additionalPrinterColumns"]) }
+            if !isSameInAllVersions("selectableFields") { validateSelectableFields(version, path[index]["selectableFields"]) }
         }
-        if !isUnique { issues.invalid(path, shownVersions, "must contain unique version names") }
+        if !isUnique { issues.invalid(path, printedVersions, "must contain unique version names") }
         if versions.count(where: { $0["storage"] == true }) != 1 {
-            issues.invalid(path, shownVersions, "must have exactly one version marked as storage version")
+            issues.invalid(path, printedVersions, "must have exactly one version marked as storage version")
         }
         if let first = versions.first?["name"]?.string {
             issues.invalid("spec.version", .string(first), Names.dns1035Label(first))
@@ -77,7 +78,7 @@ struct DefinitionCheck {
     }
 
     /// The versions as Kubernetes' messages print them.
-    private var shownVersions: JSON {
+    private var printedVersions: JSON {
         .array(
             versions.map { version in
                 [
@@ -89,83 +90,84 @@ struct DefinitionCheck {
             })
     }
 
-    private mutating func deprecation(_ version: JSON, _ path: FieldPath) {
+    private mutating func validateDeprecationWarning(_ version: JSON, _ path: FieldPath) {
         guard let text = version["deprecationWarning"]?.string else { return }
         if version["deprecated"] != true {
             return issues.invalid(path, .string(text), "can only be set for deprecated versions")
         }
         if text.isEmpty { issues.invalid(path, .string(text), "must not be an empty string") }
         if text.utf8.count > 256 { issues.invalid(path, .string(text), "must be <= 256 characters long") }
-        if let at = text.unicodeScalars.firstIndex(where: { $0.value < 0x20 || $0.value == 0x7f }) {
-            let offset = text.utf8.distance(from: text.utf8.startIndex, to: at)
+        // Look for an ASCII control character.
+        if let index = text.unicodeScalars.firstIndex(where: { $0.value < 0x20 || $0.value == 0x7f }) {
+            let offset = text.utf8.distance(from: text.utf8.startIndex, to: index)
             issues.invalid(
                 path, .string(text),
                 "must only contain printable UTF-8 characters; non-printable character found at index \(offset)")
         }
     }
 
-    /// Checks the members that are equal in all versions.
-    private mutating func shared(_ path: FieldPath) {
+    /// Checks the fields that are equal in all versions.
+    private mutating func validateSharedFields(_ path: FieldPath) {
         guard let first = versions.first else { return }
-        if isShared("schema") { schema(first, path["validation"]) }
-        if isShared("subresources") { subresources(first, path["subresources"]) }
-        if isShared("additionalPrinterColumns") { columns(first, path["additionalPrinterColumns"]) }
-        if isShared("selectableFields") { selectable(first, path["selectableFields"]) }
+        if isSameInAllVersions("schema") { validateSchema(first, path["validation"]) }
+        if isSameInAllVersions("subresources") { validateSubresources(first, path["subresources"]) }
+        if isSameInAllVersions("additionalPrinterColumns") { validatePrinterColumns(first, path["additionalPrinterColumns"]) }
+        if isSameInAllVersions("selectableFields") { validateSelectableFields(first, path["selectableFields"]) }
     }
 
-    private mutating func schema(_ version: JSON, _ path: FieldPath) {
-        guard let tree = version["schema", "openAPIV3Schema"], !tree.isNull else { return }
+    private mutating func validateSchema(_ version: JSON, _ path: FieldPath) {
+        guard let openAPISchema = version["schema", "openAPIV3Schema"], !openAPISchema.isNull else { return }
         let hasStatus = version["subresources", "status"] != nil
-        issues.add(SchemaCheck.problems(tree, at: path["openAPIV3Schema"], hasStatus: hasStatus, language))
+        issues.add(SchemaCheck.problems(openAPISchema, at: path["openAPIV3Schema"], hasStatus: hasStatus, language))
     }
 
-    private mutating func conversion(_ path: FieldPath) {
-        guard let conversion = given["conversion"] else { return }
+    private mutating func validateConversion(_ path: FieldPath) {
+        guard let conversion = specJSON["conversion"] else { return }
         issues.oneOf(path["strategy"], conversion["strategy"], ["None", "Webhook"])
         let client = conversion["webhook", "clientConfig"]
-        let reviews = conversion["webhook", "conversionReviewVersions"]?.elements ?? []
+        let reviewVersions = conversion["webhook", "conversionReviewVersions"]?.elements ?? []
         guard conversion["strategy"] == "Webhook" else {
-            let text = "should not be set when strategy is not set to Webhook"
-            if client != nil { issues.forbidden(path["webhookClientConfig"], text) }
-            if !reviews.isEmpty { issues.forbidden(path["conversionReviewVersions"], text) }
+            let detail = "should not be set when strategy is not set to Webhook"
+            if client != nil { issues.forbidden(path["webhookClientConfig"], detail) }
+            if !reviewVersions.isEmpty { issues.forbidden(path["conversionReviewVersions"], detail) }
             return
         }
         if let client {
             if (client["url"] == nil) == (client["service"] == nil) {
                 issues.required(path["webhookClientConfig"], "exactly one of url or service is required")
             } else if let url = client["url"]?.string {
-                WebhookClientCheck.url(url, at: path["webhookClientConfig"]["url"], &issues)
+                WebhookClientCheck.validateURL(url, at: path["webhookClientConfig"]["url"], &issues)
             } else if let service = client["service"] {
-                WebhookClientCheck.service(service, at: path["webhookClientConfig"]["service"], &issues)
+                WebhookClientCheck.validateService(service, at: path["webhookClientConfig"]["service"], &issues)
             }
-            if !allowsBadBundle, let problem = WebhookPlace(client).problem {
+            if !allowsInvalidCABundle, let problem = WebhookClientConfig(client).problem {
                 issues.invalid(path["webhookClientConfig"]["caBundle"], client["caBundle"], problem)
             }
         } else {
             issues.required(path["webhookClientConfig"], "required when strategy is set to Webhook")
         }
-        if reviews.isEmpty {
+        if reviewVersions.isEmpty {
             issues.required(path["conversionReviewVersions"])
-        } else if !reviews.contains("v1") && !reviews.contains("v1beta1") {
+        } else if !reviewVersions.contains("v1") && !reviewVersions.contains("v1beta1") {
             issues.invalid(
-                path["conversionReviewVersions"], .array(reviews), "must include at least one of v1, v1beta1")
+                path["conversionReviewVersions"], .array(reviewVersions), "must include at least one of v1, v1beta1")
         }
     }
 }
 
 // Subresources, columns, selectable fields.
 extension DefinitionCheck {
-    private mutating func subresources(_ version: JSON, _ path: FieldPath) {
+    private mutating func validateSubresources(_ version: JSON, _ path: FieldPath) {
         guard let scale = version["subresources", "scale"] else { return }
-        func check(_ name: String, _ roots: [String], _ detail: String) {
+        func check(_ name: String, _ allowedPrefixes: [String], _ detail: String) {
             let text = scale[name]?.string ?? ""
-            let place = FieldPath("\(path.text).scale.\(name)")
+            let scalePath = FieldPath("\(path.text).scale.\(name)")
             if text.isEmpty {
-                if name != "labelSelectorPath" { issues.required(place) }
+                if name != "labelSelectorPath" { issues.required(scalePath) }
             } else if !text.hasPrefix(".") {
-                issues.invalid(place, .string(text), "must be a simple json path starting with .")
-            } else if !roots.contains(where: { text.hasPrefix($0) }) {
-                issues.invalid(place, .string(text), detail)
+                issues.invalid(scalePath, .string(text), "must be a simple json path starting with .")
+            } else if !allowedPrefixes.contains(where: { text.hasPrefix($0) }) {
+                issues.invalid(scalePath, .string(text), detail)
             }
         }
         check("specReplicasPath", [".spec."], "should be a json path under .spec")
@@ -178,7 +180,7 @@ extension DefinitionCheck {
         "byte", "date", "date-time", "double", "float", "int32", "int64", "password"
     ]
 
-    private mutating func columns(_ version: JSON, _ path: FieldPath) {
+    private mutating func validatePrinterColumns(_ version: JSON, _ path: FieldPath) {
         for (index, column) in (version["additionalPrinterColumns"]?.elements ?? []).enumerated() {
             let path = path[index]
             if (column["name"]?.string ?? "").isEmpty { issues.required(path["name"]) }
@@ -193,45 +195,45 @@ extension DefinitionCheck {
                 let formats = Self.columnFormats.joined(separator: ",")
                 issues.invalid(path["format"], .string(format), "must be one of \(formats)")
             }
-            let source = column["jsonPath"]?.string ?? ""
-            if source.isEmpty {
+            let jsonPath = column["jsonPath"]?.string ?? ""
+            if jsonPath.isEmpty {
                 issues.required(path["JSONPath"])
-            } else if !source.hasPrefix(".") {
-                issues.invalid(path["JSONPath"], .string(source), "must be a simple json path starting with .")
+            } else if !jsonPath.hasPrefix(".") {
+                issues.invalid(path["JSONPath"], .string(jsonPath), "must be a simple json path starting with .")
             }
         }
     }
 
-    private static let selectableMax = 8
+    private static let selectableFieldsMax = 8
 
-    private mutating func selectable(_ version: JSON, _ path: FieldPath) {
+    private mutating func validateSelectableFields(_ version: JSON, _ path: FieldPath) {
         let fields = version["selectableFields"]?.elements ?? []
         var seen: Set<String> = []
         for (index, field) in fields.enumerated() {
-            let place = path[index]["jsonPath"]
-            guard let source = field["jsonPath"]?.string, !source.isEmpty else {
-                issues.required(place)
+            let fieldPath = path[index]["jsonPath"]
+            guard let jsonPath = field["jsonPath"]?.string, !jsonPath.isEmpty else {
+                issues.required(fieldPath)
                 continue
             }
-            let steps = source.split(separator: ".").map(String.init)
-            if source.contains("[") {
-                issues.invalid(place, .string(source), "is an invalid path: array notation is not allowed")
+            let segments = jsonPath.split(separator: ".").map(String.init)
+            if jsonPath.contains("[") {
+                issues.invalid(fieldPath, .string(jsonPath), "is an invalid path: array notation is not allowed")
                 continue
             }
             var schema = version["schema", "openAPIV3Schema"]
-            for step in steps { schema = schema?["properties"]?[step] }
-            if steps.first == "metadata" {
-                issues.invalid(place, .string(source), "must not point to fields in metadata")
+            for segment in segments { schema = schema?["properties"]?[segment] }
+            if segments.first == "metadata" {
+                issues.invalid(fieldPath, .string(jsonPath), "must not point to fields in metadata")
             } else if schema == nil {
-                issues.invalid(place, .string(source), "is an invalid path: does not refer to a valid field")
+                issues.invalid(fieldPath, .string(jsonPath), "is an invalid path: does not refer to a valid field")
                 continue
             }
             if !["string", "boolean", "integer"].contains(schema?["type"]?.string ?? "") {
                 let types = "string, boolean or integer. Enum string fields and strings with formats are allowed."
-                issues.invalid(place, .string(source), "must point to a field of type \(types)")
+                issues.invalid(fieldPath, .string(jsonPath), "must point to a field of type \(types)")
             }
-            if !seen.insert(source).inserted { issues.duplicate(place, .string(source)) }
+            if !seen.insert(jsonPath).inserted { issues.duplicate(fieldPath, .string(jsonPath)) }
         }
-        if seen.count > Self.selectableMax { issues.tooMany(path, count: seen.count, max: Self.selectableMax) }
+        if seen.count > Self.selectableFieldsMax { issues.tooMany(path, count: seen.count, max: Self.selectableFieldsMax) }
     }
 }

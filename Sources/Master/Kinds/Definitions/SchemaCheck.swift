@@ -11,14 +11,14 @@ struct SchemaCheck {
         _ root: JSON, at path: FieldPath, hasStatus: Bool, _ language: any SchemaLanguage
     ) -> [FieldError] {
         var check = SchemaCheck()
-        if hasStatus { check.statusRoot(root, path) }
+        if hasStatus { check.validateRootWithStatus(root, path) }
         if root["nullable"] == true { check.issues.forbidden(path["nullable"], "nullable cannot be true at the root") }
         if SchemaStructure.isSupported(root) {
             let structure = SchemaStructure.problems(root, at: path, language)
             check.issues.add(structure)
-            if structure.isEmpty { check.defaults(root, path, language, isInsideMetadata: false) }
+            if structure.isEmpty { check.validateDefaults(root, path, language, isInsideMetadata: false) }
         }
-        check.schema(root, path, Context(isRoot: true))
+        check.validateNode(root, path, Context(isRoot: true))
         // Compile the rules only if the schema is valid, because an invalid schema would cause follow-up errors in the
         // rules.
         if check.issues.isEmpty { check.issues.add(language.problems(ofRulesIn: root, at: path.text)) }
@@ -30,29 +30,29 @@ struct SchemaCheck {
         var isRoot = false
         var isInsideMetadata = false
         /// The reason why a default is forbidden here; nil if it is allowed.
-        var forbidsDefault: String?
+        var noDefaultReason: String?
     }
 
-    private static let atStatusRoot = [
+    private static let rootFieldsAllowedWithStatus = [
         "description", "type", "format", "title", "maximum", "exclusiveMaximum", "minimum", "exclusiveMinimum",
         "maxLength", "minLength", "pattern", "maxItems", "minItems", "uniqueItems", "multipleOf", "required", "items",
         "properties", "externalDocs", "example", "x-kubernetes-preserve-unknown-fields", "x-kubernetes-validations"
     ]
 
-    private mutating func statusRoot(_ root: JSON, _ path: FieldPath) {
+    private mutating func validateRootWithStatus(_ root: JSON, _ path: FieldPath) {
         if let type = root["type"]?.string, type != "object" {
-            let text =
+            let detail =
                 "only \"object\" is allowed as the type at the root of the schema if the status subresource is enabled"
-            return issues.invalid(path["type"], .string(type), text)
+            return issues.invalid(path["type"], .string(type), detail)
         }
-        guard let other = root.object?.first(where: { !Self.atStatusRoot.contains($0.key) }) else { return }
-        let names = Self.atStatusRoot.joined(separator: " ")
+        guard let disallowed = root.object?.first(where: { !Self.rootFieldsAllowedWithStatus.contains($0.key) }) else { return }
+        let names = Self.rootFieldsAllowedWithStatus.joined(separator: " ")
         issues.invalid(
-            path, .string(other.key),
+            path, .string(disallowed.key),
             "only [\(names)] fields are allowed at the root of the schema if the status subresource is enabled")
     }
 
-    static func sorted(_ object: JSON?) -> [JSONObject.Member] {
+    static func sortedEntries(_ object: JSON?) -> [JSONObject.Member] {
         (object?.object?.members ?? []).sorted { $0.key < $1.key }
     }
 }
@@ -60,108 +60,108 @@ struct SchemaCheck {
 // Checks that apply to every schema node.
 extension SchemaCheck {
     private static let types = ["array", "boolean", "integer", "number", "object", "string"]
-    private static let unsupported = [
+    private static let unsupportedFields = [
         "id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"
     ]
 
-    private mutating func schema(_ tree: JSON?, _ path: FieldPath, _ context: Context) {
-        guard let tree, case .object = tree else { return }
-        features(tree, path, context)
-        children(tree, path, context)
-        extensions(tree, path)
-        keyedList(tree, path)
-        rules(tree, path)
+    private mutating func validateNode(_ node: JSON?, _ path: FieldPath, _ context: Context) {
+        guard let node, case .object = node else { return }
+        validateSupportedFeatures(node, path, context)
+        validateChildren(node, path, context)
+        validateExtensions(node, path)
+        validateMapOrSetList(node, path)
+        validateRules(node, path)
     }
 
-    private mutating func features(_ tree: JSON, _ path: FieldPath, _ context: Context) {
-        if let type = tree["type"]?.string, !type.isEmpty, !Self.types.contains(type) {
+    private mutating func validateSupportedFeatures(_ node: JSON, _ path: FieldPath, _ context: Context) {
+        if let type = node["type"]?.string, !type.isEmpty, !Self.types.contains(type) {
             issues.unsupported(path["type"], .string(type), Self.types)
         }
-        if let reason = context.forbidsDefault, !(tree["default"] ?? .null).isNull {
+        if let reason = context.noDefaultReason, !(node["default"] ?? .null).isNull {
             issues.forbidden(path["default"], "must not be set \(reason)")
         }
-        for name in Self.unsupported where tree[name] != nil {
+        for name in Self.unsupportedFields where node[name] != nil {
             issues.forbidden(path[name], "\(name) is not supported")
         }
-        if tree["type"] == "null" {
+        if node["type"] == "null" {
             issues.forbidden(path["type"], "type cannot be set to null, use nullable as an alternative")
         }
-        if case .array = tree["items"] {
+        if case .array = node["items"] {
             issues.forbidden(path["items"], "items must be a schema object and not an array")
         }
-        if context.isInsideMetadata && tree["x-kubernetes-embedded-resource"] == true {
+        if context.isInsideMetadata && node["x-kubernetes-embedded-resource"] == true {
             issues.forbidden(path["x-kubernetes-embedded-resource"], "must not be used inside of resource meta")
         }
-        if tree["uniqueItems"] == true {
-            let text = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
-            issues.forbidden(path["uniqueItems"], text)
+        if node["uniqueItems"] == true {
+            let detail = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
+            issues.forbidden(path["uniqueItems"], detail)
         }
     }
 
-    private mutating func children(_ tree: JSON, _ path: FieldPath, _ context: Context) {
-        var inner = context
-        inner.isRoot = false
-        let properties = Self.sorted(tree["properties"])
-        if let extra = tree["additionalProperties"] {
-            if !properties.isEmpty && extra != true {
+    private mutating func validateChildren(_ node: JSON, _ path: FieldPath, _ context: Context) {
+        var childContext = context
+        childContext.isRoot = false
+        let properties = Self.sortedEntries(node["properties"])
+        if let additionalProperties = node["additionalProperties"] {
+            if !properties.isEmpty && additionalProperties != true {
                 issues.forbidden(
                     path["additionalProperties"], "additionalProperties and properties are mutual exclusive")
             }
-            var below = inner
+            var propertyContext = childContext
             if context.isInsideMetadata {
-                below.forbidsDefault = "inside additionalProperties applying to object metadata"
+                propertyContext.noDefaultReason = "inside additionalProperties applying to object metadata"
             }
-            schema(extra, path["additionalProperties"], below)
+            validateNode(additionalProperties, path["additionalProperties"], propertyContext)
         }
-        let isResource = context.isRoot || tree["x-kubernetes-embedded-resource"] == true
+        let isResource = context.isRoot || node["x-kubernetes-embedded-resource"] == true
         for property in properties {
-            var below = inner
+            var propertyContext = childContext
             if isResource && ["metadata", "kind", "apiVersion"].contains(property.key) {
-                below.isInsideMetadata = true
-                if context.isRoot { below.forbidsDefault = "in top-level \(property.key)" }
+                propertyContext.isInsideMetadata = true
+                if context.isRoot { propertyContext.noDefaultReason = "in top-level \(property.key)" }
             }
-            schema(property.value, path["properties"].key(property.key), below)
+            validateNode(property.value, path["properties"].key(property.key), propertyContext)
         }
-        schema(tree["not"], path["not"], inner)
+        validateNode(node["not"], path["not"], childContext)
         for name in ["allOf", "oneOf", "anyOf"] {
-            for (index, one) in (tree[name]?.elements ?? []).enumerated() { schema(one, path[name][index], inner) }
+            for (index, subschema) in (node[name]?.elements ?? []).enumerated() { validateNode(subschema, path[name][index], childContext) }
         }
-        schema(tree["items"], path["items"], inner)
+        validateNode(node["items"], path["items"], childContext)
     }
 
-    private mutating func extensions(_ tree: JSON, _ path: FieldPath) {
-        let open = "x-kubernetes-preserve-unknown-fields"
-        if tree[open] == false { issues.invalid(path[open], false, "must be true or undefined") }
-        let type = tree["type"]?.string ?? ""
+    private mutating func validateExtensions(_ node: JSON, _ path: FieldPath) {
+        let preserveUnknownFields = "x-kubernetes-preserve-unknown-fields"
+        if node[preserveUnknownFields] == false { issues.invalid(path[preserveUnknownFields], false, "must be true or undefined") }
+        let type = node["type"]?.string ?? ""
         let kinds = [("map", "object", ["atomic", "granular"]), ("list", "array", ["atomic", "set", "map"])]
-        for (kind, wanted, values) in kinds {
+        for (kind, requiredType, values) in kinds {
             let name = "x-kubernetes-\(kind)-type"
-            guard let given = tree[name]?.string else { continue }
-            let text = "must be \(wanted) if \(name) is specified"
-            if type.isEmpty { issues.required(path["type"], text) }
-            if !type.isEmpty && type != wanted { issues.invalid(path["type"], .string(type), text) }
-            if !values.contains(given) { issues.unsupported(path[name], .string(given), values) }
+            guard let value = node[name]?.string else { continue }
+            let detail = "must be \(requiredType) if \(name) is specified"
+            if type.isEmpty { issues.required(path["type"], detail) }
+            if !type.isEmpty && type != requiredType { issues.invalid(path["type"], .string(type), detail) }
+            if !values.contains(value) { issues.unsupported(path[name], .string(value), values) }
         }
-        guard tree["x-kubernetes-list-type"] == "set", type == "array", let items = tree["items"] else { return }
-        let text = "must be atomic as item of a list with x-kubernetes-list-type=set"
-        if items["type"] == "array", let inner = items["x-kubernetes-list-type"], inner != "atomic" {
-            issues.invalid(path["items"]["x-kubernetes-list-type"], inner, text)
+        guard node["x-kubernetes-list-type"] == "set", type == "array", let items = node["items"] else { return }
+        let detail = "must be atomic as item of a list with x-kubernetes-list-type=set"
+        if items["type"] == "array", let itemListType = items["x-kubernetes-list-type"], itemListType != "atomic" {
+            issues.invalid(path["items"]["x-kubernetes-list-type"], itemListType, detail)
         }
         if items["type"] == "object", items["x-kubernetes-map-type"] != "atomic" {
-            issues.invalid(path["items"]["x-kubernetes-map-type"], items["x-kubernetes-map-type"], text)
+            issues.invalid(path["items"]["x-kubernetes-map-type"], items["x-kubernetes-map-type"], detail)
         }
     }
 
-    private mutating func keyedList(_ tree: JSON, _ path: FieldPath) {
-        let listType = tree["x-kubernetes-list-type"]?.string
+    private mutating func validateMapOrSetList(_ node: JSON, _ path: FieldPath) {
+        let listType = node["x-kubernetes-list-type"]?.string
         let keysName = "x-kubernetes-list-map-keys"
-        let keys = tree[keysName]?.elements ?? []
+        let keys = node[keysName]?.elements ?? []
         if !keys.isEmpty && listType != "map" {
-            let text = "must be map if x-kubernetes-list-map-keys is non-empty"
-            let place = path["x-kubernetes-list-type"]
-            if let listType { issues.invalid(place, .string(listType), text) } else { issues.required(place, text) }
+            let detail = "must be map if x-kubernetes-list-map-keys is non-empty"
+            let listTypePath = path["x-kubernetes-list-type"]
+            if let listType { issues.invalid(listTypePath, .string(listType), detail) } else { issues.required(listTypePath, detail) }
         }
-        guard listType == "map" || listType == "set", let items = tree["items"], case .object = items else { return }
+        guard listType == "map" || listType == "set", let items = node["items"], case .object = items else { return }
         if items["nullable"] == true {
             issues.forbidden(
                 path["items"]["nullable"], "cannot be nullable when x-kubernetes-list-type is \(listType ?? "")")
@@ -171,32 +171,32 @@ extension SchemaCheck {
             issues.required(path[keysName], "must not be empty if x-kubernetes-list-type is map")
         }
         guard items["type"] == "object" else {
-            let text = "must be object if parent array's x-kubernetes-list-type is map"
-            return issues.invalid(path["items"]["type"], items["type"] ?? "", text)
+            let detail = "must be object if parent array's x-kubernetes-list-type is map"
+            return issues.invalid(path["items"]["type"], items["type"] ?? "", detail)
         }
-        keyProperties(keys, items, tree, path)
+        validateMapKeys(keys, items, path)
     }
 
-    private mutating func keyProperties(_ keys: [JSON], _ items: JSON, _ tree: JSON, _ path: FieldPath) {
-        let place = path["x-kubernetes-list-map-keys"]
+    private mutating func validateMapKeys(_ keys: [JSON], _ items: JSON, _ path: FieldPath) {
+        let keysPath = path["x-kubernetes-list-map-keys"]
         let required = items["required"]?.elements ?? []
         var seen: Set<JSON> = []
         for key in keys {
-            if !seen.insert(key).inserted { issues.invalid(place, .array(keys), "must not contain duplicate entries") }
+            if !seen.insert(key).inserted { issues.invalid(keysPath, .array(keys), "must not contain duplicate entries") }
             guard let property = items["properties"]?[key.string ?? ""] else {
-                issues.invalid(place, .array(keys), "entries must all be names of item properties")
+                issues.invalid(keysPath, .array(keys), "entries must all be names of item properties")
                 continue
             }
-            let here = path["items"]["properties"].key(key.string ?? "")
+            let propertyPath = path["items"]["properties"].key(key.string ?? "")
             if property["type"] == "array" || property["type"] == "object" {
-                let text = "must be a scalar type if parent array's x-kubernetes-list-type is map"
-                issues.invalid(here["type"], items["type"], text)
+                let detail = "must be a scalar type if parent array's x-kubernetes-list-type is map"
+                issues.invalid(propertyPath["type"], items["type"], detail)
             }
-            let isKey = "this property is in x-kubernetes-list-map-keys, so it"
+            let detailPrefix = "this property is in x-kubernetes-list-map-keys, so it"
             if !required.contains(key) && (property["default"] ?? .null).isNull {
-                issues.required(here["default"], "\(isKey) must have a default or be a required property")
+                issues.required(propertyPath["default"], "\(detailPrefix) must have a default or be a required property")
             }
-            if property["nullable"] == true { issues.forbidden(here["nullable"], "\(isKey) cannot be nullable") }
+            if property["nullable"] == true { issues.forbidden(propertyPath["nullable"], "\(detailPrefix) cannot be nullable") }
         }
     }
 
@@ -205,8 +205,8 @@ extension SchemaCheck {
     ]
 
     /// Checks the string fields of validation rules; the expressions are compiled later.
-    private mutating func rules(_ tree: JSON, _ path: FieldPath) {
-        for (index, rule) in (tree["x-kubernetes-validations"]?.elements ?? []).enumerated() {
+    private mutating func validateRules(_ node: JSON, _ path: FieldPath) {
+        for (index, rule) in (node["x-kubernetes-validations"]?.elements ?? []).enumerated() {
             let path = path["x-kubernetes-validations"][index]
             func text(_ name: String) -> String { rule[name]?.string ?? "" }
             func isBlank(_ name: String) -> Bool { text(name).allSatisfy(\.isWhitespace) }
@@ -223,9 +223,9 @@ extension SchemaCheck {
             if let reason = rule["reason"]?.string, !Self.reasons.contains(reason) {
                 issues.unsupported(path["reason"], .string(reason), Self.reasons)
             }
-            let place = text("fieldPath")
-            if !place.isEmpty && isBlank("fieldPath") {
-                issues.invalid(path["fieldPath"], .string(place), "must be non-empty if specified")
+            let fieldPath = text("fieldPath")
+            if !fieldPath.isEmpty && isBlank("fieldPath") {
+                issues.invalid(path["fieldPath"], .string(fieldPath), "must be non-empty if specified")
             }
         }
     }
@@ -234,27 +234,28 @@ extension SchemaCheck {
 // Defaults.
 extension SchemaCheck {
     /// A default must be in the form in which it would be stored: valid, and without unknown fields.
-    private mutating func defaults(
-        _ tree: JSON?, _ path: FieldPath, _ language: any SchemaLanguage, isInsideMetadata: Bool
+    private mutating func validateDefaults(
+        _ node: JSON?, _ path: FieldPath, _ language: any SchemaLanguage, isInsideMetadata: Bool
     ) {
-        guard let tree, case .object = tree else { return }
-        if let value = tree["default"], !value.isNull, !isInsideMetadata {
-            let schema = StructuralSchema(tree, language)
-            let place = path["default"]
+        guard let node, case .object = node else { return }
+        if let value = node["default"], !value.isNull, !isInsideMetadata {
+            let schema = StructuralSchema(node, language)
+            let defaultPath = path["default"]
+            // The normalizer prunes objects, so wrap the value in one with the single property "v".
             var normalizer = ObjectNormalizer(nil, fillsDefaults: false)
-            let kept = normalizer.normalize(["v": value], StructuralSchema(["properties": ["v": tree]], language))
-            if !normalizer.unknown.isEmpty || kept["v"] != value {
-                issues.invalid(place, value, "must not have unknown fields")
+            let pruned = normalizer.normalize(["v": value], StructuralSchema(["properties": ["v": node]], language))
+            if !normalizer.unknown.isEmpty || pruned["v"] != value {
+                issues.invalid(defaultPath, value, "must not have unknown fields")
             }
-            var check = ValueCheck(base: place.text)
+            var check = ValueCheck(base: defaultPath.text)
             check.check(value, schema)
             issues.add(check.causes)
         }
-        defaults(tree["items"], path["items"], language, isInsideMetadata: isInsideMetadata)
-        let isEmbedded = tree["x-kubernetes-embedded-resource"] == true
-        for property in Self.sorted(tree["properties"]) {
+        validateDefaults(node["items"], path["items"], language, isInsideMetadata: isInsideMetadata)
+        let isEmbedded = node["x-kubernetes-embedded-resource"] == true
+        for property in Self.sortedEntries(node["properties"]) {
             let isMeta = isEmbedded && ["metadata", "kind", "apiVersion"].contains(property.key)
-            defaults(
+            validateDefaults(
                 property.value, path["properties"].key(property.key), language,
                 isInsideMetadata: isInsideMetadata || isMeta)
         }

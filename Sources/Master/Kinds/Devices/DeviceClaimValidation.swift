@@ -8,111 +8,113 @@ struct DeviceClaimValidation {
     static let constraintsMax = 32
     static let configurationsMax = 32
     static let selectorsMax = 32
-    static let alternativesMax = 8
+    static let subrequestsMax = 8
     static let expressionBytesMax = 10 * 1024
     static let parameterBytesMax = 10 * 1024
 
-    /// The names of requests, and `request/alternative`.
-    private let names: Set<String>
+    /// The names of requests, and `request/subrequest`.
+    private let requestNames: Set<String>
 
     init(_ spec: JSON) {
-        var names = Set<String>()
+        var requestNames = Set<String>()
         for request in spec["devices"]?[list: "requests"] ?? [] {
             let name = request[text: "name"]
-            names.insert(name)
-            for alternative in request[list: "firstAvailable"] { names.insert("\(name)/\(alternative[text: "name"])") }
+            requestNames.insert(name)
+            for subrequest in request[list: "firstAvailable"] { requestNames.insert("\(name)/\(subrequest[text: "name"])") }
         }
-        self.names = names
+        self.requestNames = requestNames
     }
 
-    static func spec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         DeviceClaimValidation(spec).check(spec["devices"] ?? [:], at: path["devices"], &issues)
     }
 
     private func check(_ devices: JSON, at path: FieldPath, _ issues: inout Issues) {
         let requests = devices[list: "requests"]
-        Self.each(requests, at: path["requests"], max: Self.requestsMax, &issues) { request, here, issues in
-            self.request(request, at: here, &issues)
+        Self.validateEach(requests, at: path["requests"], max: Self.requestsMax, &issues) { request, itemPath, issues in
+            validateRequest(request, at: itemPath, &issues)
         }
-        Self.unique(requests.map { $0[text: "name"] }, at: path["requests"], &issues)
+        Self.validateUnique(requests.map { $0[text: "name"] }, at: path["requests"], &issues)
         let constraints = devices[list: "constraints"]
-        Self.each(constraints, at: path["constraints"], max: Self.constraintsMax, &issues) { one, here, issues in
-            self.constraint(one, at: here, &issues)
+        Self.validateEach(constraints, at: path["constraints"], max: Self.constraintsMax, &issues) { item, itemPath, issues in
+            validateConstraint(item, at: itemPath, &issues)
         }
         let configurations = devices[list: "config"]
-        Self.each(configurations, at: path["config"], max: Self.configurationsMax, &issues) { one, here, issues in
-            references(one[list: "requests"], at: here["requests"], &issues)
-            Self.configuration(one, at: here, &issues)
+        Self.validateEach(configurations, at: path["config"], max: Self.configurationsMax, &issues) { item, itemPath, issues in
+            validateRequestReferences(item[list: "requests"], at: itemPath["requests"], &issues)
+            Self.validateConfiguration(item, at: itemPath, &issues)
         }
     }
 
-    private func request(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateRequest(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = request[text: "name"]
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid(path["name"], .string(name), Names.label(name))
-        let text = "exactly one of `exactly` or `firstAvailable` is required"
-        let alternatives = request[list: "firstAvailable"]
-        switch (request.has("exactly"), !alternatives.isEmpty) {
-        case (false, false): issues.required(path, text)
-        case (true, true): issues.invalid(path, nil, text + ", but multiple fields are set")
-        case (true, false): device(request["exactly"] ?? [:], at: path["exactly"], &issues)
+        let detail = "exactly one of `exactly` or `firstAvailable` is required"
+        let subrequests = request[list: "firstAvailable"]
+        switch (request.has("exactly"), !subrequests.isEmpty) {
+        case (false, false): issues.required(path, detail)
+        case (true, true): issues.invalid(path, nil, detail + ", but multiple fields are set")
+        case (true, false): validateDeviceRequest(request["exactly"] ?? [:], at: path["exactly"], &issues)
         case (false, true):
-            let here = path["firstAvailable"]
-            Self.each(alternatives, at: here, max: Self.alternativesMax, &issues) { one, here, issues in
-                let name = one[text: "name"]
-                issues.invalid(here["name"], .string(name), Names.label(name))
-                device(one, at: here, &issues)
+            let subrequestsPath = path["firstAvailable"]
+            Self.validateEach(subrequests, at: subrequestsPath, max: Self.subrequestsMax, &issues) { item, itemPath, issues in
+                let name = item[text: "name"]
+                issues.invalid(itemPath["name"], .string(name), Names.label(name))
+                validateDeviceRequest(item, at: itemPath, &issues)
             }
-            Self.unique(alternatives.map { $0[text: "name"] }, at: here, &issues)
+            Self.validateUnique(subrequests.map { $0[text: "name"] }, at: subrequestsPath, &issues)
         }
     }
 
-    private func device(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateDeviceRequest(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = request[text: "deviceClassName"]
         if name.isEmpty {
             issues.required(path["deviceClassName"])
         } else {
             issues.invalid(path["deviceClassName"], .string(name), Names.dnsSubdomain(name))
         }
-        Self.selectors(request[list: "selectors"], at: path["selectors"], &issues)
+        Self.validateSelectors(request[list: "selectors"], at: path["selectors"], &issues)
         let count = request["count"]?.int ?? 0
         switch request[text: "allocationMode"] {
         case "All":
             if count != 0 {
-                let text = "must not be specified when allocationMode is 'All'"
-                issues.invalid(path["count"], .int(count), text)
+                let detail = "must not be specified when allocationMode is 'All'"
+                issues.invalid(path["count"], .int(count), detail)
             }
         case "ExactCount":
             if count <= 0 { issues.invalid(path["count"], .int(count), "must be greater than zero") }
         case let other: issues.unsupported(path["allocationMode"], .string(other), ["All", "ExactCount"])
         }
         for (i, toleration) in request[list: "tolerations"].enumerated() {
-            Self.toleration(toleration, at: path["tolerations"][i], &issues)
+            Self.validateToleration(toleration, at: path["tolerations"][i], &issues)
         }
     }
 
-    private func constraint(_ constraint: JSON, at path: FieldPath, _ issues: inout Issues) {
-        references(constraint[list: "requests"], at: path["requests"], &issues)
-        let given = ["matchAttribute", "distinctAttribute"].filter(constraint.has)
-        guard let member = given.first else {
-            let text = "exactly one of \"matchAttribute\" or \"distinctAttribute\" is required"
-            return issues.required(path, text)
+    private func validateConstraint(_ constraint: JSON, at path: FieldPath, _ issues: inout Issues) {
+        validateRequestReferences(constraint[list: "requests"], at: path["requests"], &issues)
+        let setFields = ["matchAttribute", "distinctAttribute"].filter(constraint.has)
+        guard let field = setFields.first else {
+            let detail = "exactly one of \"matchAttribute\" or \"distinctAttribute\" is required"
+            return issues.required(path, detail)
         }
-        DeviceNames.attribute(constraint[text: member], isFull: true, at: path[member], &issues)
+        DeviceNames.validateAttributeName(constraint[text: field], requiresDomain: true, at: path[field], &issues)
     }
 
-    private func references(_ values: [JSON], at path: FieldPath, _ issues: inout Issues) {
-        for (i, value) in values.enumerated() where !names.contains(value.string ?? "") {
-            let text =
+    private func validateRequestReferences(_ values: [JSON], at path: FieldPath, _ issues: inout Issues) {
+        for (i, value) in values.enumerated() where !requestNames.contains(value.string ?? "") {
+            let detail =
                 "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
-            issues.invalid(path[i], value, text)
+            issues.invalid(path[i], value, detail)
         }
-        Self.unique(values.map { $0.string ?? "" }, at: path, &issues)
+        Self.validateUnique(values.map { $0.string ?? "" }, at: path, &issues)
     }
 }
 
 // Checks that are shared with the validation of DeviceClasses and ResourceSlices.
 extension DeviceClaimValidation {
-    static func each(
+    /// Calls `body` with each element and its path, unless the list has more than `max` elements.
+    static func validateEach(
         _ values: [JSON], at path: FieldPath, max: Int, _ issues: inout Issues,
         _ body: (JSON, FieldPath, inout Issues) -> Void
     ) {
@@ -120,44 +122,44 @@ extension DeviceClaimValidation {
         for (i, value) in values.enumerated() { body(value, path[i], &issues) }
     }
 
-    static func unique(_ values: [String], at path: FieldPath, _ issues: inout Issues) {
+    static func validateUnique(_ values: [String], at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         for (i, value) in values.enumerated() where !seen.insert(value).inserted {
             issues.duplicate(path[i], .string(value))
         }
     }
 
-    static func selectors(_ selectors: [JSON], at path: FieldPath, _ issues: inout Issues) {
-        each(selectors, at: path, max: selectorsMax, &issues) { selector, here, issues in
-            guard let expression = selector["cel", "expression"]?.string else { return issues.required(here["cel"]) }
-            let place = here["cel"]["expression"]
-            if expression.isEmpty { issues.required(place) }
+    static func validateSelectors(_ selectors: [JSON], at path: FieldPath, _ issues: inout Issues) {
+        validateEach(selectors, at: path, max: selectorsMax, &issues) { selector, itemPath, issues in
+            guard let expression = selector["cel", "expression"]?.string else { return issues.required(itemPath["cel"]) }
+            let expressionPath = itemPath["cel"]["expression"]
+            if expression.isEmpty { issues.required(expressionPath) }
             if expression.utf8.count > expressionBytesMax {
-                return issues.tooLong(place, bytesMax: expressionBytesMax)
+                return issues.tooLong(expressionPath, bytesMax: expressionBytesMax)
             }
             guard !expression.isEmpty else { return }
             do throws(CELDeviceSelector.Flaw) {
                 if try CELDeviceSelector(expression).isTooComplex {
-                    issues.forbidden(place, "too complex, exceeds cost limit")
+                    issues.forbidden(expressionPath, "too complex, exceeds cost limit")
                 }
-            } catch { issues.invalid(place, .string(expression), error.message) }
+            } catch { issues.invalid(expressionPath, .string(expression), error.message) }
         }
     }
 
-    static func configuration(_ one: JSON, at path: FieldPath, _ issues: inout Issues) {
-        guard let opaque = one["opaque"], !opaque.isNull else { return issues.required(path["opaque"]) }
+    static func validateConfiguration(_ configuration: JSON, at path: FieldPath, _ issues: inout Issues) {
+        guard let opaque = configuration["opaque"], !opaque.isNull else { return issues.required(path["opaque"]) }
         DriverNames.check(opaque[text: "driver"], at: path["opaque"]["driver"], &issues)
-        let here = path["opaque"]["parameters"]
+        let parametersPath = path["opaque"]["parameters"]
         switch opaque["parameters"] {
-        case nil, .null?: issues.required(here)
+        case nil, .null?: issues.required(parametersPath)
         case .object?:
             let bytes = opaque["parameters"]?.text.utf8.count ?? 0
-            if bytes > parameterBytesMax { issues.tooLong(here, bytesMax: parameterBytesMax) }
-        default: issues.invalid(here, "<value omitted>", "must be a valid JSON object")
+            if bytes > parameterBytesMax { issues.tooLong(parametersPath, bytesMax: parameterBytesMax) }
+        default: issues.invalid(parametersPath, "<value omitted>", "must be a valid JSON object")
         }
     }
 
-    private static func toleration(_ toleration: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateToleration(_ toleration: JSON, at path: FieldPath, _ issues: inout Issues) {
         let key = toleration[text: "key"]
         let value = toleration[text: "value"]
         if !key.isEmpty { issues.invalid(path["key"], .string(key), Names.qualifiedName(key)) }
@@ -181,8 +183,8 @@ enum DeviceNames {
     static let idBytesMax = 32
     static let poolBytesMax = 253
 
-    /// Checks an attribute's name, `name` or `domain/name`. With `isFull` the domain is required.
-    static func attribute(_ text: String, isFull: Bool = false, at path: FieldPath, _ issues: inout Issues) {
+    /// Checks an attribute's name, `name` or `domain/name`. With `requiresDomain` the domain is required.
+    static func validateAttributeName(_ text: String, requiresDomain: Bool = false, at path: FieldPath, _ issues: inout Issues) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         if parts.count == 2 {
             if parts[0].isEmpty {
@@ -194,10 +196,11 @@ enum DeviceNames {
         let name = parts.last ?? ""
         if name.isEmpty && parts.count == 2 { issues.invalid(path, "", "the name must not be empty") }
         if name.utf8.count > idBytesMax { issues.tooLong(path, bytesMax: idBytesMax) }
+        let hasValidStart = name.utf8.first.map { !Names.isDigit($0) } ?? false
         let isIdentifier =
-            name.utf8.first.map { !Names.isDigit($0) } ?? false
+            hasValidStart
             && name.utf8.allSatisfy {
-                Names.isDigit($0) || (65...90).contains($0) || (97...122).contains($0) || $0 == 95
+                Names.isDigit($0) || Names.isLetter($0) || $0 == UInt8(ascii: "_")
             }
         if !isIdentifier && !(name.isEmpty && parts.count == 2) {
             issues.invalid(
@@ -206,13 +209,13 @@ enum DeviceNames {
                     + "alphanumeric characters or '_' (e.g. 'my_name',  or 'MY_NAME',  or 'MyName', regex used for "
                     + "validation is '[A-Za-z_][A-Za-z0-9_]*')")
         }
-        if isFull && parts.count < 2 {
-            let text = "a fully qualified name must be a domain and a name separated by a slash"
-            issues.invalid(path, .string(name), text)
+        if requiresDomain && parts.count < 2 {
+            let detail = "a fully qualified name must be a domain and a name separated by a slash"
+            issues.invalid(path, .string(name), detail)
         }
     }
 
-    static func pool(_ name: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validatePoolName(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if name.isEmpty { return issues.required(path) }
         if name.utf8.count > poolBytesMax { issues.tooLong(path, bytesMax: poolBytesMax) }
         for part in name.split(separator: "/", omittingEmptySubsequences: false).map(String.init) {

@@ -10,28 +10,28 @@ struct ResourceClaimKind: StoredKind {
     static let consumersMax = 256
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        DeviceClaimValidation.spec(object["spec"] ?? [:], at: "spec", &issues)
+        DeviceClaimValidation.validateSpec(object["spec"] ?? [:], at: "spec", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource.isEmpty { return issues.immutable("spec", new["spec"], old["spec"]) }
         let status = new["status"] ?? [:]
-        let before = old["status"] ?? [:]
+        let oldStatus = old["status"] ?? [:]
         let consumers = status[list: "reservedFor"]
         let path: FieldPath = "status.reservedFor"
-        DeviceClaimValidation.each(consumers, at: path, max: Self.consumersMax, &issues) { one, here, issues in
-            for member in ["resource", "name", "uid"] { issues.needText(one, member, at: here) }
+        DeviceClaimValidation.validateEach(consumers, at: path, max: Self.consumersMax, &issues) { item, itemPath, issues in
+            for field in ["resource", "name", "uid"] { issues.needText(item, field, at: itemPath) }
         }
-        DeviceClaimValidation.unique(consumers.map { $0[text: "uid"] }, at: path, &issues)
+        DeviceClaimValidation.validateUnique(consumers.map { $0[text: "uid"] }, at: path, &issues)
         if !consumers.isEmpty && !status.has("allocation") {
             issues.forbidden(path, "may not be specified when `allocated` is not set")
-        } else if old.isBeingDeleted, !Set(consumers).isSubset(of: before[list: "reservedFor"]) {
+        } else if old.isBeingDeleted, !Set(consumers).isSubset(of: oldStatus[list: "reservedFor"]) {
             issues.forbidden(
                 path,
                 "new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set")
         }
-        if before.has("allocation") && status.has("allocation") {
-            issues.immutable("status.allocation", status["allocation"], before["allocation"])
+        if oldStatus.has("allocation") && status.has("allocation") {
+            issues.immutable("status.allocation", status["allocation"], oldStatus["allocation"])
         }
     }
 }
@@ -44,7 +44,7 @@ struct ResourceClaimTemplateKind: StoredKind {
         let spec = object["spec"] ?? [:]
         Metadata.labels(spec["metadata", "labels"], at: "spec.metadata.labels", &issues)
         Metadata.annotations(spec["metadata", "annotations"], at: "spec.metadata.annotations", &issues)
-        DeviceClaimValidation.spec(spec["spec"] ?? [:], at: "spec.spec", &issues)
+        DeviceClaimValidation.validateSpec(spec["spec"] ?? [:], at: "spec.spec", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
@@ -61,10 +61,10 @@ struct DeviceClassKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
-        DeviceClaimValidation.selectors(spec[list: "selectors"], at: path["selectors"], &issues)
+        DeviceClaimValidation.validateSelectors(spec[list: "selectors"], at: path["selectors"], &issues)
         let max = DeviceClaimValidation.configurationsMax
-        DeviceClaimValidation.each(spec[list: "config"], at: path["config"], max: max, &issues) { one, here, issues in
-            DeviceClaimValidation.configuration(one, at: here, &issues)
+        DeviceClaimValidation.validateEach(spec[list: "config"], at: path["config"], max: max, &issues) { item, itemPath, issues in
+            DeviceClaimValidation.validateConfiguration(item, at: itemPath, &issues)
         }
         if let name = spec["extendedResourceName"]?.string, !ResourceValidation.isExtended(name) {
             issues.invalid(

@@ -7,34 +7,45 @@ package enum FlowDefaults {
     package static let schemas = GroupVersionResource(group, "v1", "flowschemas")
     package static let levels = GroupVersionResource(group, "v1", "prioritylevelconfigurations")
 
-    /// The levels that queue requests, each as its name, concurrency shares, lendable percentage, number of queues and
-    /// hand size.
-    private static let queued: [(String, Int64, Int64, Int64, Int64)] = [
-        ("system", 30, 33, 64, 6), ("node-high", 40, 25, 64, 6), ("leader-election", 10, 0, 16, 4),
-        ("workload-high", 40, 50, 128, 6), ("workload-low", 100, 90, 128, 6), ("global-default", 20, 50, 128, 6)
+    /// A priority level that queues requests. Each flow is spread over `handSize` of its queues (shuffle sharding).
+    private struct QueuingLevel {
+        let name: String
+        let shares: Int64
+        let lendablePercent: Int64
+        let queues: Int64
+        let handSize: Int64
+    }
+
+    private static let queuingLevels = [
+        QueuingLevel(name: "system", shares: 30, lendablePercent: 33, queues: 64, handSize: 6),
+        QueuingLevel(name: "node-high", shares: 40, lendablePercent: 25, queues: 64, handSize: 6),
+        QueuingLevel(name: "leader-election", shares: 10, lendablePercent: 0, queues: 16, handSize: 4),
+        QueuingLevel(name: "workload-high", shares: 40, lendablePercent: 50, queues: 128, handSize: 6),
+        QueuingLevel(name: "workload-low", shares: 100, lendablePercent: 90, queues: 128, handSize: 6),
+        QueuingLevel(name: "global-default", shares: 20, lendablePercent: 50, queues: 128, handSize: 6)
     ]
 
     /// All priority levels.
     package static var levelObjects: [JSON] {
         let exempt: JSON = ["type": "Exempt", "exempt": ["nominalConcurrencyShares": 0, "lendablePercent": 0]]
-        let last: JSON = [
+        let catchAll: JSON = [
             "type": "Limited",
             "limited": [
                 "nominalConcurrencyShares": 5, "limitResponse": ["type": "Reject"], "lendablePercent": 0
             ]
         ]
-        let others = queued.map { name, shares, lendable, queues, hand -> JSON in
-            let queuing: JSON = ["queues": .int(queues), "handSize": .int(hand), "queueLengthLimit": 50]
+        let queuingObjects = queuingLevels.map { level -> JSON in
+            let queuing: JSON = ["queues": .int(level.queues), "handSize": .int(level.handSize), "queueLengthLimit": 50]
             let limited: JSON = [
-                "nominalConcurrencyShares": .int(shares), "limitResponse": ["type": "Queue", "queuing": queuing],
-                "lendablePercent": .int(lendable)
+                "nominalConcurrencyShares": .int(level.shares), "limitResponse": ["type": "Queue", "queuing": queuing],
+                "lendablePercent": .int(level.lendablePercent)
             ]
-            return object("PriorityLevelConfiguration", name, ["type": "Limited", "limited": limited])
+            return object("PriorityLevelConfiguration", level.name, ["type": "Limited", "limited": limited])
         }
         return [
             object("PriorityLevelConfiguration", "exempt", exempt),
-            object("PriorityLevelConfiguration", "catch-all", last)
-        ] + others
+            object("PriorityLevelConfiguration", "catch-all", catchAll)
+        ] + queuingObjects
     }
 
     private static func object(_ kind: String, _ name: String, _ spec: JSON) -> JSON {
@@ -47,54 +58,56 @@ package enum FlowDefaults {
     }
 
     /// Rejects a change to the spec of the mandatory objects `exempt` and `catch-all`.
-    static func keep(_ object: JSON, _ issues: inout Issues) {
+    static func validateMandatorySpec(_ object: JSON, _ issues: inout Issues) {
         guard ["exempt", "catch-all"].contains(object.name) else { return }
         let isLevel = object.kind == "PriorityLevelConfiguration"
-        let known = isLevel ? levelObjects : schemaObjects
-        guard var wanted = known.first(where: { $0.name == object.name })?["spec"], var spec = object["spec"] else {
+        let defaults = isLevel ? levelObjects : schemaObjects
+        guard var expectedSpec = defaults.first(where: { $0.name == object.name })?["spec"], var spec = object["spec"] else {
             return
         }
-        var text = "spec of '\(object.name)' must equal the fixed value"
+        var detail = "spec of '\(object.name)' must equal the fixed value"
         if isLevel && object.name == "exempt" {
-            text = "spec of 'exempt' except the 'spec.exempt' field must equal the fixed value"
-            wanted["exempt"] = nil
+            detail = "spec of 'exempt' except the 'spec.exempt' field must equal the fixed value"
+            expectedSpec["exempt"] = nil
             spec["exempt"] = nil
         }
-        if spec != wanted { issues.invalid("spec", object["spec"], text) }
+        if spec != expectedSpec { issues.invalid("spec", object["spec"], detail) }
     }
 }
 
 // Flow schemas.
 extension FlowDefaults {
-    private static let everybody = ["system:unauthenticated", "system:authenticated"]
+    private static let allUserGroups = ["system:unauthenticated", "system:authenticated"]
 
-    private static func subjects(groups: [String] = [], users: [String] = [], accounts: Bool = false) -> [JSON] {
+    private static func subjects(groups: [String] = [], users: [String] = [], kubeSystemAccounts: Bool = false) -> [JSON] {
         groups.map { ["kind": "Group", "group": ["name": .string($0)]] }
             + users.map { ["kind": "User", "user": ["name": .string($0)]] }
-            + (accounts
+            + (kubeSystemAccounts
                 ? [["kind": "ServiceAccount", "serviceAccount": ["namespace": "kube-system", "name": "*"]]] : [])
     }
 
-    private static func resources(_ verbs: [String], _ group: String, _ names: [String], isCluster: Bool) -> JSON {
+    private static func resourceRule(_ verbs: [String], _ group: String, _ names: [String], isClusterScoped: Bool) -> JSON {
         var rule: JSON = [
             "verbs": .array(verbs.map { .string($0) }), "apiGroups": [.string(group)],
             "resources": .array(names.map { .string($0) })
         ]
-        if isCluster { rule["clusterScope"] = true }
+        if isClusterScoped { rule["clusterScope"] = true }
         rule["namespaces"] = ["*"]
         return rule
     }
 
+    /// Builds a FlowSchema with one rule. `method` is its distinguisher. Without `resources` and `paths`, it matches
+    /// every request of the subjects.
     private static func schema(
         _ name: String, _ level: String, _ precedence: Int64, by method: String?, _ subjects: [JSON],
         resources: [JSON]? = nil, paths: [JSON]? = nil
     ) -> JSON {
         var rule: JSON = ["subjects": .array(subjects)]
-        let isEverything = resources == nil && paths == nil
-        let all = isEverything ? [self.resources(["*"], "*", ["*"], isCluster: true)] : resources
-        if let all { rule["resourceRules"] = .array(all) }
-        let urls = isEverything ? [["verbs": ["*"], "nonResourceURLs": ["*"]]] : paths
-        if let urls { rule["nonResourceRules"] = .array(urls) }
+        let matchesEverything = resources == nil && paths == nil
+        let resourceRules = matchesEverything ? [resourceRule(["*"], "*", ["*"], isClusterScoped: true)] : resources
+        if let resourceRules { rule["resourceRules"] = .array(resourceRules) }
+        let nonResourceRules = matchesEverything ? [["verbs": ["*"], "nonResourceURLs": ["*"]]] : paths
+        if let nonResourceRules { rule["nonResourceRules"] = .array(nonResourceRules) }
         var spec: JSON = [
             "priorityLevelConfiguration": ["name": .string(level)], "matchingPrecedence": .int(precedence)
         ]
@@ -110,27 +123,27 @@ extension FlowDefaults {
         let managers = ["system:kube-controller-manager", "system:kube-scheduler"]
         return [
             schema("exempt", "exempt", 1, by: nil, subjects(groups: ["system:masters"])),
-            schema("probes", "exempt", 2, by: nil, subjects(groups: everybody), paths: [probes]),
+            schema("probes", "exempt", 2, by: nil, subjects(groups: allUserGroups), paths: [probes]),
             schema(
                 "system-leader-election", "leader-election", 100, by: "ByUser",
-                subjects(users: managers, accounts: true),
-                resources: [resources(["get", "create", "update"], leases, ["leases"], isCluster: false)]),
+                subjects(users: managers, kubeSystemAccounts: true),
+                resources: [resourceRule(["get", "create", "update"], leases, ["leases"], isClusterScoped: false)]),
             schema(
                 "system-node-high", "node-high", 400, by: "ByUser", subjects(groups: ["system:nodes"]),
                 resources: [
-                    resources(["*"], "", ["nodes", "nodes/status"], isCluster: true),
-                    resources(["*"], leases, ["leases"], isCluster: false)
+                    resourceRule(["*"], "", ["nodes", "nodes/status"], isClusterScoped: true),
+                    resourceRule(["*"], leases, ["leases"], isClusterScoped: false)
                 ]),
             schema("system-nodes", "system", 500, by: "ByUser", subjects(groups: ["system:nodes"])),
             schema(
                 "kube-controller-manager", "workload-high", 800, by: "ByNamespace", subjects(users: [managers[0]])),
             schema("kube-scheduler", "workload-high", 800, by: "ByNamespace", subjects(users: [managers[1]])),
             schema(
-                "kube-system-service-accounts", "workload-high", 900, by: "ByNamespace", subjects(accounts: true)),
+                "kube-system-service-accounts", "workload-high", 900, by: "ByNamespace", subjects(kubeSystemAccounts: true)),
             schema(
                 "service-accounts", "workload-low", 9000, by: "ByUser", subjects(groups: ["system:serviceaccounts"])),
-            schema("global-default", "global-default", 9900, by: "ByUser", subjects(groups: everybody)),
-            schema("catch-all", "catch-all", 10_000, by: "ByUser", subjects(groups: everybody))
+            schema("global-default", "global-default", 9900, by: "ByUser", subjects(groups: allUserGroups)),
+            schema("catch-all", "catch-all", 10_000, by: "ByUser", subjects(groups: allUserGroups))
         ]
     }
 }

@@ -23,17 +23,17 @@ struct PriorityLevelKind: StoredKind {
         switch type {
         case "Exempt":
             if spec.has("limited") { issues.forbidden(path["limited"], "must be nil if the type is not Limited") }
-            shares(spec["exempt"] ?? [:], at: path["exempt"], &issues)
+            validateShares(spec["exempt"] ?? [:], at: path["exempt"], &issues)
         case "Limited":
             if spec.has("exempt") { issues.forbidden(path["exempt"], "must be nil if the type is Limited") }
             if let limited = spec["limited"], !limited.isNull {
-                self.limited(limited, at: path["limited"], &issues)
+                validateLimited(limited, at: path["limited"], &issues)
             } else {
                 issues.required(path["limited"], "must not be empty when type is Limited")
             }
         default: issues.unsupported(path["type"], .string(type), ["Exempt", "Limited"])
         }
-        FlowDefaults.keep(object, &issues)
+        FlowDefaults.validateMandatorySpec(object, &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
@@ -41,7 +41,7 @@ struct PriorityLevelKind: StoredKind {
         FlowConditions.check(new, &issues)
     }
 
-    private func shares(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateShares(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         if let count = value["nominalConcurrencyShares"]?.int, count < 0 {
             issues.invalid(path["nominalConcurrencyShares"], .int(count), "must be a non-negative integer")
         }
@@ -50,59 +50,59 @@ struct PriorityLevelKind: StoredKind {
         }
     }
 
-    private func limited(_ limited: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateLimited(_ limited: JSON, at path: FieldPath, _ issues: inout Issues) {
         let response = limited["limitResponse"] ?? [:]
-        let here = path["limitResponse"]
+        let limitResponsePath = path["limitResponse"]
         let queuing = response.has("queuing") ? response["queuing"] : nil
         switch response[text: "type"] {
         case "Reject":
             if queuing != nil {
                 issues.forbidden(
-                    here["queuing"], "must be nil if limited.limitResponse.type is not Limited")
+                    limitResponsePath["queuing"], "must be nil if limited.limitResponse.type is not Limited")
             }
         case "Queue":
             if let queuing {
-                self.queuing(queuing, at: here["queuing"], &issues)
+                validateQueuing(queuing, at: limitResponsePath["queuing"], &issues)
             } else {
                 issues.required(
-                    here["queuing"], "must not be empty if limited.limitResponse.type is Limited")
+                    limitResponsePath["queuing"], "must not be empty if limited.limitResponse.type is Limited")
             }
-        case let other: issues.unsupported(here["type"], .string(other), ["Queue", "Reject"])
+        case let other: issues.unsupported(limitResponsePath["type"], .string(other), ["Queue", "Reject"])
         }
-        shares(limited, at: path, &issues)
+        validateShares(limited, at: path, &issues)
         if let percent = limited["borrowingLimitPercent"]?.int, percent < 0 {
-            let text = "if specified, must be a non-negative integer"
-            issues.invalid(path["borrowingLimitPercent"], .int(percent), text)
+            let detail = "if specified, must be a non-negative integer"
+            issues.invalid(path["borrowingLimitPercent"], .int(percent), detail)
         }
     }
 
-    private func queuing(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateQueuing(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let length = value["queueLengthLimit"]?.int ?? 0
         let queues = value["queues"]?.int ?? 0
-        let hand = value["handSize"]?.int ?? 0
+        let handSize = value["handSize"]?.int ?? 0
         if length <= 0 { issues.invalid(path["queueLengthLimit"], .int(length), "must be positive") }
         if queues <= 0 { issues.invalid(path["queues"], .int(queues), "must be positive") }
         if queues > Self.queuesMax {
             issues.invalid(path["queues"], .int(queues), "must not be greater than \(Self.queuesMax)")
         }
-        if hand <= 0 {
-            issues.invalid(path["handSize"], .int(hand), "must be positive")
-        } else if hand > queues {
-            issues.invalid(path["handSize"], .int(hand), "should not be greater than queues (\(queues))")
-        } else if let bits = Self.bits(queues, hand), bits > Self.hashBitsMax {
+        if handSize <= 0 {
+            issues.invalid(path["handSize"], .int(handSize), "must be positive")
+        } else if handSize > queues {
+            issues.invalid(path["handSize"], .int(handSize), "should not be greater than queues (\(queues))")
+        } else if let bits = Self.requiredEntropyBits(queues, handSize), bits > Self.hashBitsMax {
             issues.invalid(
-                path["handSize"], .int(hand),
-                "required entropy bits of deckSize \(queues) and handSize \(hand) should not be greater than "
+                path["handSize"], .int(handSize),
+                "required entropy bits of deckSize \(queues) and handSize \(handSize) should not be greater than "
                     + "\(Self.hashBitsMax)")
         }
     }
 
-    /// The number of hash bits that shuffle sharding needs to choose `hand` different queues out of `deck`. For a very
-    /// large hand, it returns just a number above the limit.
-    static func bits(_ deck: Int64, _ hand: Int64) -> Int? {
-        if hand > Int64(hashBitsMax) && deck > hand { return hashBitsMax + 1 }
+    /// The number of hash bits that shuffle sharding needs to choose `handSize` different queues out of `deckSize`.
+    /// For a very large hand, it returns just a number above the limit.
+    static func requiredEntropyBits(_ deckSize: Int64, _ handSize: Int64) -> Int? {
+        if handSize > Int64(hashBitsMax) && deckSize > handSize { return hashBitsMax + 1 }
         var bits = 0.0
-        for card in 0..<min(hand, Int64(hashBitsMax) * 2) { bits += Self.log2(Double(max(1, deck - card))) }
+        for card in 0..<min(handSize, Int64(hashBitsMax) * 2) { bits += Self.log2(Double(max(1, deckSize - card))) }
         return Int(bits.rounded(.up))
     }
 
@@ -111,6 +111,7 @@ struct PriorityLevelKind: StoredKind {
         var mantissa = value.significand
         var result = Double(value.exponent)
         var step = 0.5
+        // Each squaring of the mantissa yields one binary digit of the fraction.
         for _ in 0..<30 {
             mantissa *= mantissa
             if mantissa >= 2 {

@@ -17,6 +17,7 @@ package struct ServiceCIDRKind: StoredKind {
         for (i, range) in ranges.enumerated() {
             let text = range.string ?? ""
             let problems = AddressRules.rangeProblems(text)
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path[i], range, problems)
             if problems.isEmpty, let canonical = CIDR(text)?.description, canonical != text {
                 issues.invalid(path[i], range, "must be in canonical form (\(Go.quote(canonical)))")
@@ -24,8 +25,8 @@ package struct ServiceCIDRKind: StoredKind {
         }
         let families = ranges.compactMap { CIDR($0.string ?? "")?.isV4 }
         if families.count == 2 && families[0] == families[1] {
-            let text = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
-            issues.invalid(path, .array(ranges), text)
+            let detail = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
+            issues.invalid(path, .array(ranges), detail)
         }
     }
 
@@ -33,21 +34,21 @@ package struct ServiceCIDRKind: StoredKind {
     package func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" { return }
         let path: FieldPath = "spec.cidrs"
-        let wanted = new["spec"]?[list: "cidrs"] ?? []
-        let had = old["spec"]?[list: "cidrs"] ?? []
-        let isWidened = had.count == 1 && wanted.count == 2
-        guard wanted.count == had.count || isWidened else {
-            return issues.invalid(path, .array(wanted), "field is immutable")
+        let newRanges = new["spec"]?[list: "cidrs"] ?? []
+        let oldRanges = old["spec"]?[list: "cidrs"] ?? []
+        let addsSecondFamily = oldRanges.count == 1 && newRanges.count == 2
+        guard newRanges.count == oldRanges.count || addsSecondFamily else {
+            return issues.invalid(path, .array(newRanges), "field is immutable")
         }
-        for (i, range) in had.enumerated() { issues.immutable(path[i], wanted[i], range) }
-        if isWidened { check(new, &issues) }
+        for (i, range) in oldRanges.enumerated() { issues.immutable(path[i], newRanges[i], range) }
+        if addsSecondFamily { check(new, &issues) }
     }
 }
 
 struct IPAddressKind: StoredKind {
     init() {}
     var isNamespaced: Bool { false }
-    var names: NameRule { .address }
+    var nameRule: NameRule { .address }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         guard let parent = object["spec", "parentRef"], !parent.isNull else {
@@ -56,12 +57,12 @@ struct IPAddressKind: StoredKind {
         let path: FieldPath = "spec.parentRef"
         let group = parent[text: "group"]
         if !group.isEmpty { issues.invalid(path["group"], .string(group), Names.dnsSubdomain(group)) }
-        for member in ["resource", "name", "namespace"] {
-            let text = parent[text: member]
+        for field in ["resource", "name", "namespace"] {
+            let text = parent[text: field]
             if !text.isEmpty {
-                issues.invalid(path[member], .string(text), Names.pathSegment(text))
-            } else if member != "namespace" {
-                issues.required(path[member])
+                issues.invalid(path[field], .string(text), Names.pathSegment(text))
+            } else if field != "namespace" {
+                issues.required(path[field])
             }
         }
     }

@@ -13,34 +13,35 @@ struct IngressClassKind: StoredKind {
         if controller.utf8.count > Self.controllerBytesMax {
             issues.tooLong(path, bytesMax: Self.controllerBytesMax)
         }
-        Self.domainPath(controller, at: path, &issues)
+        Self.validateDomainPrefixedPath(controller, at: path, &issues)
         if let parameters = object["spec", "parameters"], !parameters.isNull {
-            Self.parameters(parameters, at: "spec.parameters", &issues)
+            Self.validateParameters(parameters, at: "spec.parameters", &issues)
         }
     }
 
     /// Checks a domain-prefixed path such as `example.com/name`.
-    private static func domainPath(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateDomainPrefixedPath(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if text.isEmpty { return issues.required(path) }
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts[0].isEmpty, !parts[1].isEmpty else {
             return issues.invalid(
                 path, .string(text), "must be a domain-prefixed path (such as \"acme.io/foo\")")
         }
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid(path, .string(parts[0]), Names.dnsSubdomain(parts[0]))
-        let isPath = parts[1].utf8.allSatisfy { byte in
-            Names.isDigit(byte) || (65...90).contains(byte) || (97...122).contains(byte)
+        let isValidPath = parts[1].utf8.allSatisfy { byte in
+            Names.isDigit(byte) || Names.isLetter(byte)
                 || "/-._~%!$&'()*+,;=:".utf8.contains(byte)
         }
-        if !isPath {
+        if !isValidPath {
             issues.invalid(
                 path, .string(parts[1]),
                 "Invalid path (regex used for validation is '[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')")
         }
     }
 
-    private static func parameters(_ parameters: JSON, at path: FieldPath, _ issues: inout Issues) {
-        IngressBackend.reference(parameters, at: path, &issues)
+    private static func validateParameters(_ parameters: JSON, at path: FieldPath, _ issues: inout Issues) {
+        IngressBackend.validateObjectReference(parameters, at: path, &issues)
         let namespace = parameters["namespace"]?.string
         switch parameters["scope"]?.string {
         case nil: issues.required(path["scope"])

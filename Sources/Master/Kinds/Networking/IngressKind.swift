@@ -9,19 +9,19 @@ struct IngressKind: StoredKind {
     var hasGeneration: Bool { true }
     private static let classAnnotation = "kubernetes.io/ingress.class"
 
-    func fill(_ write: inout WriteRequest) { write.object["status"] = ["loadBalancer": [:]] }
+    func prepareNewObject(_ write: inout WriteRequest) { write.object["status"] = ["loadBalancer": [:]] }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        checkSpec(object["spec"] ?? [:], at: "spec", &issues)
+        validateSpec(object["spec"] ?? [:], at: "spec", &issues)
         let name = object["spec", "ingressClassName"]?.string
-        if let given = object.annotations[Self.classAnnotation], let name, given != name {
+        if let annotatedClass = object.annotations[Self.classAnnotation], let name, annotatedClass != name {
             let path = FieldPath("annotations")[Self.classAnnotation]
-            issues.invalid(path, .string(given), "must match `ingressClassName` when both are specified")
+            issues.invalid(path, .string(annotatedClass), "must match `ingressClassName` when both are specified")
         }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource.isEmpty { return checkSpec(new["spec"] ?? [:], at: "spec", &issues) }
+        if subresource.isEmpty { return validateSpec(new["spec"] ?? [:], at: "spec", &issues) }
         for (i, entry) in (new["status", "loadBalancer", "ingress"]?.elements ?? []).enumerated() {
             let path = FieldPath("status.loadBalancer.ingress")[i]
             let address = entry[text: "ip"]
@@ -31,7 +31,7 @@ struct IngressKind: StoredKind {
         }
     }
 
-    private func checkSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let rules = spec[list: "rules"]
         if rules.isEmpty && !spec.has("defaultBackend") {
             issues.invalid(path, spec["rules"], "either `defaultBackend` or `rules` must be specified")
@@ -39,56 +39,56 @@ struct IngressKind: StoredKind {
         if spec.has("defaultBackend") {
             IngressBackend.check(spec["defaultBackend"] ?? [:], at: path["defaultBackend"], &issues)
         }
-        for (i, rule) in rules.enumerated() { self.rule(rule, at: path["rules"][i], &issues) }
+        for (i, rule) in rules.enumerated() { validateRule(rule, at: path["rules"][i], &issues) }
         for (i, entry) in spec[list: "tls"].enumerated() {
-            let here = path["tls"][i]
+            let tlsPath = path["tls"][i]
             for (j, host) in entry[list: "hosts"].enumerated() {
                 let text = host.string ?? ""
                 // Given a list of problems, `invalid` reports each of them, and nothing if the list is empty.
-                issues.invalid(here["hosts"][j], host, IngressHosts.problems(text))
+                issues.invalid(tlsPath["hosts"][j], host, IngressHosts.problems(text))
             }
             let secret = entry[text: "secretName"]
-            if !secret.isEmpty { issues.invalid(here["secretName"], .string(secret), Names.dnsSubdomain(secret)) }
+            if !secret.isEmpty { issues.invalid(tlsPath["secretName"], .string(secret), Names.dnsSubdomain(secret)) }
         }
         if let name = spec["ingressClassName"]?.string {
             issues.invalid(path["ingressClassName"], .string(name), Names.dnsSubdomain(name))
         }
     }
 
-    private func rule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateRule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
         let host = rule[text: "host"]
         if !host.isEmpty { IngressHosts.check(host, at: path["host"], &issues) }
         guard let http = rule["http"], !http.isNull else { return }
         let paths = http[list: "paths"]
         if paths.isEmpty { issues.required(path["http"]["paths"]) }
-        for (i, one) in paths.enumerated() { self.path(one, at: path["http"]["paths"][i], &issues) }
+        for (i, httpPath) in paths.enumerated() { validateHTTPPath(httpPath, at: path["http"]["paths"][i], &issues) }
     }
 
-    private func path(_ one: JSON, at path: FieldPath, _ issues: inout Issues) {
-        guard let type = one["pathType"]?.string else {
+    private func validateHTTPPath(_ httpPath: JSON, at path: FieldPath, _ issues: inout Issues) {
+        guard let type = httpPath["pathType"]?.string else {
             return issues.required(path["pathType"], "pathType must be specified")
         }
-        let text = one[text: "path"]
+        let text = httpPath[text: "path"]
         // Both types match the path literally, so it must be absolute and normalized.
-        let isExact = type == "Exact" || type == "Prefix"
-        if isExact || type == "ImplementationSpecific" {
-            if !text.hasPrefix("/") && (isExact || !text.isEmpty) {
+        let isLiteral = type == "Exact" || type == "Prefix"
+        if isLiteral || type == "ImplementationSpecific" {
+            if !text.hasPrefix("/") && (isLiteral || !text.isEmpty) {
                 issues.invalid(path["path"], .string(text), "must be an absolute path")
             }
-            if isExact { Self.steps(text, at: path["path"], &issues) }
+            if isLiteral { Self.validatePathSegments(text, at: path["path"], &issues) }
         } else {
             issues.unsupported(path["pathType"], .string(type), ["Exact", "ImplementationSpecific", "Prefix"])
         }
-        IngressBackend.check(one["backend"] ?? [:], at: path["backend"], &issues)
+        IngressBackend.check(httpPath["backend"] ?? [:], at: path["backend"], &issues)
     }
 
     /// Checks the segments of a path, and rejects those that different proxies could interpret differently.
-    private static func steps(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validatePathSegments(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         for sequence in ["//", "/./", "/../", "%2f", "%2F"] where text.contains(sequence) {
             issues.invalid(path, .string(text), "must not contain '\(sequence)'")
         }
-        for end in ["/..", "/."] where text.hasSuffix(end) {
-            issues.invalid(path, .string(text), "cannot end with '\(end)'")
+        for suffix in ["/..", "/."] where text.hasSuffix(suffix) {
+            issues.invalid(path, .string(text), "cannot end with '\(suffix)'")
         }
     }
 
@@ -118,13 +118,13 @@ enum IngressBackend {
     static func check(_ backend: JSON, at path: FieldPath, _ issues: inout Issues) {
         switch (backend.has("resource"), backend.has("service")) {
         case (true, true): issues.invalid(path, "", "cannot set both resource and service backends")
-        case (true, false): reference(backend["resource"] ?? [:], at: path["resource"], &issues)
-        case (false, true): service(backend["service"] ?? [:], at: path, &issues)
+        case (true, false): validateObjectReference(backend["resource"] ?? [:], at: path["resource"], &issues)
+        case (false, true): validateService(backend["service"] ?? [:], at: path, &issues)
         case (false, false): issues.invalid(path, "", "resource or service backend is required")
         }
     }
 
-    private static func service(_ service: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateService(_ service: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = service[text: "name"]
         if name.isEmpty {
             issues.required(path["service"]["name"])
@@ -143,16 +143,16 @@ enum IngressBackend {
     }
 
     /// Checks a reference to an object in the same namespace.
-    static func reference(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateObjectReference(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {
         if let group = reference["apiGroup"]?.string {
             issues.invalid(path["apiGroup"], .string(group), Names.dnsSubdomain(group))
         }
-        for member in ["kind", "name"] {
-            let text = reference[text: member]
+        for field in ["kind", "name"] {
+            let text = reference[text: field]
             if text.isEmpty {
-                issues.required(path[member])
+                issues.required(path[field])
             } else {
-                issues.invalid(path[member], .string(text), Names.pathSegment(text))
+                issues.invalid(path[field], .string(text), Names.pathSegment(text))
             }
         }
     }

@@ -7,50 +7,50 @@ enum AffinityValidation {
     private static let preferred = "preferredDuringSchedulingIgnoredDuringExecution"
 
     static func check(_ affinity: JSON?, at path: FieldPath, _ issues: inout Issues) {
-        node(affinity?["nodeAffinity"] ?? [:], at: path["nodeAffinity"], &issues)
-        for member in ["podAffinity", "podAntiAffinity"] {
-            pod(affinity?[member] ?? [:], at: path[member], &issues)
+        validateNodeAffinity(affinity?["nodeAffinity"] ?? [:], at: path["nodeAffinity"], &issues)
+        for field in ["podAffinity", "podAntiAffinity"] {
+            validatePodAffinity(affinity?[field] ?? [:], at: path[field], &issues)
         }
     }
 
-    private static func node(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateNodeAffinity(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
         if let selector = affinity[required], !selector.isNull {
-            self.selector(selector, at: path[required], &issues)
+            validateNodeSelector(selector, at: path[required], &issues)
         }
         for (i, weighted) in affinity[list: preferred].enumerated() {
-            let here = path[preferred][i]
-            weight(weighted, at: here, &issues)
-            nodeTerm(weighted["preference"] ?? [:], at: here["preference"], checksValues: false, &issues)
+            let termPath = path[preferred][i]
+            validateWeight(weighted, at: termPath, &issues)
+            validateNodeSelectorTerm(weighted["preference"] ?? [:], at: termPath["preference"], checksValues: false, &issues)
         }
     }
 
     /// Checks a node selector. PersistentVolumes and ResourceSlices use this check too.
-    static func selector(_ selector: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateNodeSelector(_ selector: JSON, at path: FieldPath, _ issues: inout Issues) {
         let terms = path["nodeSelectorTerms"]
         let list = selector[list: "nodeSelectorTerms"]
         if list.isEmpty { issues.required(terms, "must have at least one node selector term") }
-        for (i, term) in list.enumerated() { nodeTerm(term, at: terms[i], checksValues: true, &issues) }
+        for (i, term) in list.enumerated() { validateNodeSelectorTerm(term, at: terms[i], checksValues: true, &issues) }
     }
 
     /// Checks a node selector term. `checksValues` is false for preferred terms, where upstream accepts any value.
-    private static func nodeTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
+    private static func validateNodeSelectorTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
         for (i, requirement) in term[list: "matchExpressions"].enumerated() {
-            let here = path["matchExpressions"][i]
-            Selectors.checkRequirement(requirement, at: here, allowsGtLt: true, &issues)
-            if checksValues { Selectors.checkValues(requirement, at: here, &issues) }
+            let requirementPath = path["matchExpressions"][i]
+            Selectors.checkRequirement(requirement, at: requirementPath, allowsGtLt: true, &issues)
+            if checksValues { Selectors.checkValues(requirement, at: requirementPath, &issues) }
         }
         for (i, requirement) in term[list: "matchFields"].enumerated() {
-            field(requirement, at: path["matchFields"][i], &issues)
+            validateFieldRequirement(requirement, at: path["matchFields"][i], &issues)
         }
     }
 
     /// Checks an entry of `matchFields`, which can match only the node's name.
-    private static func field(_ requirement: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateFieldRequirement(_ requirement: JSON, at path: FieldPath, _ issues: inout Issues) {
         let values = requirement[list: "values"]
         if ["In", "NotIn"].contains(requirement[text: "operator"]) {
             if values.count != 1 {
-                let text = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-                issues.required(path["values"], text)
+                let detail = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
+                issues.required(path["values"], detail)
             }
         } else {
             issues.invalid(path["operator"], .string(requirement[text: "operator"]), "not a valid selector operator")
@@ -60,32 +60,33 @@ enum AffinityValidation {
                 path["key"], .string(requirement[text: "key"]), "not a valid field selector key")
         }
         for (i, value) in values.enumerated() {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["values"][i], value, Names.dnsSubdomain(value.string ?? ""))
         }
     }
 
-    private static func weight(_ weighted: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateWeight(_ weighted: JSON, at path: FieldPath, _ issues: inout Issues) {
         let weight = weighted["weight"]?.int ?? 0
         if weight < 1 || weight > 100 { issues.invalid(path["weight"], .int(weight), "must be in the range 1-100") }
     }
 
-    private static func pod(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
-        for (i, term) in affinity[list: required].enumerated() { podTerm(term, at: path[required][i], &issues) }
+    private static func validatePodAffinity(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
+        for (i, term) in affinity[list: required].enumerated() { validatePodAffinityTerm(term, at: path[required][i], &issues) }
         for (i, weighted) in affinity[list: preferred].enumerated() {
-            let here = path[preferred][i]
-            weight(weighted, at: here, &issues)
-            podTerm(weighted["podAffinityTerm"] ?? [:], at: here["podAffinityTerm"], &issues)
+            let termPath = path[preferred][i]
+            validateWeight(weighted, at: termPath, &issues)
+            validatePodAffinityTerm(weighted["podAffinityTerm"] ?? [:], at: termPath["podAffinityTerm"], &issues)
         }
     }
 
-    private static func podTerm(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
-        for member in ["labelSelector", "namespaceSelector"] {
-            Selectors.check(term[member], at: path[member], &issues)
+    private static func validatePodAffinityTerm(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
+        for field in ["labelSelector", "namespaceSelector"] {
+            Selectors.check(term[field], at: path[field], &issues)
         }
         for name in term[list: "namespaces"] {
             issues.invalid(path["namespace"], name, Names.label(name.string ?? ""))
         }
-        LabelKeys.check(term, at: path, &issues)
+        MatchLabelKeys.check(term, at: path, &issues)
         let key = term[text: "topologyKey"]
         if key.isEmpty { issues.required(path["topologyKey"], "can not be empty") }
         issues.invalid(path["topologyKey"], .string(key), Names.qualifiedName(key))
@@ -94,18 +95,18 @@ enum AffinityValidation {
 
 /// Handles `matchLabelKeys` and `mismatchLabelKeys`, which add the values of a new pod's own labels to a term's
 /// selector.
-enum LabelKeys {
+enum MatchLabelKeys {
     static func check(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
         let selector = term["labelSelector"]
         let keys = term[list: "matchLabelKeys"].compactMap(\.string)
-        let others = term[list: "mismatchLabelKeys"].compactMap(\.string)
-        for (member, list) in [("matchLabelKeys", keys), ("mismatchLabelKeys", others)] where !list.isEmpty {
+        let mismatchKeys = term[list: "mismatchLabelKeys"].compactMap(\.string)
+        for (field, list) in [("matchLabelKeys", keys), ("mismatchLabelKeys", mismatchKeys)] where !list.isEmpty {
             guard selector != nil else {
-                issues.forbidden(path[member], "must not be specified when labelSelector is not set")
+                issues.forbidden(path[field], "must not be specified when labelSelector is not set")
                 continue
             }
             for (i, key) in list.enumerated() {
-                issues.invalid(path[member][i], .string(key), Names.qualifiedName(key))
+                issues.invalid(path[field][i], .string(key), Names.qualifiedName(key))
             }
         }
         // The server adds one requirement per key, so a second one with that key came from the client.
@@ -116,7 +117,7 @@ enum LabelKeys {
                 issues.invalid(path[index], .string(key), "exists in both matchLabelKeys and labelSelector")
             }
         }
-        for (i, key) in keys.enumerated() where others.contains(key) {
+        for (i, key) in keys.enumerated() where mismatchKeys.contains(key) {
             issues.invalid(
                 path["matchLabelKeys"][i], .string(key), "exists in both matchLabelKeys and mismatchLabelKeys")
         }
@@ -127,10 +128,10 @@ enum LabelKeys {
         let labels = pod.labels
         guard var spec = pod["spec"] else { return }
         spec.editElements("topologySpreadConstraints") { merge(into: &$0, labels) }
-        for member in ["podAffinity", "podAntiAffinity"] {
-            guard spec["affinity", member] != nil else { continue }
+        for field in ["podAffinity", "podAntiAffinity"] {
+            guard spec["affinity", field] != nil else { continue }
             spec.modify("affinity") { affinity in
-                affinity.modify(member) { terms in
+                affinity.modify(field) { terms in
                     terms.editElements("requiredDuringSchedulingIgnoredDuringExecution") { merge(into: &$0, labels) }
                     terms.editElements("preferredDuringSchedulingIgnoredDuringExecution") { weighted in
                         guard weighted["podAffinityTerm"] != nil else { return }
@@ -145,56 +146,57 @@ enum LabelKeys {
     private static func merge(into term: inout JSON, _ labels: [String: String]) {
         guard term.has("labelSelector") else { return }
         var expressions = term["labelSelector"]?[list: "matchExpressions"] ?? []
-        let before = expressions.count
-        for (member, operation) in [("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn")] {
-            for key in term[list: member].compactMap(\.string) {
+        let originalCount = expressions.count
+        for (field, operation) in [("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn")] {
+            for key in term[list: field].compactMap(\.string) {
                 guard let value = labels[key] else { continue }
                 expressions.append([
                     "key": .string(key), "operator": .string(operation), "values": [.string(value)]
                 ])
             }
         }
-        if expressions.count > before { term["labelSelector", "matchExpressions"] = .array(expressions) }
+        if expressions.count > originalCount { term["labelSelector", "matchExpressions"] = .array(expressions) }
     }
 }
 
 /// Validation of a pod's `topologySpreadConstraints`.
-enum SpreadValidation {
+enum TopologySpreadValidation {
     static func check(_ constraints: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let constraints = constraints?.elements ?? []
         let keys = constraints.map { "{\($0[text: "topologyKey"]), \($0[text: "whenUnsatisfiable"])}" }
         var count: [String: Int] = [:]
         for key in keys { count[key, default: 0] += 1 }
         for (i, constraint) in constraints.enumerated() {
-            let here = path[i]
-            issues.positive(here["maxSkew"], constraint["maxSkew"] ?? 0)
-            if constraint[text: "topologyKey"].isEmpty { issues.required(here["topologyKey"], "can not be empty") }
+            let itemPath = path[i]
+            issues.positive(itemPath["maxSkew"], constraint["maxSkew"] ?? 0)
+            if constraint[text: "topologyKey"].isEmpty { issues.required(itemPath["topologyKey"], "can not be empty") }
             issues.oneOf(
-                here["whenUnsatisfiable"], constraint["whenUnsatisfiable"] ?? "", ["DoNotSchedule", "ScheduleAnyway"])
+                itemPath["whenUnsatisfiable"], constraint["whenUnsatisfiable"] ?? "", ["DoNotSchedule", "ScheduleAnyway"])
+            // Report a constraint if a later one has the same key.
             count[keys[i], default: 0] -= 1
             if count[keys[i], default: 0] > 0 {
-                issues.duplicate(here["{topologyKey, whenUnsatisfiable}"], .string(keys[i]))
+                issues.duplicate(itemPath["{topologyKey, whenUnsatisfiable}"], .string(keys[i]))
             }
             if let domains = constraint["minDomains"]?.int {
-                issues.positive(here["minDomains"], .int(domains))
+                issues.positive(itemPath["minDomains"], .int(domains))
                 let action = constraint[text: "whenUnsatisfiable"]
                 if action != "DoNotSchedule" {
                     issues.invalid(
-                        here["minDomains"], .int(domains),
+                        itemPath["minDomains"], .int(domains),
                         "can only use minDomains if whenUnsatisfiable=DoNotSchedule, not \(action)")
                 }
             }
-            for member in ["nodeAffinityPolicy", "nodeTaintsPolicy"] {
-                issues.oneOf(here[member], constraint[member], ["Honor", "Ignore"])
+            for field in ["nodeAffinityPolicy", "nodeTaintsPolicy"] {
+                issues.oneOf(itemPath[field], constraint[field], ["Honor", "Ignore"])
             }
-            LabelKeys.check(constraint, at: here, &issues)
-            Selectors.check(constraint["labelSelector"], at: here["labelSelector"], &issues)
+            MatchLabelKeys.check(constraint, at: itemPath, &issues)
+            Selectors.check(constraint["labelSelector"], at: itemPath["labelSelector"], &issues)
         }
     }
 }
 
 extension JSON {
-    /// Changes each element of a list member; an absent one stays absent.
+    /// Changes each element of a list field; an absent one stays absent.
     package mutating func editElements(_ key: String, _ body: (inout JSON) -> Void) {
         guard var values = self[key]?.array else { return }
         for i in values.indices { body(&values[i]) }

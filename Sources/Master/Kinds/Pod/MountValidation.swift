@@ -3,17 +3,18 @@ import API
 import Objects
 
 struct MountValidation {
+    /// The pod's valid volumes by name.
     var volumes: [String: JSON]
 
     func check(_ container: JSON, at path: FieldPath, _ issues: inout Issues) {
         let mounts = container[list: "volumeMounts"]
         let devices = container[list: "volumeDevices"]
-        self.mounts(mounts, beside: devices, of: container, at: path["volumeMounts"], &issues)
-        self.devices(devices, beside: mounts, at: path["volumeDevices"], &issues)
+        validateMounts(mounts, beside: devices, of: container, at: path["volumeMounts"], &issues)
+        validateDevices(devices, beside: mounts, at: path["volumeDevices"], &issues)
     }
 
     /// Checks a container's volume mounts. As in Kubernetes, some errors omit the index from their path.
-    private func mounts(
+    private func validateMounts(
         _ mounts: [JSON], beside devices: [JSON], of container: JSON, at path: FieldPath, _ issues: inout Issues
     ) {
         let deviceNames = Set(devices.map { $0[text: "name"] })
@@ -35,32 +36,32 @@ struct MountValidation {
                 issues.invalid(
                     path[i]["mountPath"], .string(target), "must not already exist as a path in volumeDevices")
             }
-            subPath(mount, at: path, index: i, &issues)
-            propagation(mount, of: container, at: path["mountPropagation"], &issues)
-            recursiveReadOnly(mount, at: path["recursiveReadOnly"], &issues)
+            validateSubPath(mount, at: path, index: i, &issues)
+            validatePropagation(mount, of: container, at: path["mountPropagation"], &issues)
+            validateRecursiveReadOnly(mount, at: path["recursiveReadOnly"], &issues)
         }
     }
 
-    private func subPath(_ mount: JSON, at path: FieldPath, index: Int, _ issues: inout Issues) {
-        let plain = mount[text: "subPath"]
+    private func validateSubPath(_ mount: JSON, at path: FieldPath, index: Int, _ issues: inout Issues) {
+        let literalPath = mount[text: "subPath"]
         let expression = mount[text: "subPathExpr"]
-        if !plain.isEmpty { issues.descending(path["subPath"], plain) }
+        if !literalPath.isEmpty { issues.descending(path["subPath"], literalPath) }
         if expression.isEmpty { return }
-        if !plain.isEmpty {
+        if !literalPath.isEmpty {
             issues.invalid(
                 path[index]["subPathExpr"], .string(expression), "subPathExpr and subPath are mutually exclusive")
         }
         issues.descending(path["subPathExpr"], expression)
     }
 
-    private func propagation(_ mount: JSON, of container: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validatePropagation(_ mount: JSON, of container: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.oneOf(path, mount["mountPropagation"], ["Bidirectional", "HostToContainer", "None"])
         if mount["mountPropagation"] == "Bidirectional" && container["securityContext", "privileged"] != true {
             issues.forbidden(path, "Bidirectional mount propagation is available only to privileged containers")
         }
     }
 
-    private func recursiveReadOnly(_ mount: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateRecursiveReadOnly(_ mount: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let mode = mount["recursiveReadOnly"]?.string, mode != "Disabled" else { return }
         issues.oneOf(path, .string(mode), ["Disabled", "Enabled", "IfPossible"])
         guard ["Enabled", "IfPossible"].contains(mode) else { return }
@@ -70,7 +71,7 @@ struct MountValidation {
         }
     }
 
-    private func devices(_ devices: [JSON], beside mounts: [JSON], at path: FieldPath, _ issues: inout Issues) {
+    private func validateDevices(_ devices: [JSON], beside mounts: [JSON], at path: FieldPath, _ issues: inout Issues) {
         let mountNames = Set(mounts.map { $0[text: "name"] })
         let mountPaths = Set(mounts.map { $0[text: "mountPath"] })
         var names = Set<String>()
@@ -88,7 +89,7 @@ struct MountValidation {
             } else {
                 issues.notFound(path[i]["name"], .string(name))
             }
-            devicePath(device[text: "devicePath"], in: &targets, at: path[i]["devicePath"], &issues)
+            validateDevicePath(device[text: "devicePath"], in: &targets, at: path[i]["devicePath"], &issues)
             if mountNames.contains(name) {
                 issues.invalid(path[i]["name"], .string(name), "must not already exist in volumeMounts")
             }
@@ -101,7 +102,7 @@ struct MountValidation {
         }
     }
 
-    private func devicePath(
+    private func validateDevicePath(
         _ target: String, in targets: inout Set<String>, at path: FieldPath, _ issues: inout Issues
     ) {
         if target.isEmpty { issues.required(path) }

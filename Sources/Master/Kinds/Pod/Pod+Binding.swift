@@ -37,8 +37,8 @@ package enum PodBinding {
                 kind, pod.name, [StatusCause(reason: "FieldValueNotSupported", message: message, field: "target.kind")])
         }
         if !binding.uid.isEmpty && binding.uid != pod.uid {
-            let text = "Precondition failed: UID in precondition: \(binding.uid), UID in object meta: \(pod.uid)"
-            throw Status.conflict(resource, pod.name, text)
+            let detail = "Precondition failed: UID in precondition: \(binding.uid), UID in object meta: \(pod.uid)"
+            throw Status.conflict(resource, pod.name, detail)
         }
         if pod.isBeingDeleted {
             throw Status.conflict(resource, pod.name, "pod \(pod.name) is being deleted, cannot be assigned to a host")

@@ -3,7 +3,7 @@ import API
 
 package enum PodEviction {
     /// Whether the pod never ran, has ended, or is being deleted already, so that the eviction disrupts nothing.
-    package static func needsNoMark(_ pod: JSON) -> Bool {
+    package static func isNotDisruptive(_ pod: JSON) -> Bool {
         pod.isBeingDeleted || ["Succeeded", "Failed", "Pending"].contains(pod["status", "phase"]?.string ?? "")
     }
 

@@ -11,28 +11,28 @@ package enum PodAnnotationValidation {
     /// Checks the annotations of a pod or a pod template.
     static func check(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
         let annotations = pod.annotations
-        if let mark = annotations[ComponentPod.mirror], (pod["spec", "nodeName"]?.string ?? "").isEmpty {
+        if let mirrorValue = annotations[ComponentPod.mirror], (pod["spec", "nodeName"]?.string ?? "").isEmpty {
             issues.invalid(
-                path.key(ComponentPod.mirror), .string(mark), "must set spec.nodeName if mirror pod annotation is set")
+                path.key(ComponentPod.mirror), .string(mirrorValue), "must set spec.nodeName if mirror pod annotation is set")
         }
-        if let cost = annotations[deletionCost], !isCost(cost) {
+        if let cost = annotations[deletionCost], !isValidDeletionCost(cost) {
             issues.invalid(path.key(deletionCost), .string(cost), "must be a 32bit integer")
         }
         for (key, value) in annotations.sorted(by: { $0.key < $1.key }) {
             if key == seccompPod || key.hasPrefix(seccompContainer) {
-                seccomp(value, at: path[key], &issues)
+                validateSeccompAnnotation(value, at: path[key], &issues)
             } else if key.hasPrefix(AppArmorAnnotation.prefix) {
-                appArmor(key, value, pod["spec"] ?? [:], at: path.key(key), &issues)
+                validateAppArmorAnnotation(key, value, pod["spec"] ?? [:], at: path.key(key), &issues)
             }
         }
     }
 
-    private static func isCost(_ text: String) -> Bool {
+    private static func isValidDeletionCost(_ text: String) -> Bool {
         // Kubernetes accepts no plus sign and no leading zero.
         Int32(text) != nil && text.first != "+" && (text == "0" || text.first != "0")
     }
 
-    private static func seccomp(_ value: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateSeccompAnnotation(_ value: String, at path: FieldPath, _ issues: inout Issues) {
         if ["runtime/default", "docker/default", "unconfined"].contains(value) { return }
         if value.hasPrefix("localhost/") {
             issues.descending(path, String(value.dropFirst("localhost/".count)))
@@ -41,7 +41,7 @@ package enum PodAnnotationValidation {
         }
     }
 
-    private static func appArmor(
+    private static func validateAppArmorAnnotation(
         _ key: String, _ value: String, _ spec: JSON, at path: FieldPath, _ issues: inout Issues
     ) {
         let name = String(key.dropFirst(AppArmorAnnotation.prefix.count))
@@ -55,49 +55,51 @@ package enum PodAnnotationValidation {
 
     /// Checks that the seccomp and AppArmor profiles in annotations match those in fields. `path` is the spec's field
     /// path.
-    static func profiles(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateProfilesMatchFields(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
         let spec = pod["spec"] ?? [:]
         let annotations = pod.annotations
-        let ofPod = spec["securityContext"]
-        if let old = annotations[seccompPod], let profile = ofPod?["seccompProfile"] {
+        let podLevel = spec["securityContext"]
+        if let annotation = annotations[seccompPod], let profile = podLevel?["seccompProfile"] {
             let values = ["runtime/default", "docker/default"]
-            same(old, profile, values, "seccomp", at: path["securityContext"]["seccompProfile"], &issues)
+            validateProfileMatches(annotation, profile, values, "seccomp", at: path["securityContext"]["seccompProfile"], &issues)
         }
         let containers = ContainerValidation.all(of: spec, at: path)
         for container in containers {
-            guard let old = annotations[seccompContainer + container.value[text: "name"]],
+            guard let annotation = annotations[seccompContainer + container.value[text: "name"]],
                 let profile = container.value["securityContext", "seccompProfile"]
             else { continue }
-            same(
-                old, profile, ["runtime/default", "docker/default"], "seccomp",
+            validateProfileMatches(
+                annotation, profile, ["runtime/default", "docker/default"], "seccomp",
                 at: container.path["securityContext"]["seccompProfile"], &issues)
         }
         if spec["os", "name"] == "windows" { return }
         for container in containers {
-            guard let old = annotations[AppArmorAnnotation.prefix + container.value[text: "name"]],
-                let profile = container.value["securityContext", "appArmorProfile"] ?? ofPod?["appArmorProfile"]
+            guard let annotation = annotations[AppArmorAnnotation.prefix + container.value[text: "name"]],
+                let profile = container.value["securityContext", "appArmorProfile"] ?? podLevel?["appArmorProfile"]
             else { continue }
-            same(
-                old, profile, ["runtime/default"], "apparmor",
+            validateProfileMatches(
+                annotation, profile, ["runtime/default"], "apparmor",
                 at: container.path["securityContext"]["appArmorProfile"], &issues)
         }
     }
 
-    private static func same(
-        _ annotation: String, _ profile: JSON, _ ofRuntime: [String], _ what: String, at path: FieldPath,
+    /// Compares an annotation with a profile field. `runtimeDefaultValues` are the annotation values that mean
+    /// `RuntimeDefault`; `profileKind` is for the message.
+    private static func validateProfileMatches(
+        _ annotation: String, _ profile: JSON, _ runtimeDefaultValues: [String], _ profileKind: String, at path: FieldPath,
         _ issues: inout Issues
     ) {
         let isSameType =
             switch profile[text: "type"] {
             case "Unconfined": annotation == "unconfined"
-            case "RuntimeDefault": ofRuntime.contains(annotation)
+            case "RuntimeDefault": runtimeDefaultValues.contains(annotation)
             case "Localhost": annotation.hasPrefix("localhost/")
             default: true
             }
         if !isSameType {
-            issues.forbidden(path["type"], "\(what) type in annotation and field must match")
+            issues.forbidden(path["type"], "\(profileKind) type in annotation and field must match")
         } else if profile["type"] == "Localhost", annotation != "localhost/\(profile[text: "localhostProfile"])" {
-            issues.forbidden(path["localhostProfile"], "\(what) profile in annotation and field must match")
+            issues.forbidden(path["localhostProfile"], "\(profileKind) profile in annotation and field must match")
         }
     }
 }
@@ -119,15 +121,15 @@ package enum AppArmorAnnotation {
     }
 
     static func warning(_ container: String, at root: FieldPath) -> String {
-        let place = root["metadata"]["annotations"].key(prefix + container).text
-        return "\(place): deprecated since v1.30; use the \"appArmorProfile\" field instead"
+        let annotationsPath = root["metadata"]["annotations"].key(prefix + container).text
+        return "\(annotationsPath): deprecated since v1.30; use the \"appArmorProfile\" field instead"
     }
 
     /// Copies a new pod's AppArmor annotations into its `appArmorProfile` fields, and returns deprecation warnings.
-    static func adopt(_ pod: inout JSON) -> [String] {
+    static func copyToFields(_ pod: inout JSON) -> [String] {
         let annotations = pod.annotations.filter { $0.key.hasPrefix(prefix) }
         guard !annotations.isEmpty, pod["spec", "os", "name"] != "windows", var spec = pod["spec"] else { return [] }
-        let ofPod = spec["securityContext", "appArmorProfile"]
+        let podLevel = spec["securityContext", "appArmorProfile"]
         var warnings: [String] = []
         for list in ["initContainers", "containers", "ephemeralContainers"] {
             spec.editElements(list) { container in
@@ -136,11 +138,11 @@ package enum AppArmorAnnotation {
                     container["securityContext", "appArmorProfile"] == nil
                 else { return }
                 var problems = Issues()
-                let found = profile(annotation)
-                SecurityValidation.appArmor(found, at: .root, &problems)
-                let isGood = found != nil && problems.isEmpty
-                if isGood && found == ofPod { return }
-                if isGood { container["securityContext", "appArmorProfile"] = found }
+                let annotatedProfile = profile(annotation)
+                SecurityValidation.validateAppArmorProfile(annotatedProfile, at: .root, &problems)
+                let isValid = annotatedProfile != nil && problems.isEmpty
+                if isValid && annotatedProfile == podLevel { return }
+                if isValid { container["securityContext", "appArmorProfile"] = annotatedProfile }
                 warnings.append(warning(name, at: .root))
             }
         }

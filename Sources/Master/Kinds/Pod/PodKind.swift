@@ -10,10 +10,10 @@ struct PodKind: StoredKind {
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object.modify("spec") { GatedFields.drop(&$0, old: nil) }
-        LabelKeys.merge(into: &write.object)
-        write.warnings += AppArmorAnnotation.adopt(&write.object)
+        MatchLabelKeys.merge(into: &write.object)
+        write.warnings += AppArmorAnnotation.copyToFields(&write.object)
         var status: JSON = [
             "phase": "Pending", "qosClass": .string(QualityOfService.of(write.object["spec"]).rawValue)
         ]
@@ -29,7 +29,7 @@ struct PodKind: StoredKind {
         write.object["status"] = status
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         switch subresource {
         case "status":
             write.object.setValue(old["metadata", "ownerReferences"], at: ["metadata", "ownerReferences"])
@@ -37,9 +37,9 @@ struct PodKind: StoredKind {
                 write.object["status", "qosClass"] = old["status", "qosClass"]
             }
         case "ephemeralcontainers":
-            keepSpec(&write.object, old, except: "ephemeralContainers")
+            restoreSpec(&write.object, old, except: "ephemeralContainers")
         case "resize":
-            keepResources(&write.object, old)
+            restoreSpecExceptResources(&write.object, old)
         case "":
             write.object.modify("spec") { GatedFields.drop(&$0, old: old["spec"]) }
             write.object["spec", "ephemeralContainers"] = old["spec", "ephemeralContainers"]
@@ -47,75 +47,75 @@ struct PodKind: StoredKind {
         }
     }
 
-    private func keepSpec(_ object: inout JSON, _ old: JSON, except member: String) {
-        let value = object["spec", member]
+    private func restoreSpec(_ object: inout JSON, _ old: JSON, except field: String) {
+        let value = object["spec", field]
         object["spec"] = old["spec"]
-        object["spec", member] = value
+        object["spec", field] = value
     }
 
     /// Restores the whole old spec except for `resources` and `resizePolicy`, which a resize may change. If the list of
     /// containers differs, the spec is left as it is, so that validation rejects it.
-    private func keepResources(_ object: inout JSON, _ old: JSON) {
-        let wanted = object["spec"] ?? [:]
-        let had = old["spec"] ?? [:]
-        var spec = had
-        for list in ["containers", "initContainers"] where wanted[list] != had[list] {
-            var containers = had[list: list]
-            let names = wanted[list: list].map { $0["name"] }
+    private func restoreSpecExceptResources(_ object: inout JSON, _ old: JSON) {
+        let newSpec = object["spec"] ?? [:]
+        let oldSpec = old["spec"] ?? [:]
+        var spec = oldSpec
+        for list in ["containers", "initContainers"] where newSpec[list] != oldSpec[list] {
+            var containers = oldSpec[list: list]
+            let names = newSpec[list: list].map { $0["name"] }
             guard names == containers.map({ $0["name"] }) else { return }
-            for (i, new) in wanted[list: list].enumerated() {
-                for member in ["resources", "resizePolicy"] { containers[i][member] = new[member] }
+            for (i, new) in newSpec[list: list].enumerated() {
+                for field in ["resources", "resizePolicy"] { containers[i][field] = new[field] }
             }
             spec[list] = .array(containers)
         }
-        spec["resources"] = wanted["resources"]
+        spec["resources"] = newSpec["resources"]
         object["spec"] = spec
     }
 
     /// Whether the spec has changed. Binding the pod to a node does not count as a change.
     func changesGeneration(_ new: JSON, _ old: JSON) -> Bool {
-        var before = old["spec"] ?? [:]
-        if (before["nodeName"]?.string ?? "").isEmpty { before["nodeName"] = new["spec", "nodeName"] }
-        return (new["spec"] ?? [:]) != before
+        var oldSpec = old["spec"] ?? [:]
+        if (oldSpec["nodeName"]?.string ?? "").isEmpty { oldSpec["nodeName"] = new["spec", "nodeName"] }
+        return (new["spec"] ?? [:]) != oldSpec
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
-        PodSpecValidation.pod(object, &issues)
+        PodSpecValidation.validatePod(object, &issues)
         if !spec[list: "ephemeralContainers"].isEmpty {
             issues.forbidden("spec.ephemeralContainers", "cannot be set on create")
         }
         if !spec[text: "nodeName"].isEmpty && !spec[list: "schedulingGates"].isEmpty {
             issues.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
         }
-        PodAnnotationValidation.profiles(object, at: "spec", &issues)
+        PodAnnotationValidation.validateProfilesMatchFields(object, at: "spec", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         switch subresource {
         case "": PodUpdateValidation.check(new, old, &issues)
-        case "ephemeralcontainers": ephemeral(new, old, &issues)
+        case "ephemeralcontainers": validateEphemeralContainersUpdate(new, old, &issues)
         case "resize": ResizeValidation.check(new, old, &issues)
         case "status": PodStatusValidation.check(new, old, &issues)
         default: break
         }
     }
 
-    private func ephemeral(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+    private func validateEphemeralContainersUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         if old.annotations[ComponentPod.mirror] != nil {
             return issues.forbidden(.root, "static pods do not support ephemeral containers")
         }
-        PodUpdateValidation.whole(new, old, &issues)
-        PodUpdateValidation.annotations(new, old, &issues)
-        let wanted = new["spec", "ephemeralContainers"]?.elements ?? []
+        PodUpdateValidation.validateUpdatedPod(new, old, &issues)
+        PodUpdateValidation.validateAnnotationsUpdate(new, old, &issues)
+        let newContainers = new["spec", "ephemeralContainers"]?.elements ?? []
         for container in old["spec", "ephemeralContainers"]?.elements ?? [] {
             let name = Go.quote(container["name"]?.string ?? "")
-            guard let same = wanted.first(where: { $0["name"] == container["name"] }) else {
+            guard let newContainer = newContainers.first(where: { $0["name"] == container["name"] }) else {
                 issues.forbidden(
                     "spec.ephemeralContainers", "existing ephemeral containers \(name) may not be removed\n")
                 continue
             }
-            if same != container {
+            if newContainer != container {
                 issues.forbidden(
                     "spec.ephemeralContainers", "existing ephemeral containers \(name) may not be changed\n")
             }
@@ -127,11 +127,12 @@ struct PodKind: StoredKind {
         let phase = object["status", "phase"]?.string ?? ""
         if (spec["nodeName"]?.string ?? "").isEmpty || phase == "Succeeded" || phase == "Failed" { return 0 }
         let period = requested ?? Int(clamping: spec["terminationGracePeriodSeconds"]?.int ?? 30)
+        // As in Kubernetes, a negative period counts as one second.
         return period < 0 ? 1 : period
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
         if write.old != nil { return [] }
-        return PodWarnings.ofName(write, use: "the Pod's hostname") + PodWarnings.of(write.object, at: .root)
+        return PodWarnings.forName(write, use: "the Pod's hostname") + PodWarnings.forPod(write.object, at: .root)
     }
 }

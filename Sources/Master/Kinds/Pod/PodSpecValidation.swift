@@ -13,28 +13,28 @@ struct PodSpecValidation {
     func check(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         if !spec.has("terminationGracePeriodSeconds") { issues.required(path["terminationGracePeriodSeconds"]) }
         let volumes = VolumeValidation(pod: pod).check(spec["volumes"], at: path["volumes"], &issues)
-        let claims = claims(spec, at: path["resourceClaims"], &issues)
+        let claims = validateResourceClaims(spec, at: path["resourceClaims"], &issues)
         ContainerValidation(volumes: volumes, claims: claims, spec: spec).checkAll(at: path, &issues)
-        ResourceValidation(claims: claims).pod(spec, at: path, &issues)
-        hostPorts(spec, at: path["containers"], &issues)
+        ResourceValidation(claims: claims).validatePodResources(spec, at: path, &issues)
+        validateHostPorts(spec, at: path["containers"], &issues)
         issues.needOneOf(spec, "restartPolicy", ["Always", "OnFailure", "Never"], at: path)
         issues.needOneOf(spec, "dnsPolicy", ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"], at: path)
         Metadata.labels(spec["nodeSelector"], at: path["nodeSelector"], &issues)
-        SecurityValidation.pod(spec, at: path["securityContext"], &issues)
+        SecurityValidation.validatePodContext(spec, at: path["securityContext"], &issues)
         AffinityValidation.check(spec["affinity"], at: path["affinity"], &issues)
-        dns(spec, at: path["dnsConfig"], &issues)
-        gates(spec, at: path, &issues)
-        SpreadValidation.check(spec["topologySpreadConstraints"], at: path["topologySpreadConstraints"], &issues)
-        WindowsValidation.hostProcess(spec, at: path, &issues)
-        userNamespace(spec, at: path, &issues)
-        hostname(spec, at: path, &issues)
-        names(spec, at: path, &issues)
-        WindowsValidation.system(spec, at: path, &issues)
-        EnvironmentValidation.files(spec, at: path, &issues)
+        validateDNSConfig(spec, at: path["dnsConfig"], &issues)
+        validateGates(spec, at: path, &issues)
+        TopologySpreadValidation.check(spec["topologySpreadConstraints"], at: path["topologySpreadConstraints"], &issues)
+        WindowsValidation.validateHostProcess(spec, at: path, &issues)
+        validateUserNamespace(spec, at: path, &issues)
+        validateHostnameOverride(spec, at: path, &issues)
+        validateRemainingFields(spec, at: path, &issues)
+        WindowsValidation.validateOS(spec, at: path, &issues)
+        EnvironmentValidation.validateFileKeyRefVolumes(spec, at: path, &issues)
     }
 
     /// Returns the names of the pod's resource claims.
-    private func claims(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<String> {
+    private func validateResourceClaims(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<String> {
         var names = Set<String>()
         for (i, claim) in spec[list: "resourceClaims"].enumerated() {
             let name = claim[text: "name"]
@@ -43,18 +43,19 @@ struct PodSpecValidation {
             } else if !names.insert(name).inserted {
                 issues.duplicate(path[i]["name"], .string(name))
             } else {
+                // `invalid` adds one error per problem in the list, so none for a valid value.
                 issues.invalid(path[i]["name"], .string(name), Names.label(name))
             }
             let sources = ["resourceClaimName", "resourceClaimTemplateName"]
-            let given = sources.filter(claim.has)
-            if given.count != 1 {
+            let setSources = sources.filter(claim.has)
+            if setSources.count != 1 {
                 let text =
-                    given.isEmpty
+                    setSources.isEmpty
                     ? "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
                     : "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
                 issues.invalid(path[i], claim.printed(["name"] + sources, stringFields: ["name"]), text)
             }
-            for source in given {
+            for source in setSources {
                 issues.invalid(path[i][source], claim[source], Names.dnsSubdomain(claim[text: source]))
             }
         }
@@ -62,26 +63,27 @@ struct PodSpecValidation {
     }
 
     /// Checks that each `hostPort` equals its `containerPort` if the pod uses the host's network.
-    private func hostPorts(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateHostPorts(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostNetwork"] == true else { return }
         for (i, container) in spec[list: "containers"].enumerated() {
             for (j, port) in container[list: "ports"].enumerated() {
-                let host = port["hostPort"]?.int ?? 0
-                if (isPod || host != 0) && host != port["containerPort"]?.int ?? 0 {
-                    let text = "must match `containerPort` when `hostNetwork` is true"
-                    issues.invalid(path[i]["ports"][j]["hostPort"], .int(host), text)
+                let hostPort = port["hostPort"]?.int ?? 0
+                // A template may omit `hostPort`, because it is defaulted only in the pod.
+                if (isPod || hostPort != 0) && hostPort != (port["containerPort"]?.int ?? 0) {
+                    let detail = "must match `containerPort` when `hostNetwork` is true"
+                    issues.invalid(path[i]["ports"][j]["hostPort"], .int(hostPort), detail)
                 }
             }
         }
     }
 
-    private func dns(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateDNSConfig(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let config = spec["dnsConfig"]
         let servers = config?[list: "nameservers"] ?? []
         if spec[text: "dnsPolicy"] == "None" {
             if config == nil { return issues.required(path, "must provide `dnsConfig` when `dnsPolicy` is None") }
-            let text = "must provide at least one DNS nameserver when `dnsPolicy` is None"
-            if servers.isEmpty { return issues.required(path["nameservers"], text) }
+            let detail = "must provide at least one DNS nameserver when `dnsPolicy` is None"
+            if servers.isEmpty { return issues.required(path["nameservers"], detail) }
         }
         if servers.count > 3 {
             issues.invalid(path["nameservers"], config?["nameservers"], "must not have more than 3 nameservers")
@@ -89,18 +91,18 @@ struct PodSpecValidation {
         for (i, server) in servers.enumerated() {
             issues.invalid(path["nameservers"][i], server, Names.address(server.string ?? ""))
         }
-        searches(config?[list: "searches"].compactMap(\.string) ?? [], at: path["searches"], &issues)
+        validateDNSSearches(config?[list: "searches"].compactMap(\.string) ?? [], at: path["searches"], &issues)
         for (i, option) in (config?[list: "options"] ?? []).enumerated() where option[text: "name"].isEmpty {
             issues.required(path["options"][i], "must not be empty")
         }
     }
 
-    private func searches(_ searches: [String], at path: FieldPath, _ issues: inout Issues) {
-        let shown = JSON.array(searches.map { .string($0) })
-        if searches.count > 32 { issues.invalid(path, shown, "must not have more than 32 search paths") }
+    private func validateDNSSearches(_ searches: [String], at path: FieldPath, _ issues: inout Issues) {
+        let printedSearches = JSON.array(searches.map { .string($0) })
+        if searches.count > 32 { issues.invalid(path, printedSearches, "must not have more than 32 search paths") }
         if searches.joined(separator: " ").utf8.count > 2048 {
             issues.invalid(
-                path, shown, "must not have more than 2048 characters (including spaces) in the search list")
+                path, printedSearches, "must not have more than 2048 characters (including spaces) in the search list")
         }
         for (i, search) in searches.enumerated() where search != "." {
             let name = search.hasSuffix(".") ? String(search.dropLast()) : search
@@ -108,7 +110,7 @@ struct PodSpecValidation {
         }
     }
 
-    private func gates(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateGates(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (i, gate) in spec[list: "readinessGates"].enumerated() {
             let name = gate[text: "conditionType"]
             issues.invalid(path["readinessGates"][i]["conditionType"], .string(name), Names.qualifiedName(name))
@@ -122,11 +124,11 @@ struct PodSpecValidation {
     }
 
     /// A pod with its own user namespace may not share the host's namespaces.
-    private func userNamespace(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateUserNamespace(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostUsers"] == false else { return }
-        for (member, shown) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")]
-        where spec[member] == true {
-            issues.forbidden(path[shown], "when `hostUsers` is false")
+        for (field, printedName) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")]
+        where spec[field] == true {
+            issues.forbidden(path[printedName], "when `hostUsers` is false")
         }
         for container in ContainerValidation.all(of: spec, at: path)
         where !container.value[list: "volumeDevices"].isEmpty {
@@ -134,21 +136,20 @@ struct PodSpecValidation {
         }
     }
 
-    private func hostname(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateHostnameOverride(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let name = spec["hostnameOverride"]?.string else { return }
-        let here = path["hostnameOverride"]
-        for (member, shown) in [("setHostnameAsFQDN", "setHostnameAsFQDN"), ("hostNetwork", "hostNetwork")]
-        where spec[member] == true {
-            issues.forbidden(here, "may not be specified when \(shown) is true")
+        let hostnamePath = path["hostnameOverride"]
+        for field in ["setHostnameAsFQDN", "hostNetwork"] where spec[field] == true {
+            issues.forbidden(hostnamePath, "may not be specified when \(field) is true")
         }
-        if name.utf8.count > 64 { issues.tooLong(here, bytesMax: 64) }
-        issues.invalid(here, .string(name), Names.dnsSubdomain(name))
+        if name.utf8.count > 64 { issues.tooLong(hostnamePath, bytesMax: 64) }
+        issues.invalid(hostnamePath, .string(name), Names.dnsSubdomain(name))
     }
 
-    private func names(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        func check(_ member: String, _ rule: NameRule) {
-            let name = spec[text: member]
-            if !name.isEmpty { issues.invalid(path[member], .string(name), rule.problems(name)) }
+    private func validateRemainingFields(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        func check(_ field: String, _ rule: NameRule) {
+            let name = spec[text: field]
+            if !name.isEmpty { issues.invalid(path[field], .string(name), rule.problems(name)) }
         }
         check("serviceAccountName", .subdomain)
         check("nodeName", .subdomain)
@@ -158,7 +159,7 @@ struct PodSpecValidation {
         check("hostname", .label)
         check("subdomain", .label)
         TolerationValidation.check(spec["tolerations"], at: path["tolerations"], &issues)
-        hostAliases(spec, at: path["hostAliases"], &issues)
+        validateHostAliases(spec, at: path["hostAliases"], &issues)
         check("priorityClassName", .subdomain)
         if let name = spec["runtimeClassName"]?.string {
             issues.invalid(path["runtimeClassName"], .string(name), Names.dnsSubdomain(name))
@@ -167,11 +168,11 @@ struct PodSpecValidation {
             issues.needOneOf(spec, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: path)
         }
         if let overhead = spec["overhead"] {
-            ResourceValidation(claims: []).container(["limits": overhead], at: path["overhead"], &issues)
+            ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: path["overhead"], &issues)
         }
     }
 
-    private func hostAliases(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateHostAliases(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (i, alias) in spec[list: "hostAliases"].enumerated() {
             issues.invalid(path[i]["ip"], .string(alias[text: "ip"]), Names.address(alias[text: "ip"]))
             for (j, name) in alias[list: "hostnames"].enumerated() {
@@ -184,20 +185,20 @@ struct PodSpecValidation {
 // Pods and templates as a whole.
 extension PodSpecValidation {
     /// Checks the annotations and the spec of a new or updated pod.
-    static func pod(_ pod: JSON, _ issues: inout Issues) {
+    static func validatePod(_ pod: JSON, _ issues: inout Issues) {
         let spec = pod["spec"] ?? [:]
         let path: FieldPath = "spec"
         PodAnnotationValidation.check(pod, at: "metadata.annotations", &issues)
         PodSpecValidation(pod: pod["metadata"] ?? [:]).check(spec, at: path, &issues)
-        if spec[text: "serviceAccountName"].isEmpty { tokens(spec, at: path["volumes"], &issues) }
+        if spec[text: "serviceAccountName"].isEmpty { validateNoTokenProjections(spec, at: path["volumes"], &issues) }
         for list in ["containers", "initContainers"] {
             for (i, container) in spec[list: list].enumerated() {
-                ContainerValidation.padding(container, at: path[list][i], &issues)
+                ContainerValidation.validateImageHasNoPadding(container, at: path[list][i], &issues)
             }
         }
     }
 
-    private static func tokens(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateNoTokenProjections(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (i, volume) in spec[list: "volumes"].enumerated() {
             for (j, source) in (volume["projected"]?[list: "sources"] ?? []).enumerated()
             where source.has("serviceAccountToken") {
@@ -209,37 +210,37 @@ extension PodSpecValidation {
     }
 
     /// Checks the pod template of a workload: its labels, annotations and spec.
-    static func template(_ template: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateTemplate(_ template: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let template = template ?? [:]
         let spec = template["spec"] ?? [:]
         Metadata.labels(template["metadata", "labels"], at: path["labels"], &issues)
         Metadata.annotations(template["metadata", "annotations"], at: path["annotations"], &issues)
         PodAnnotationValidation.check(template, at: path["annotations"], &issues)
         PodSpecValidation().check(spec, at: path["spec"], &issues)
-        PodAnnotationValidation.profiles(template, at: path["spec"], &issues)
+        PodAnnotationValidation.validateProfilesMatchFields(template, at: path["spec"], &issues)
         if !spec[list: "ephemeralContainers"].isEmpty {
             issues.forbidden(path["spec"]["ephemeralContainers"], "ephemeral containers not allowed in pod template")
         }
     }
 
     /// Checks an updated template. Errors that the old template already had are not reported.
-    static func template(_ template: JSON?, replacing old: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateTemplate(_ template: JSON?, replacing old: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let old, template == old { return }
-        var found = Issues()
-        self.template(template, at: path, &found)
-        if found.isEmpty { return }
-        var before = Issues()
-        if old != nil { self.template(old, at: path, &before) }
-        issues.add(found.except(before).list)
+        var newIssues = Issues()
+        validateTemplate(template, at: path, &newIssues)
+        if newIssues.isEmpty { return }
+        var oldIssues = Issues()
+        if old != nil { validateTemplate(old, at: path, &oldIssues) }
+        issues.add(newIssues.except(oldIssues).list)
     }
 }
 
 enum TolerationValidation {
     static func check(_ tolerations: JSON?, at path: FieldPath, _ issues: inout Issues) {
-        for (i, toleration) in (tolerations?.elements ?? []).enumerated() { one(toleration, at: path[i], &issues) }
+        for (i, toleration) in (tolerations?.elements ?? []).enumerated() { validateToleration(toleration, at: path[i], &issues) }
     }
 
-    private static func one(_ toleration: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateToleration(_ toleration: JSON, at path: FieldPath, _ issues: inout Issues) {
         let key = toleration[text: "key"]
         let value = toleration[text: "value"]
         let operation = toleration[text: "operator"]

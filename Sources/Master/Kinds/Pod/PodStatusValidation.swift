@@ -5,37 +5,38 @@ import Objects
 
 enum PodStatusValidation {
     static func check(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        PodUpdateValidation.annotations(new, old, &issues)
+        PodUpdateValidation.validateAnnotationsUpdate(new, old, &issues)
         let path: FieldPath = "status"
         let status = new["status"] ?? [:]
-        conditions(status[list: "conditions"], at: path["conditions"], &issues)
-        nomination(status, old, at: path["nominatedNodeName"], &issues)
+        validateConditions(status[list: "conditions"], at: path["conditions"], &issues)
+        validateNominatedNodeName(status, old, at: path["nominatedNodeName"], &issues)
         issues.nonNegativeGeneration(path["observedGeneration"], status["observedGeneration"])
         issues.immutable(path["qosClass"], status["qosClass"], old["status", "qosClass"])
         for (list, containers) in [
             ("containerStatuses", "containers"), ("initContainerStatuses", "initContainers"),
             ("ephemeralContainerStatuses", "")
         ] {
-            transitions(status, old, list, containers, at: path[list], &issues)
+            validateStateTransitions(status, old, list, containers, at: path[list], &issues)
         }
-        addresses(status[list: "podIPs"], old["status", "podIPs"], at: path["podIPs"], &issues)
+        validateAddresses(status[list: "podIPs"], old["status", "podIPs"], at: path["podIPs"], &issues)
         let hosts = status[list: "hostIPs"]
         if let first = hosts.first, first["ip"] != status["hostIP"] {
             issues.invalid(path["hostIPs"][0]["ip"], first["ip"], "must be equal to `hostIP`")
         }
-        addresses(hosts, old["status", "hostIPs"], at: path["hostIPs"], &issues)
+        validateAddresses(hosts, old["status", "hostIPs"], at: path["hostIPs"], &issues)
     }
 
-    private static func conditions(_ list: [JSON], at path: FieldPath, _ issues: inout Issues) {
+    private static func validateConditions(_ list: [JSON], at path: FieldPath, _ issues: inout Issues) {
         for (i, condition) in list.enumerated() {
             issues.nonNegativeGeneration(path[i]["observedGeneration"], condition["observedGeneration"])
             let type = condition[text: "type"]
             if ["PodScheduled", "Ready", "Initialized"].contains(type) { continue }
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path[i]["Type"], .string(type), Names.qualifiedName(type))
         }
     }
 
-    private static func nomination(_ status: JSON, _ old: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateNominatedNodeName(_ status: JSON, _ old: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = status[text: "nominatedNodeName"]
         if name.isEmpty || status["nominatedNodeName"] == old["status", "nominatedNodeName"] { return }
         issues.invalid(path, .string(name), Names.dnsSubdomain(name))
@@ -44,30 +45,32 @@ enum PodStatusValidation {
         }
     }
 
-    private static func transitions(
-        _ status: JSON, _ old: JSON, _ list: String, _ containers: String, at path: FieldPath, _ issues: inout Issues
+    /// Rejects a terminated container that becomes waiting or running again, unless it may be restarted.
+    /// `containersField` is "" for ephemeral containers.
+    private static func validateStateTransitions(
+        _ status: JSON, _ old: JSON, _ statusesField: String, _ containersField: String, at path: FieldPath, _ issues: inout Issues
     ) {
         let spec = old["spec"] ?? [:]
-        let now = status[list: list]
-        for (i, before) in (old["status"]?[list: list] ?? []).enumerated() {
-            guard let ended = before["state", "terminated"], !ended.isNull,
-                let next = now.first(where: { $0["name"] == before["name"] }),
-                next["state", "terminated"].map(\.isNull) ?? true
+        let newStatuses = status[list: statusesField]
+        for (i, oldStatus) in (old["status"]?[list: statusesField] ?? []).enumerated() {
+            guard let terminated = oldStatus["state", "terminated"], !terminated.isNull,
+                let newStatus = newStatuses.first(where: { $0["name"] == oldStatus["name"] }),
+                newStatus["state", "terminated"].map(\.isNull) ?? true
             else { continue }
-            let container = spec[list: containers].first { $0["name"] == before["name"] }
-            if !RestartRules.allow(container, in: spec, exitCode: ended["exitCode"]?.int ?? 0) {
+            let container = spec[list: containersField].first { $0["name"] == oldStatus["name"] }
+            if !RestartRules.allowsRestart(container, in: spec, exitCode: terminated["exitCode"]?.int ?? 0) {
                 issues.forbidden(path[i]["state"], "may not be transitioned to non-terminated state")
             }
         }
     }
 
-    private static func addresses(_ list: [JSON], _ old: JSON?, at path: FieldPath, _ issues: inout Issues) {
-        let known = Set((old?.elements ?? []).map { $0[text: "ip"] })
-        let texts = list.map { $0[text: "ip"] }
-        for (i, text) in texts.enumerated() where !known.contains(text) {
-            issues.invalid(path[i], .string(text), Names.address(text))
+    private static func validateAddresses(_ list: [JSON], _ old: JSON?, at path: FieldPath, _ issues: inout Issues) {
+        let oldAddresses = Set((old?.elements ?? []).map { $0[text: "ip"] })
+        let ips = list.map { $0[text: "ip"] }
+        for (i, ip) in ips.enumerated() where !oldAddresses.contains(ip) {
+            issues.invalid(path[i], .string(ip), Names.address(ip))
         }
-        let families = texts.compactMap { IPAddress($0)?.isV4 }
+        let families = ips.compactMap { IPAddress($0)?.isV4 }
         if families.count > 1 && (families.count > 2 || Set(families).count < 2) {
             issues.invalid(
                 path, .array(list.map { $0.printed(["IP"], stringFields: ["IP"]) }),
@@ -78,15 +81,16 @@ enum PodStatusValidation {
 
 /// Decides whether a terminated container may be restarted, by its own restart rules or the pod's `restartPolicy`.
 enum RestartRules {
-    static func allow(_ container: JSON?, in spec: JSON, exitCode: Int64) -> Bool {
-        let everyone = ContainerValidation.all(of: spec, at: .root).map(\.value)
-        let restartsAll = everyone.contains { container in
+    static func allowsRestart(_ container: JSON?, in spec: JSON, exitCode: Int64) -> Bool {
+        let allContainers = ContainerValidation.all(of: spec, at: .root).map(\.value)
+        let restartsAll = allContainers.contains { container in
             container[list: "restartPolicyRules"].contains { $0["action"] == "RestartAllContainers" }
         }
         if restartsAll { return true }
         guard let container else { return false }
         for rule in container[list: "restartPolicyRules"] {
             let isListed = (rule["exitCodes"]?[list: "values"] ?? []).contains(.int(exitCode))
+            // The rule matches if the code is listed with `In`, or not listed with `NotIn`.
             if isListed == (rule["exitCodes", "operator"] == "In") { return true }
         }
         switch container["restartPolicy"]?.string ?? spec[text: "restartPolicy"] {

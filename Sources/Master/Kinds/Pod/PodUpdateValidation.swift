@@ -4,56 +4,57 @@ import API
 import Objects
 
 enum PodUpdateValidation {
-    private static let text =
+    private static let forbiddenChangeDetail =
         "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,"
         + "`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),"
         + "`spec.terminationGracePeriodSeconds` "
         + "(allow it to be set to 1 if it was previously negative)"
 
     static func check(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        annotations(new, old, &issues)
+        validateAnnotationsUpdate(new, old, &issues)
         let spec = new["spec"] ?? [:]
-        let before = old["spec"] ?? [:]
-        if spec == before { return }
-        whole(new, old, &issues)
-        for member in ["containers", "initContainers"] {
-            let path = FieldPath("spec")[member]
-            if spec[list: member].count != before[list: member].count {
+        let oldSpec = old["spec"] ?? [:]
+        if spec == oldSpec { return }
+        validateUpdatedPod(new, old, &issues)
+        for field in ["containers", "initContainers"] {
+            let path = FieldPath("spec")[field]
+            if spec[list: field].count != oldSpec[list: field].count {
                 return issues.forbidden(path, "pod updates may not add or remove containers")
             }
-            for (i, container) in spec[list: member].enumerated() {
+            for (i, container) in spec[list: field].enumerated() {
                 issues.needText(container, "image", at: path[i])
-                ContainerValidation.padding(container, at: path[i], &issues)
+                ContainerValidation.validateImageHasNoPadding(container, at: path[i], &issues)
             }
         }
-        guard deadline(spec["activeDeadlineSeconds"]?.int, before["activeDeadlineSeconds"]?.int, &issues) else {
+        guard validateDeadlineUpdate(spec["activeDeadlineSeconds"]?.int, oldSpec["activeDeadlineSeconds"]?.int, &issues) else {
             return
         }
-        tolerations(spec["tolerations"], before["tolerations"], &issues)
-        gates(spec[list: "schedulingGates"], before[list: "schedulingGates"], &issues)
-        let isGated = !before[list: "schedulingGates"].isEmpty
-        if isGated { nodes(spec, before, &issues) }
-        if masked(spec, from: before, isGated: isGated) != before { issues.forbidden("spec", text + "\n") }
+        validateTolerationsUpdate(spec["tolerations"], oldSpec["tolerations"], &issues)
+        validateSchedulingGatesUpdate(spec[list: "schedulingGates"], oldSpec[list: "schedulingGates"], &issues)
+        let isGated = !oldSpec[list: "schedulingGates"].isEmpty
+        if isGated { validateNodeSelectionUpdate(spec, oldSpec, &issues) }
+        // With the permitted changes undone, any remaining difference is forbidden.
+        if revertingMutableFields(spec, from: oldSpec, isGated: isGated) != oldSpec { issues.forbidden("spec", forbiddenChangeDetail + "\n") }
     }
 
     /// Checks the new pod as a whole, and ignores faults that the old one had too.
-    static func whole(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        var found = Issues()
-        PodSpecValidation.pod(new, &found)
-        if found.isEmpty { return }
-        var before = Issues()
-        PodSpecValidation.pod(old, &before)
-        issues.add(found.except(before).list)
+    static func validateUpdatedPod(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        var newIssues = Issues()
+        PodSpecValidation.validatePod(new, &newIssues)
+        if newIssues.isEmpty { return }
+        var oldIssues = Issues()
+        PodSpecValidation.validatePod(old, &oldIssues)
+        issues.add(newIssues.except(oldIssues).list)
     }
 
     /// Rejects changes of the annotations that the kubelet and the server interpret.
-    static func annotations(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        let (now, before) = (new.annotations, old.annotations)
-        if now == before { return }
+    static func validateAnnotationsUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        let (newAnnotations, oldAnnotations) = (new.annotations, old.annotations)
+        if newAnnotations == oldAnnotations { return }
         let mirror = ComponentPod.mirror
-        for key in Set(now.keys).union(before.keys).sorted() where now[key] != before[key] {
+        for key in Set(newAnnotations.keys).union(oldAnnotations.keys).sorted() where newAnnotations[key] != oldAnnotations[key] {
             let path = FieldPath("metadata.annotations").key(key)
-            let verb = before[key] == nil ? "add" : "remove or update"
+            let verb = oldAnnotations[key] == nil ? "add" : "remove or update"
             if key.hasPrefix(AppArmorAnnotation.prefix) {
                 issues.forbidden(path, "may not \(verb) AppArmor annotations")
             }
@@ -62,7 +63,8 @@ enum PodUpdateValidation {
         PodAnnotationValidation.check(new, at: "metadata.annotations", &issues)
     }
 
-    private static func deadline(_ new: Int64?, _ old: Int64?, _ issues: inout Issues) -> Bool {
+    /// `activeDeadlineSeconds` may be set or lowered. Returns false if validation of the update should stop.
+    private static func validateDeadlineUpdate(_ new: Int64?, _ old: Int64?, _ issues: inout Issues) -> Bool {
         let path: FieldPath = "spec.activeDeadlineSeconds"
         guard let new else {
             if old != nil { issues.invalid(path, .null, "must not update from a positive integer to nil value") }
@@ -77,23 +79,23 @@ enum PodUpdateValidation {
         return false
     }
 
-    private static func tolerations(_ new: JSON?, _ old: JSON?, _ issues: inout Issues) {
-        func bare(_ toleration: JSON) -> JSON {
+    private static func validateTolerationsUpdate(_ new: JSON?, _ old: JSON?, _ issues: inout Issues) {
+        func withoutSeconds(_ toleration: JSON) -> JSON {
             var copy = toleration
             copy["tolerationSeconds"] = nil
             return copy
         }
-        let wanted = Set((new?.elements ?? []).map(bare))
-        if !(old?.elements ?? []).allSatisfy({ wanted.contains(bare($0)) }) {
-            let text = "existing toleration can not be modified except its tolerationSeconds"
-            return issues.forbidden("spec.tolerations", text)
+        let newTolerations = Set((new?.elements ?? []).map(withoutSeconds))
+        if !(old?.elements ?? []).allSatisfy({ newTolerations.contains(withoutSeconds($0)) }) {
+            let detail = "existing toleration can not be modified except its tolerationSeconds"
+            return issues.forbidden("spec.tolerations", detail)
         }
         TolerationValidation.check(new, at: "spec.tolerations", &issues)
     }
 
-    private static func gates(_ new: [JSON], _ old: [JSON], _ issues: inout Issues) {
-        let had = Set(old.map { $0[text: "name"] })
-        for (i, gate) in new.enumerated() where !had.contains(gate[text: "name"]) {
+    private static func validateSchedulingGatesUpdate(_ new: [JSON], _ old: [JSON], _ issues: inout Issues) {
+        let oldNames = Set(old.map { $0[text: "name"] })
+        for (i, gate) in new.enumerated() where !oldNames.contains(gate[text: "name"]) {
             issues.forbidden(
                 FieldPath("spec.schedulingGates")[i]["name"],
                 "only deletion is allowed, but found new scheduling gate '\(gate[text: "name"])'")
@@ -101,15 +103,15 @@ enum PodUpdateValidation {
     }
 
     /// The new spec with the old values of all fields that may change.
-    private static func masked(_ new: JSON, from old: JSON, isGated: Bool) -> JSON {
+    private static func revertingMutableFields(_ new: JSON, from old: JSON, isGated: Bool) -> JSON {
         var spec = new
-        for member in ["containers", "initContainers"] {
-            guard var containers = spec[member]?.array, let had = old[member]?.array, containers.count == had.count
+        for field in ["containers", "initContainers"] {
+            guard var containers = spec[field]?.array, let oldContainers = old[field]?.array, containers.count == oldContainers.count
             else { continue }
-            for i in containers.indices { containers[i]["image"] = had[i]["image"] }
-            spec[member] = .array(containers)
+            for i in containers.indices { containers[i]["image"] = oldContainers[i]["image"] }
+            spec[field] = .array(containers)
         }
-        for member in ["activeDeadlineSeconds", "tolerations", "schedulingGates"] { spec[member] = old[member] }
+        for field in ["activeDeadlineSeconds", "tolerations", "schedulingGates"] { spec[field] = old[field] }
         if let period = old["terminationGracePeriodSeconds"]?.int, period < 0,
             spec["terminationGracePeriodSeconds"]?.int == 1
         {
@@ -127,21 +129,21 @@ enum PodUpdateValidation {
 extension PodUpdateValidation {
     private static let required = "requiredDuringSchedulingIgnoredDuringExecution"
 
-    private static func nodes(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+    private static func validateNodeSelectionUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         let selector = new["nodeSelector"]
         if !(old["nodeSelector"]?.object ?? [:]).allSatisfy({ selector?[$0.key] == $0.value }) {
-            let text = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
-            issues.invalid("spec.nodeSelector", selector, text)
+            let detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
+            issues.invalid("spec.nodeSelector", selector, detail)
         }
         let path = FieldPath("spec.affinity.nodeAffinity")[required]["nodeSelectorTerms"]
-        let before = old["affinity", "nodeAffinity", required]?[list: "nodeSelectorTerms"] ?? []
+        let oldTerms = old["affinity", "nodeAffinity", required]?[list: "nodeSelectorTerms"] ?? []
         let terms = new["affinity", "nodeAffinity", required]?[list: "nodeSelectorTerms"] ?? []
-        if before.isEmpty { return }
-        if before.count != terms.count {
-            let text = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
-            return issues.invalid(path, .array(terms.map(printed)), text)
+        if oldTerms.isEmpty { return }
+        if oldTerms.count != terms.count {
+            let detail = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
+            return issues.invalid(path, .array(terms.map(printed)), detail)
         }
-        for (i, term) in terms.enumerated() where !adds(term, to: before[i]) {
+        for (i, term) in terms.enumerated() where !onlyAddsRequirements(term, to: oldTerms[i]) {
             issues.invalid(path[i], printed(term), "only additions are allowed (no mutations or deletions)")
         }
     }
@@ -150,7 +152,7 @@ extension PodUpdateValidation {
 
     /// Whether the new term only appends requirements to the old one. An empty term matches no node and must stay
     /// empty.
-    private static func adds(_ new: JSON, to old: JSON) -> Bool {
+    private static func onlyAddsRequirements(_ new: JSON, to old: JSON) -> Bool {
         let lists = ["matchExpressions", "matchFields"]
         if lists.allSatisfy({ old[list: $0].isEmpty }) { return lists.allSatisfy { new[list: $0].isEmpty } }
         return lists.allSatisfy { new[list: $0].starts(with: old[list: $0]) }

@@ -5,118 +5,118 @@ import Objects
 struct ProjectedValidation {
     private static let keyTypes = ["RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"]
     private let path: FieldPath
-    private var places = Set<String>()
+    private var filePaths = Set<String>()
 
     static func check(_ volume: JSON, at path: FieldPath, _ issues: inout Issues) {
-        VolumeValidation.mode(volume["defaultMode"], at: path["defaultMode"], &issues)
+        VolumeValidation.validateFileMode(volume["defaultMode"], at: path["defaultMode"], &issues)
         var check = ProjectedValidation(path: path)
         for (i, source) in volume[list: "sources"].enumerated() {
-            check.source(source, at: path["sources"][i], &issues)
+            check.validateSource(source, at: path["sources"][i], &issues)
         }
     }
 
     private init(path: FieldPath) { self.path = path }
 
-    private mutating func source(_ source: JSON, at here: FieldPath, _ issues: inout Issues) {
+    private mutating func validateSource(_ source: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
         let kinds = [
             "secret", "configMap", "downwardAPI", "serviceAccountToken", "clusterTrustBundle", "podCertificate"
         ]
-        let given = kinds.filter(source.has)
-        for kind in given {
+        let setKinds = kinds.filter(source.has)
+        for kind in setKinds {
             let value = source[kind] ?? [:]
             switch kind {
-            case "secret", "configMap": keys(value, at: here[kind], &issues)
+            case "secret", "configMap": validateKeyItems(value, at: sourcePath[kind], &issues)
             case "downwardAPI":
                 for item in value[list: "items"] {
-                    VolumeValidation.downward(item, at: here[kind], &issues)
-                    take(item[text: "path"], of: item[text: "path"], &issues)
+                    VolumeValidation.validateDownwardAPIItem(item, at: sourcePath[kind], &issues)
+                    registerFilePath(item[text: "path"], of: item[text: "path"], &issues)
                 }
-            case "serviceAccountToken": token(value, at: here[kind], &issues)
-            case "clusterTrustBundle": bundle(value, at: here[kind], &issues)
-            default: certificate(value, at: here[kind], &issues)
+            case "serviceAccountToken": validateTokenSource(value, at: sourcePath[kind], &issues)
+            case "clusterTrustBundle": validateTrustBundleSource(value, at: sourcePath[kind], &issues)
+            default: validatePodCertificateSource(value, at: sourcePath[kind], &issues)
             }
         }
-        if given.count > 1 { issues.forbidden(here, "may not specify more than 1 volume type per source") }
+        if setKinds.count > 1 { issues.forbidden(sourcePath, "may not specify more than 1 volume type per source") }
     }
 
-    /// Refuses a second file at the same path.
-    private mutating func take(_ place: String, of source: String, _ issues: inout Issues) {
-        if place.isEmpty || places.insert(place).inserted { return }
+    /// Records the path of a file and rejects a duplicate. `source` is the value that the error shows.
+    private mutating func registerFilePath(_ filePath: String, of source: String, _ issues: inout Issues) {
+        if filePath.isEmpty || filePaths.insert(filePath).inserted { return }
         issues.invalid(path, .string(source), "conflicting duplicate paths")
     }
 
-    private mutating func keys(_ value: JSON, at here: FieldPath, _ issues: inout Issues) {
-        issues.needText(value, "name", at: here)
+    private mutating func validateKeyItems(_ value: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
+        issues.needText(value, "name", at: sourcePath)
         for (i, item) in value[list: "items"].enumerated() {
-            VolumeValidation.file(item, at: here["items"][i], &issues)
-            take(item[text: "path"], of: value[text: "name"], &issues)
+            VolumeValidation.validateKeyItem(item, at: sourcePath["items"][i], &issues)
+            registerFilePath(item[text: "path"], of: value[text: "name"], &issues)
         }
     }
 
     /// Checks a token source. As in upstream, the error for its file omits the source from the field path.
-    private func token(_ token: JSON, at here: FieldPath, _ issues: inout Issues) {
+    private func validateTokenSource(_ token: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
         let seconds = token["expirationSeconds"]?.int ?? 0
-        let place = here["expirationSeconds"]
-        if seconds < 600 { issues.invalid(place, .int(seconds), "may not specify a duration less than 10 minutes") }
-        if seconds > 1 << 32 {
-            issues.invalid(place, .int(seconds), "may not specify a duration larger than 2^32 seconds")
+        let secondsPath = sourcePath["expirationSeconds"]
+        if seconds < 600 { issues.invalid(secondsPath, .int(seconds), "may not specify a duration less than 10 minutes") }
+        if seconds > (1 << 32) {
+            issues.invalid(secondsPath, .int(seconds), "may not specify a duration larger than 2^32 seconds")
         }
-        VolumeValidation.relative(token, at: path, &issues)
+        VolumeValidation.validateFilePath(token, at: path, &issues)
     }
 
-    private mutating func bundle(_ bundle: JSON, at here: FieldPath, _ issues: inout Issues) {
+    private mutating func validateTrustBundleSource(_ bundle: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
         switch (bundle["name"]?.string, bundle["signerName"]?.string) {
         case (.some, .some):
             let fields = ["name", "signerName", "labelSelector", "optional", "path"]
-            issues.invalid(here, bundle.printed(fields), "only one of name and signerName may be used")
+            issues.invalid(sourcePath, bundle.printed(fields), "only one of name and signerName may be used")
         case (let name?, nil):
-            if name.isEmpty { issues.required(here["name"], "must be a valid object name") }
-            let plain = name.split(separator: ":", omittingEmptySubsequences: false).last.map(String.init) ?? ""
-            for problem in Names.dnsSubdomain(plain) {
-                issues.invalid(here["name"], .string(name), "not a valid clustertrustbundlename: \(problem)")
+            if name.isEmpty { issues.required(sourcePath["name"], "must be a valid object name") }
+            let unprefixedName = name.split(separator: ":", omittingEmptySubsequences: false).last.map(String.init) ?? ""
+            for problem in Names.dnsSubdomain(unprefixedName) {
+                issues.invalid(sourcePath["name"], .string(name), "not a valid clustertrustbundlename: \(problem)")
             }
             if bundle.has("labelSelector") {
                 issues.invalid(
-                    here["labelSelector"], bundle["labelSelector"], "labelSelector must be unset if name is specified")
+                    sourcePath["labelSelector"], bundle["labelSelector"], "labelSelector must be unset if name is specified")
             }
         case (nil, let signer?):
-            if signer.isEmpty { issues.required(here["signerName"], "must be a valid signer name") }
-            SignerName.check(signer, at: here["signerName"], &issues)
-            Selectors.check(bundle["labelSelector"], at: here["labelSelector"], &issues)
-        case (nil, nil): issues.required(here, "either name or signerName must be specified")
+            if signer.isEmpty { issues.required(sourcePath["signerName"], "must be a valid signer name") }
+            SignerName.check(signer, at: sourcePath["signerName"], &issues)
+            Selectors.check(bundle["labelSelector"], at: sourcePath["labelSelector"], &issues)
+        case (nil, nil): issues.required(sourcePath, "either name or signerName must be specified")
         }
-        VolumeValidation.relative(bundle, at: here, &issues)
-        take(bundle[text: "path"], of: bundle[text: "path"], &issues)
+        VolumeValidation.validateFilePath(bundle, at: sourcePath, &issues)
+        registerFilePath(bundle[text: "path"], of: bundle[text: "path"], &issues)
     }
 
-    private mutating func certificate(_ value: JSON, at here: FieldPath, _ issues: inout Issues) {
+    private mutating func validatePodCertificateSource(_ value: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
         let signer = value[text: "signerName"]
-        SignerName.check(signer, at: here["signerName"], &issues)
+        SignerName.check(signer, at: sourcePath["signerName"], &issues)
         for key in value["userAnnotations"]?.object?.keys.sorted() ?? [] {
-            issues.invalid(here["userAnnotations"], .string(key), Self.prefixedKey(key.lowercased()))
+            issues.invalid(sourcePath["userAnnotations"], .string(key), Self.prefixedKeyProblems(key.lowercased()))
         }
-        issues.oneOf(here["keyType"], value["keyType"] ?? "", Self.keyTypes)
+        issues.oneOf(sourcePath["keyType"], value["keyType"] ?? "", Self.keyTypes)
         if let seconds = value["maxExpirationSeconds"]?.int {
-            let most: Int64 = SignerName.isOfKubernetes(signer) ? 86_400 : 91 * 86_400
-            let place = here["maxExpirationSeconds"]
+            let secondsMax: Int64 = SignerName.certificateSecondsMax(signer)
+            let secondsPath = sourcePath["maxExpirationSeconds"]
             if seconds < 3600 {
-                issues.invalid(place, .int(seconds), "if provided, maxExpirationSeconds must be >= 3600")
+                issues.invalid(secondsPath, .int(seconds), "if provided, maxExpirationSeconds must be >= 3600")
             }
-            if seconds > most {
-                issues.invalid(place, .int(seconds), "if provided, maxExpirationSeconds must be <= \(most)")
+            if seconds > secondsMax {
+                issues.invalid(secondsPath, .int(seconds), "if provided, maxExpirationSeconds must be <= \(secondsMax)")
             }
         }
         let files = ["credentialBundlePath", "keyPath", "certificateChainPath"].filter { !value[text: $0].isEmpty }
         for file in files {
-            issues.notReserved(here[file], value[text: file])
-            take(value[text: file], of: value[text: file], &issues)
+            issues.notReserved(sourcePath[file], value[text: file])
+            registerFilePath(value[text: file], of: value[text: file], &issues)
         }
         if files.isEmpty {
-            issues.required(here, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
+            issues.required(sourcePath, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
         }
     }
 
-    static func prefixedKey(_ key: String) -> [String] {
+    static func prefixedKeyProblems(_ key: String) -> [String] {
         let problems = Names.qualifiedName(key)
         let isPrefixed = key.contains("/")
         return problems.isEmpty && !isPrefixed ? [#"must be a domain-prefixed key (such as "acme.io/foo")"#] : problems
@@ -125,7 +125,13 @@ struct ProjectedValidation {
 
 /// Validation of signer names such as `example.com/signer`.
 enum SignerName {
-    static func isOfKubernetes(_ name: String) -> Bool {
+    /// The longest lifetime of a pod certificate: one day for Kubernetes' own signers, 91 days for others.
+    static func certificateSecondsMax(_ name: String) -> Int64 {
+        let secondsPerDay: Int64 = 86_400
+        return isKubernetesSigner(name) ? secondsPerDay : 91 * secondsPerDay
+    }
+
+    private static func isKubernetesSigner(_ name: String) -> Bool {
         let host = name.prefix { $0 != "/" }
         return host == "kubernetes.io" || host.hasSuffix(".kubernetes.io")
     }
@@ -134,27 +140,28 @@ enum SignerName {
         if name.isEmpty { return issues.required(path) }
         let parts = name.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2 else {
-            let text = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
-            return issues.invalid(path, .string(name), text)
+            let detail = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
+            return issues.invalid(path, .string(name), detail)
         }
         if parts[0].utf8.count > 253 { issues.tooLong(path, bytesMax: 253) }
-        labels(of: parts[0], Names.label, at: path, &issues)
+        validateLabels(of: parts[0], Names.label, at: path, &issues)
         if !parts[0].contains(".") {
-            let text = "should be a domain with at least two segments separated by dots"
-            issues.invalid(path, .string(parts[0]), text)
+            let detail = "should be a domain with at least two segments separated by dots"
+            issues.invalid(path, .string(parts[0]), detail)
         }
-        labels(of: parts[1], Names.dnsSubdomain, at: path, &issues)
+        validateLabels(of: parts[1], Names.dnsSubdomain, at: path, &issues)
+        // Kubernetes' limit leaves room for `<domain>/<namespace>.<name>`: 253 + 1 + 63 + 1 + 253 bytes.
         if name.utf8.count > 571 { issues.tooLong(path, bytesMax: 571) }
     }
 
     /// Reports only the first invalid label.
-    private static func labels(
+    private static func validateLabels(
         of part: String, _ rule: (String) -> [String], at path: FieldPath, _ issues: inout Issues
     ) {
         let labels = part.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
-        guard let bad = labels.first(where: { !rule($0).isEmpty }) else { return }
-        for problem in rule(bad) {
-            issues.invalid(path, .string(part), "validating label \(Go.quote(bad)): \(problem)")
+        guard let invalidLabel = labels.first(where: { !rule($0).isEmpty }) else { return }
+        for problem in rule(invalidLabel) {
+            issues.invalid(path, .string(part), "validating label \(Go.quote(invalidLabel)): \(problem)")
         }
     }
 }

@@ -17,12 +17,13 @@ enum RestartValidation {
             issues.required(path["restartPolicy"], "must specify restartPolicy when restart rules are used")
             if isInit { return }
         }
-        let here = path["restartPolicyRules"]
-        if rules.count > rulesMax { issues.tooMany(here, count: rules.count, max: rulesMax) }
-        for (i, rule) in rules.enumerated() { self.rule(rule, at: here[i], &issues) }
+        let rulesPath = path["restartPolicyRules"]
+        if rules.count > rulesMax { issues.tooMany(rulesPath, count: rules.count, max: rulesMax) }
+        for (i, rule) in rules.enumerated() { validateRule(rule, at: rulesPath[i], &issues) }
     }
 
-    private static func rule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
+    /// Checks an element of `restartPolicyRules`.
+    private static func validateRule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.oneOf(path["action"], rule["action"] ?? "", ["Restart", "RestartAllContainers"])
         guard let codes = rule["exitCodes"], !codes.isNull else {
             return issues.required(path["exitCodes"], "must be specified")
@@ -33,7 +34,7 @@ enum RestartValidation {
     }
 
     /// Checks the `resizePolicy` of a container; upstream leaves the index out of most paths.
-    static func resize(_ policies: JSON?, ofPod restartPolicy: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validateResizePolicy(_ policies: JSON?, ofPod restartPolicy: String, at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         for (i, policy) in (policies?.elements ?? []).enumerated() {
             let resource = policy[text: "resourceName"]

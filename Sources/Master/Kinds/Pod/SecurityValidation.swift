@@ -6,81 +6,82 @@ enum SecurityValidation {
     private static let idMax: Int64 = 2_147_483_647
 
     /// Checks the pod's security context, whose field path is `path`.
-    static func pod(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validatePodContext(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let context = spec["securityContext"] ?? [:]
-        for member in ["fsGroup", "runAsUser", "runAsGroup"] { id(context[member], at: path[member], &issues) }
+        for field in ["fsGroup", "runAsUser", "runAsGroup"] { validateUserOrGroupID(context[field], at: path[field], &issues) }
         for (i, group) in context[list: "supplementalGroups"].enumerated() {
-            id(group, at: path["supplementalGroups"][i], &issues)
+            validateUserOrGroupID(group, at: path["supplementalGroups"][i], &issues)
         }
         if spec["shareProcessNamespace"] == true && spec["hostPID"] == true {
             issues.invalid(
                 path["shareProcessNamespace"], true, "ShareProcessNamespace and HostPID cannot both be enabled")
         }
-        sysctls(context[list: "sysctls"], of: spec, at: path["sysctls"], &issues)
+        validateSysctls(context[list: "sysctls"], of: spec, at: path["sysctls"], &issues)
         issues.oneOf(path["fsGroupChangePolicy"], context["fsGroupChangePolicy"], ["Always", "OnRootMismatch"])
-        seccomp(context["seccompProfile"], at: path["seccompProfile"], &issues)
-        WindowsValidation.options(context["windowsOptions"], at: path["windowsOptions"], &issues)
-        appArmor(context["appArmorProfile"], at: path["appArmorProfile"], &issues)
+        validateSeccompProfile(context["seccompProfile"], at: path["seccompProfile"], &issues)
+        WindowsValidation.validateWindowsOptions(context["windowsOptions"], at: path["windowsOptions"], &issues)
+        validateAppArmorProfile(context["appArmorProfile"], at: path["appArmorProfile"], &issues)
         issues.oneOf(path["supplementalGroupsPolicy"], context["supplementalGroupsPolicy"], ["Merge", "Strict"])
         // Allow only `Recursive`. `MountOption` needs the feature gate SELinuxMount, which is off by default in
         // Kubernetes.
         issues.oneOf(path["seLinuxChangePolicy"], context["seLinuxChangePolicy"], ["Recursive"])
     }
 
-    private static func id(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateUserOrGroupID(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let number = value?.int, number < 0 || number > idMax else { return }
         issues.invalid(path, .int(number), "must be between 0 and \(idMax), inclusive")
     }
 
-    private static func sysctls(_ list: [JSON], of spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateSysctls(_ list: [JSON], of spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         var seen = Set<String>()
         let pattern = #"^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$"#
         for (i, sysctl) in list.enumerated() {
             let name = sysctl[text: "name"]
             if name.isEmpty {
                 issues.required(path[i]["name"])
-            } else if !isSysctl(name) {
+            } else if !isValidSysctlName(name) {
                 issues.invalid(
                     path[i]["name"], .string(name), "must have at most 253 characters and match regex \(pattern)")
             } else if seen.contains(name) {
                 issues.duplicate(path[i]["name"], .string(name))
             }
             seen.insert(name)
-            for (member, isOfHost) in [("hostNetwork", isOfNetwork), ("hostIPC", isOfIPC)]
-            where spec[member] == true && isOfHost(name) {
-                issues.invalid(path[i]["name"], .string(name), "may not be specified when '\(member)' is true")
+            for (field, isInNamespace) in [("hostNetwork", isNetworkSysctl), ("hostIPC", isIPCSysctl)]
+            where spec[field] == true && isInNamespace(name) {
+                issues.invalid(path[i]["name"], .string(name), "may not be specified when '\(field)' is true")
             }
         }
     }
 
-    private static func isOfNetwork(_ name: String) -> Bool { dotted(name).hasPrefix("net.") }
+    private static func isNetworkSysctl(_ name: String) -> Bool { withDotSeparators(name).hasPrefix("net.") }
 
-    private static let ofIPC: Set<String> = [
+    private static let ipcSysctls: Set<String> = [
         "kernel.sem", "kernel.shmall", "kernel.shmmax", "kernel.shmmni", "kernel.shm_rmid_forced", "kernel.msgmax",
         "kernel.msgmnb", "kernel.msgmni"
     ]
 
-    private static func isOfIPC(_ name: String) -> Bool {
-        let name = dotted(name)
-        return ofIPC.contains(name) || name.hasPrefix("fs.mqueue.")
+    private static func isIPCSysctl(_ name: String) -> Bool {
+        let name = withDotSeparators(name)
+        return ipcSysctls.contains(name) || name.hasPrefix("fs.mqueue.")
     }
 
     /// Converts a sysctl name that is written with slashes to the equivalent form with dots.
-    private static func dotted(_ name: String) -> String {
+    private static func withDotSeparators(_ name: String) -> String {
         guard let first = name.first(where: { $0 == "." || $0 == "/" }), first == "/" else { return name }
-        return String(name.map { $0 == "/" ? "." : $0 == "." ? "/" : $0 })
+        // Swap the two separators.
+        return String(name.map { $0 == "/" ? "." : ($0 == "." ? "/" : $0) })
     }
 
-    private static func isSysctl(_ name: String) -> Bool {
+    private static func isValidSysctlName(_ name: String) -> Bool {
         guard name.utf8.count <= 253 else { return false }
         return name.split(omittingEmptySubsequences: false) { $0 == "." || $0 == "/" }.allSatisfy { part in
             guard let first = part.utf8.first, let last = part.utf8.last else { return false }
-            let isLetter: (UInt8) -> Bool = { ($0 >= 97 && $0 <= 122) || ($0 >= 48 && $0 <= 57) }
-            return isLetter(first) && isLetter(last) && part.utf8.allSatisfy { isLetter($0) || $0 == 45 || $0 == 95 }
+            let isAlphanumeric: (UInt8) -> Bool = { Names.isLowercaseLetter($0) || Names.isDigit($0) }
+            return isAlphanumeric(first) && isAlphanumeric(last) && part.utf8.allSatisfy { isAlphanumeric($0) || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
         }
     }
 
-    private static func seccomp(_ profile: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateSeccompProfile(_ profile: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let profile, !profile.isNull else { return }
         let types = ["Localhost", "RuntimeDefault", "Unconfined"]
         if profile[text: "type"].isEmpty {
@@ -102,21 +103,21 @@ enum SecurityValidation {
         }
     }
 
-    static func appArmor(_ profile: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateAppArmorProfile(_ profile: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let profile, !profile.isNull else { return }
-        let here = path["localhostProfile"]
+        let profilePath = path["localhostProfile"]
         let name = profile["localhostProfile"]?.string
         switch profile[text: "type"] {
         case "Localhost":
             let isPadded = name?.first?.isWhitespace == true || name?.last?.isWhitespace == true
             if let name, isPadded {
-                issues.invalid(here, .string(name), "must not be padded with whitespace")
+                issues.invalid(profilePath, .string(name), "must not be padded with whitespace")
             } else if (name ?? "").isEmpty {
-                issues.required(here, "must be set when AppArmor type is Localhost")
+                issues.required(profilePath, "must be set when AppArmor type is Localhost")
             }
-            if (name ?? "").utf8.count > 4095 { issues.tooLong(here, bytesMax: 4095) }
+            if (name ?? "").utf8.count > 4095 { issues.tooLong(profilePath, bytesMax: 4095) }
         case "RuntimeDefault", "Unconfined":
-            if let name { issues.invalid(here, .string(name), "can only be set when AppArmor type is Localhost") }
+            if let name { issues.invalid(profilePath, .string(name), "can only be set when AppArmor type is Localhost") }
         case "": issues.required(path["type"], "type is required when appArmorProfile is set")
         case let other:
             issues.unsupported(path["type"], .string(other), ["Localhost", "RuntimeDefault", "Unconfined"])
@@ -126,29 +127,29 @@ enum SecurityValidation {
 
 // Containers.
 extension SecurityValidation {
-    private static let members = [
+    private static let containerContextFields = [
         "capabilities", "privileged", "seLinuxOptions", "windowsOptions", "runAsUser", "runAsGroup", "runAsNonRoot",
         "readOnlyRootFilesystem", "allowPrivilegeEscalation", "procMount", "seccompProfile", "appArmorProfile"
     ]
 
-    static func container(_ context: JSON?, usesHostUsers: Bool, at path: FieldPath, _ issues: inout Issues) {
+    static func validateContainerContext(_ context: JSON?, usesHostUsers: Bool, at path: FieldPath, _ issues: inout Issues) {
         guard let context, !context.isNull else { return }
-        for member in ["runAsUser", "runAsGroup"] { id(context[member], at: path[member], &issues) }
+        for field in ["runAsUser", "runAsGroup"] { validateUserOrGroupID(context[field], at: path[field], &issues) }
         issues.oneOf(path["procMount"], context["procMount"], ["Default", "Unmasked"])
         if usesHostUsers && context["procMount"] == "Unmasked" {
             issues.invalid(path["procMount"], "Unmasked", "`hostUsers` must be false to use `Unmasked`")
         }
-        seccomp(context["seccompProfile"], at: path["seccompProfile"], &issues)
+        validateSeccompProfile(context["seccompProfile"], at: path["seccompProfile"], &issues)
         if context["allowPrivilegeEscalation"] == false {
-            let text = "cannot set `allowPrivilegeEscalation` to false and"
+            let detail = "cannot set `allowPrivilegeEscalation` to false and"
             if context["privileged"] == true {
-                issues.invalid(path, context.printed(members), "\(text) `privileged` to true")
+                issues.invalid(path, context.printed(containerContextFields), "\(detail) `privileged` to true")
             }
             for capability in context["capabilities", "add"]?.elements ?? [] where capability == "CAP_SYS_ADMIN" {
-                issues.invalid(path, context.printed(members), "\(text) `capabilities.Add` CAP_SYS_ADMIN")
+                issues.invalid(path, context.printed(containerContextFields), "\(detail) `capabilities.Add` CAP_SYS_ADMIN")
             }
         }
-        WindowsValidation.options(context["windowsOptions"], at: path["windowsOptions"], &issues)
-        appArmor(context["appArmorProfile"], at: path["appArmorProfile"], &issues)
+        WindowsValidation.validateWindowsOptions(context["windowsOptions"], at: path["windowsOptions"], &issues)
+        validateAppArmorProfile(context["appArmorProfile"], at: path["appArmorProfile"], &issues)
     }
 }

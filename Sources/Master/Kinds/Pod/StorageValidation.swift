@@ -4,7 +4,7 @@ import API
 import Objects
 
 enum StorageValidation {
-    private static let needed: [String: [String]] = [
+    private static let requiredFields: [String: [String]] = [
         "gitRepo": ["repository"], "gcePersistentDisk": ["pdName"], "awsElasticBlockStore": ["volumeID"],
         "nfs": ["server", "path"], "iscsi": ["targetPortal"], "glusterfs": ["endpoints", "path"],
         "cinder": ["volumeID"], "flexVolume": ["driver"], "azureFile": ["secretName", "shareName"],
@@ -12,82 +12,85 @@ enum StorageValidation {
         "azureDisk": ["diskName", "diskURI"], "scaleIO": ["gateway", "system", "volumeName"]
     ]
 
-    static func check(_ source: String, _ volume: JSON, at place: FieldPath, _ issues: inout Issues) {
+    /// Validates one source of a volume. `source` is the name of its field, such as `nfs`.
+    static func check(_ source: String, _ volume: JSON, at volumePath: FieldPath, _ issues: inout Issues) {
         let value = volume[source] ?? [:]
         // Kubernetes' error messages use an old name for one of these fields.
-        let path = place[source == "gcePersistentDisk" ? "persistentDisk" : source]
-        for member in needed[source] ?? [] { issues.needText(value, member, at: path) }
+        let path = volumePath[source == "gcePersistentDisk" ? "persistentDisk" : source]
+        for field in requiredFields[source] ?? [] { issues.needText(value, field, at: path) }
         switch source {
         case "gitRepo": issues.descending(path["directory"], value[text: "directory"])
         case "gcePersistentDisk", "awsElasticBlockStore":
-            if let part = value["partition"]?.int, part < 0 || part > 255 {
-                issues.invalid(path["partition"], .int(part), "must be between 1 and 255, inclusive")
+            if let partition = value["partition"]?.int, partition < 0 || partition > 255 {
+                issues.invalid(path["partition"], .int(partition), "must be between 1 and 255, inclusive")
             }
         case "nfs":
             if !value[text: "path"].hasPrefix("/") {
                 issues.invalid(path["path"], .string(value[text: "path"]), "must be an absolute path")
             }
-        case "iscsi": iscsi(value, volume[text: "name"], at: place, &issues)
-        case "flocker": flocker(value, at: path, &issues)
-        case "rbd": rbd(value, at: path, &issues)
+        case "iscsi": validateISCSI(value, volume[text: "name"], at: volumePath, &issues)
+        case "flocker": validateFlocker(value, at: path, &issues)
+        case "rbd": validateRBD(value, at: path, &issues)
         case "cephfs": if value[list: "monitors"].isEmpty { issues.required(path["monitors"]) }
-        case "cinder", "storageos": secret(source, value, at: path, &issues)
-        case "quobyte": quobyte(value, at: path, &issues)
-        case "fc": fibreChannel(value, at: path, &issues)
-        case "flexVolume": options(value["options"], at: path["options"], &issues)
-        case "azureDisk": azureDisk(value, at: path, &issues)
+        case "cinder", "storageos": validateCinderOrStorageOS(source, value, at: path, &issues)
+        case "quobyte": validateQuobyte(value, at: path, &issues)
+        case "fc": validateFibreChannel(value, at: path, &issues)
+        case "flexVolume": validateFlexVolumeOptions(value["options"], at: path["options"], &issues)
+        case "azureDisk": validateAzureDisk(value, at: path, &issues)
         default: break
         }
     }
 
-    private static func iscsi(_ value: JSON, _ name: String, at place: FieldPath, _ issues: inout Issues) {
-        let path = place["iscsi"]
-        let target = value[text: "iqn"]
-        if target.isEmpty {
+    private static func validateISCSI(_ value: JSON, _ volumeName: String, at volumePath: FieldPath, _ issues: inout Issues) {
+        let path = volumePath["iscsi"]
+        let iqn = value[text: "iqn"]
+        if iqn.isEmpty {
             issues.required(path["iqn"])
-        } else if let problem = initiator(target) {
-            issues.invalid(path["iqn"], .string(target), problem)
+        } else if let problem = iscsiNameProblem(iqn) {
+            issues.invalid(path["iqn"], .string(iqn), problem)
         }
-        if let unit = value["lun"]?.int, unit < 0 || unit > 255 {
-            issues.invalid(path["lun"], .int(unit), "must be between 0 and 255, inclusive")
+        if let lun = value["lun"]?.int, lun < 0 || lun > 255 {
+            issues.invalid(path["lun"], .int(lun), "must be between 0 and 255, inclusive")
         }
         let isAuthenticated = value["chapAuthDiscovery"] == true || value["chapAuthSession"] == true
         if isAuthenticated && !value.has("secretRef") { issues.required(path["secretRef"]) }
-        guard let own = value["initiatorName"]?.string else { return }
-        if let problem = initiator(own) { issues.invalid(path["initiatorname"], .string(own), problem) }
-        if "\(name):\(value[text: "targetPortal"])".utf8.count > 64 {
-            let text =
+        guard let initiatorName = value["initiatorName"]?.string else { return }
+        if let problem = iscsiNameProblem(initiatorName) { issues.invalid(path["initiatorname"], .string(initiatorName), problem) }
+        if "\(volumeName):\(value[text: "targetPortal"])".utf8.count > 64 {
+            let detail =
                 "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
                 + "iscsi.initiatorName is specified."
-            issues.invalid(place["name"], .string(name), text)
+            issues.invalid(volumePath["name"], .string(volumeName), detail)
         }
     }
 
     /// The problem with the name of an iSCSI node (RFC 3720 §3.2.6).
-    private static func initiator(_ name: String) -> String? {
+    private static func iscsiNameProblem(_ name: String) -> String? {
         let isAlphanumeric: (UInt8) -> Bool = { byte in
-            Names.isDigit(byte) || (65...90).contains(byte) || (97...122).contains(byte)
+            Names.isDigit(byte) || Names.isLetter(byte)
         }
+        // The part after `eui.` or `naa.`.
         let rest = name.utf8.dropFirst(4)
-        let isGood: Bool
+        let isValid: Bool
         switch name.prefix(3) {
-        case "eui": isGood = rest.count == 16 && rest.allSatisfy(isAlphanumeric)
-        case "naa": isGood = rest.count == 32 && rest.allSatisfy(isAlphanumeric)
+        case "eui": isValid = rest.count == 16 && rest.allSatisfy(isAlphanumeric)
+        case "naa": isValid = rest.count == 32 && rest.allSatisfy(isAlphanumeric)
         case "iqn":
+            // The form is `iqn.yyyy-mm.domain:identifier`; `date` is the eight bytes `yyyy-mm.`.
             let parts = name.dropFirst(4).split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             let date = Array(parts.first?.utf8.prefix(8) ?? "".utf8.prefix(0))
             let isDate =
-                date.count == 8 && date[4] == 45 && date[7] == 46
+                date.count == 8 && date[4] == UInt8(ascii: "-") && date[7] == UInt8(ascii: ".")
                 && (date[..<4] + date[5..<7]).allSatisfy(Names.isDigit)
-            isGood =
+            isValid =
                 name.hasPrefix("iqn.") && isDate && parts.count == 2 && (parts.first?.utf8.count ?? 0) > 8
                 && !parts[1].isEmpty && !parts[1].contains { ",;*&$| \t\n".contains($0) }
         default: return "must be valid format starting with iqn, eui, or naa"
         }
-        return isGood ? nil : "must be valid format"
+        return isValid ? nil : "must be valid format"
     }
 
-    private static func flocker(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateFlocker(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = value[text: "datasetName"]
         let uid = value[text: "datasetUUID"]
         if name.isEmpty && uid.isEmpty { issues.required(path, "one of datasetName and datasetUUID is required") }
@@ -97,19 +100,20 @@ enum StorageValidation {
         if name.contains("/") { issues.invalid(path["datasetName"], .string(name), "must not contain '/'") }
     }
 
-    private static func rbd(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateRBD(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         if value[list: "monitors"].isEmpty { issues.required(path["monitors"]) }
         issues.needText(value, "image", at: path)
     }
 
-    private static func secret(_ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateCinderOrStorageOS(_ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         if source == "storageos" {
-            for (member, isNeeded) in [("volumeName", true), ("volumeNamespace", false)] {
-                let name = value[text: member]
+            for (field, isRequired) in [("volumeName", true), ("volumeNamespace", false)] {
+                let name = value[text: field]
                 if name.isEmpty {
-                    if isNeeded { issues.required(path[member]) }
+                    if isRequired { issues.required(path[field]) }
                 } else {
-                    issues.invalid(path[member], .string(name), Names.label(name))
+                    // `invalid` adds one error per problem in the list, so none for a valid value.
+                    issues.invalid(path[field], .string(name), Names.label(name))
                 }
             }
         }
@@ -118,23 +122,23 @@ enum StorageValidation {
         }
     }
 
-    private static func quobyte(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let text = "must be a host:port pair or multiple pairs separated by commas"
+    private static func validateQuobyte(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let detail = "must be a host:port pair or multiple pairs separated by commas"
         let registry = value[text: "registry"]
         if registry.isEmpty {
-            issues.required(path["registry"], text)
+            issues.required(path["registry"], detail)
         } else if value[text: "tenant"].utf8.count >= 65 {
             issues.required(path["tenant"], "must be a UUID and may not exceed a length of 64 characters")
         } else {
             for pair in registry.split(separator: ",", omittingEmptySubsequences: false)
             where pair.filter({ $0 == ":" }).count != 1 && !(pair.hasPrefix("[") && pair.contains("]:")) {
-                issues.invalid(path["registry"], .string(registry), text)
+                issues.invalid(path["registry"], .string(registry), detail)
             }
         }
         issues.needText(value, "volume", at: path)
     }
 
-    private static func fibreChannel(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateFibreChannel(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let names = value[list: "targetWWNs"]
         let identifiers = value[list: "wwids"]
         if names.isEmpty && identifiers.isEmpty {
@@ -145,16 +149,16 @@ enum StorageValidation {
                 path["targetWWNs"], value["targetWWNs"], "targetWWNs and wwids can not be specified simultaneously")
         }
         if names.isEmpty { return }
-        if let unit = value["lun"]?.int {
-            if unit < 0 || unit > 255 {
-                issues.invalid(path["lun"], .int(unit), "must be between 0 and 255, inclusive")
+        if let lun = value["lun"]?.int {
+            if lun < 0 || lun > 255 {
+                issues.invalid(path["lun"], .int(lun), "must be between 0 and 255, inclusive")
             }
         } else {
             issues.required(path["lun"], "lun is required if targetWWNs is specified")
         }
     }
 
-    private static func options(_ options: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateFlexVolumeOptions(_ options: JSON?, at path: FieldPath, _ issues: inout Issues) {
         for key in options?.object?.keys.sorted() ?? [] {
             let domain = ".\(key.prefix { $0 != "/" }.lowercased())"
             if domain.hasSuffix(".kubernetes.io") || domain.hasSuffix(".k8s.io") {
@@ -164,19 +168,19 @@ enum StorageValidation {
         }
     }
 
-    private static func azureDisk(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateAzureDisk(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.oneOf(path["cachingMode"], value["cachingMode"], ["None", "ReadOnly", "ReadWrite"])
         issues.oneOf(path["kind"], value["kind"], ["Dedicated", "Managed", "Shared"])
-        let place = value[text: "diskURI"]
-        let managed =
+        let diskURI = value[text: "diskURI"]
+        let managedFormat =
             "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}"
-        let blob = "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd"
+        let blobFormat = "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd"
         if value["kind"] == "Managed" {
-            if !place.hasPrefix("/subscriptions/") {
-                issues.unsupported(path["diskURI"], .string(place), [managed])
+            if !diskURI.hasPrefix("/subscriptions/") {
+                issues.unsupported(path["diskURI"], .string(diskURI), [managedFormat])
             }
-        } else if value.has("kind") && !place.hasPrefix("https://") {
-            issues.unsupported(path["diskURI"], .string(place), [blob])
+        } else if value.has("kind") && !diskURI.hasPrefix("https://") {
+            issues.unsupported(path["diskURI"], .string(diskURI), [blobFormat])
         }
     }
 }

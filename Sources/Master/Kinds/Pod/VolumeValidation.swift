@@ -19,74 +19,74 @@ struct VolumeValidation {
     func check(_ volumes: JSON?, at path: FieldPath, _ issues: inout Issues) -> [String: JSON] {
         let volumes = volumes?.elements ?? []
         let podName = pod?[text: "name"] ?? ""
-        let made = Set(volumes.filter { $0.has("ephemeral") }.map { "\(podName)-\($0[text: "name"])" })
-        var known: [String: JSON] = [:]
+        let ephemeralClaimNames = Set(volumes.filter { $0.has("ephemeral") }.map { "\(podName)-\($0[text: "name"])" })
+        var validVolumes: [String: JSON] = [:]
         for (i, volume) in volumes.enumerated() {
-            var found = Issues()
-            sources(volume, at: path[i], &found)
+            var volumeIssues = Issues()
+            validateExactlyOneSource(volume, at: path[i], &volumeIssues)
             let name = volume[text: "name"]
             if name.isEmpty {
-                found.required(path[i]["name"])
+                volumeIssues.required(path[i]["name"])
             } else {
-                found.invalid(path[i]["name"], .string(name), Names.label(name))
+                volumeIssues.invalid(path[i]["name"], .string(name), Names.label(name))
             }
-            if known[name] != nil { found.duplicate(path[i]["name"], .string(name)) }
-            if found.isEmpty { known[name] = volume }
-            issues.add(found.list)
+            if validVolumes[name] != nil { volumeIssues.duplicate(path[i]["name"], .string(name)) }
+            if volumeIssues.isEmpty { validVolumes[name] = volume }
+            issues.add(volumeIssues.list)
             let claim = volume["persistentVolumeClaim", "claimName"]?.string ?? ""
-            if !podName.isEmpty && made.contains(claim) {
+            if !podName.isEmpty && ephemeralClaimNames.contains(claim) {
                 issues.invalid(
                     path[i]["persistentVolumeClaim"]["claimName"], .string(claim),
                     "must not reference a PVC that gets created for an ephemeral volume")
             }
         }
-        return known
+        return validVolumes
     }
 
-    private func sources(_ volume: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let given = Self.sources.filter(volume.has)
-        if given.isEmpty { issues.required(path, "must specify a volume type") }
-        for (i, source) in given.enumerated() {
+    private func validateExactlyOneSource(_ volume: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let setSources = Self.sources.filter(volume.has)
+        if setSources.isEmpty { issues.required(path, "must specify a volume type") }
+        for (i, source) in setSources.enumerated() {
             if i > 0 {
                 // Two names in Kubernetes' error messages differ from the field names.
-                let shown = ["cephfs": "cephFS", "downwardAPI": "downwarAPI"][source] ?? source
-                issues.forbidden(path[shown], "may not specify more than 1 volume type")
+                let printedName = ["cephfs": "cephFS", "downwardAPI": "downwarAPI"][source] ?? source
+                issues.forbidden(path[printedName], "may not specify more than 1 volume type")
             } else {
-                one(source, volume, at: path, &issues)
+                validateSource(source, volume, at: path, &issues)
             }
         }
     }
 
-    private func one(_ source: String, _ volume: JSON, at place: FieldPath, _ issues: inout Issues) {
+    private func validateSource(_ source: String, _ volume: JSON, at volumePath: FieldPath, _ issues: inout Issues) {
         let value = volume[source] ?? [:]
-        let path = place[source]
+        let path = volumePath[source]
         switch source {
-        case "hostPath": hostPath(value, at: path, &issues)
+        case "hostPath": validateHostPath(value, at: path, &issues)
         case "emptyDir":
             if let limit = Quantity(value["sizeLimit"]), limit.isNegative {
                 issues.forbidden(path["sizeLimit"], "SizeLimit field must be a valid resource quantity")
             }
         case "secret":
             issues.needText(value, "secretName", at: path)
-            Self.files(value, at: path, &issues)
+            Self.validateKeyItems(value, at: path, &issues)
         case "configMap":
             issues.needText(value, "name", at: path)
-            Self.files(value, at: path, &issues)
+            Self.validateKeyItems(value, at: path, &issues)
         case "downwardAPI":
-            Self.mode(value["defaultMode"], at: path["defaultMode"], &issues)
-            for item in value[list: "items"] { Self.downward(item, at: path, &issues) }
+            Self.validateFileMode(value["defaultMode"], at: path["defaultMode"], &issues)
+            for item in value[list: "items"] { Self.validateDownwardAPIItem(item, at: path, &issues) }
         case "projected": ProjectedValidation.check(value, at: path, &issues)
         case "persistentVolumeClaim": issues.needText(value, "claimName", at: path)
-        case "csi": csi(value, at: path, &issues)
-        case "ephemeral": ephemeral(value, volume[text: "name"], at: place, &issues)
+        case "csi": validateCSI(value, at: path, &issues)
+        case "ephemeral": validateEphemeral(value, volume[text: "name"], at: volumePath, &issues)
         case "image":
             if pod != nil { issues.needText(value, "reference", at: path) }
             issues.needOneOf(value, "pullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
-        default: StorageValidation.check(source, volume, at: place, &issues)
+        default: StorageValidation.check(source, volume, at: volumePath, &issues)
         }
     }
 
-    func hostPath(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    func validateHostPath(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let target = value[text: "path"]
         if target.isEmpty { return issues.required(path["path"]) }
         issues.noBacksteps(path["path"], target)
@@ -96,12 +96,13 @@ struct VolumeValidation {
         issues.oneOf(path["type"], value["type"], types)
     }
 
-    private func csi(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let driver = value[text: "driver"]
         if driver.isEmpty {
             issues.required(path["driver"])
         } else {
             if driver.utf8.count > 63 { issues.tooLong(path["driver"], bytesMax: 63) }
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["driver"], .string(driver), Names.dnsSubdomain(driver.lowercased()))
         }
         guard let secret = value["nodePublishSecretRef"], !secret.isNull else { return }
@@ -114,59 +115,59 @@ struct VolumeValidation {
     }
 
     /// Checks a generic ephemeral volume, including the name of its claim, `<pod>-<volume>`.
-    private func ephemeral(_ value: JSON, _ name: String, at place: FieldPath, _ issues: inout Issues) {
-        let path = place["ephemeral"]["volumeClaimTemplate"]
+    private func validateEphemeral(_ value: JSON, _ name: String, at volumePath: FieldPath, _ issues: inout Issues) {
+        let path = volumePath["ephemeral"]["volumeClaimTemplate"]
         if let template = value["volumeClaimTemplate"], !template.isNull {
-            ClaimValidation.template(template, at: path, &issues)
+            ClaimValidation.validateTemplate(template, at: path, &issues)
         } else {
             issues.required(path)
         }
         guard let pod = pod?[text: "name"], !pod.isEmpty, !name.isEmpty else { return }
         let claim = "\(pod)-\(name)"
         for problem in Names.dnsSubdomain(claim) {
-            issues.invalid(place["name"], .string(name), "PVC name \(Go.quote(claim)): \(problem)")
+            issues.invalid(volumePath["name"], .string(name), "PVC name \(Go.quote(claim)): \(problem)")
         }
     }
 }
 
 // Checks of the files that a volume projects.
 extension VolumeValidation {
-    static func files(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
-        mode(value["defaultMode"], at: path["defaultMode"], &issues)
-        for (i, item) in value[list: "items"].enumerated() { file(item, at: path["items"][i], &issues) }
+    static func validateKeyItems(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+        validateFileMode(value["defaultMode"], at: path["defaultMode"], &issues)
+        for (i, item) in value[list: "items"].enumerated() { validateKeyItem(item, at: path["items"][i], &issues) }
     }
 
     /// Checks an item that maps a key of a ConfigMap or Secret to a file.
-    static func file(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateKeyItem(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "key", at: path)
-        relative(item, at: path, &issues)
-        mode(item["mode"], at: path["mode"], &issues)
+        validateFilePath(item, at: path, &issues)
+        validateFileMode(item["mode"], at: path["mode"], &issues)
     }
 
     /// Checks an item of a downward API volume.
-    static func downward(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
-        relative(item, at: path, &issues)
+    static func validateDownwardAPIItem(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
+        validateFilePath(item, at: path, &issues)
         if item.has("fieldRef") {
-            DownwardValidation.field(item["fieldRef"] ?? [:], isVolume: true, at: path["fieldRef"], &issues)
+            DownwardAPIValidation.validateFieldRef(item["fieldRef"] ?? [:], isVolume: true, at: path["fieldRef"], &issues)
             if item.has("resourceFieldRef") {
                 issues.invalid(
                     path, "resource", "fieldRef and resourceFieldRef can not be specified simultaneously")
             }
         } else if let field = item["resourceFieldRef"], !field.isNull {
-            DownwardValidation.resource(field, isVolume: true, at: path["resourceFieldRef"], &issues)
+            DownwardAPIValidation.validateResourceFieldRef(field, isVolume: true, at: path["resourceFieldRef"], &issues)
         } else {
             issues.required(path, "one of fieldRef and resourceFieldRef is required")
         }
-        mode(item["mode"], at: path["mode"], &issues)
+        validateFileMode(item["mode"], at: path["mode"], &issues)
     }
 
-    static func mode(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateFileMode(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let bits = value?.int, bits < 0 || bits > 0o777 else { return }
         issues.invalid(path, .int(bits), "must be a number between 0 and 0777 (octal), both inclusive")
     }
 
     /// Checks the path of a file inside a volume.
-    static func relative(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateFilePath(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.needText(item, "path", at: path)
         issues.notReserved(path["path"], item[text: "path"])
     }

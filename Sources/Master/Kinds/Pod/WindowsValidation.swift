@@ -4,76 +4,77 @@ import API
 import Objects
 
 enum WindowsValidation {
-    private static let ofLinuxPods = [
+    private static let linuxOnlyPodFields = [
         "appArmorProfile", "seLinuxOptions", "hostUsers", "hostPID", "hostIPC", "seccompProfile", "fsGroup",
         "fsGroupChangePolicy", "sysctls", "shareProcessNamespace", "runAsUser", "runAsGroup", "supplementalGroups",
         "supplementalGroupsPolicy", "seLinuxChangePolicy"
     ]
-    private static let ofLinuxContainers = [
+    private static let linuxOnlyContainerFields = [
         "appArmorProfile", "seLinuxOptions", "seccompProfile", "capabilities", "readOnlyRootFilesystem", "privileged",
         "allowPrivilegeEscalation", "procMount", "runAsUser", "runAsGroup"
     ]
     /// These fields are in the spec itself, not in its security context.
-    private static let ofSpec: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
+    private static let specLevelFields: Set<String> = ["hostUsers", "hostPID", "hostIPC", "shareProcessNamespace"]
 
     /// Checks `spec.os` and the fields that depend on it.
-    static func system(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateOS(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let system = spec["os"], !system.isNull else { return }
         switch system[text: "name"] {
         case "": issues.required(path["os"]["name"])
-        case "linux": linux(spec, at: path, &issues)
-        case "windows": windows(spec, at: path, &issues)
+        case "linux": validateLinuxPod(spec, at: path, &issues)
+        case "windows": validateWindowsPod(spec, at: path, &issues)
         case let other: issues.unsupported(path["os"], .string(other), ["linux", "windows"])
         }
     }
 
-    private static func linux(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateLinuxPod(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let contexts =
             [(spec["securityContext"], path)]
             + ContainerValidation.all(of: spec, at: path).map { ($0.value["securityContext"], $0.path) }
-        for (context, place) in contexts where context?.has("windowsOptions") == true {
+        for (context, ownerPath) in contexts where context?.has("windowsOptions") == true {
             issues.forbidden(
-                place["securityContext"]["windowsOptions"], "windows options cannot be set for a linux pod")
+                ownerPath["securityContext"]["windowsOptions"], "windows options cannot be set for a linux pod")
         }
     }
 
-    private static func windows(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let text = "cannot be set for a windows pod"
-        for member in ofLinuxPods {
-            let isOfSpec = ofSpec.contains(member)
-            let holder = isOfSpec ? spec : spec["securityContext"] ?? [:]
-            guard holder.has(member), !["hostPID", "hostIPC"].contains(member) || holder[member] == true else {
-                continue
-            }
-            issues.forbidden(isOfSpec ? path[member] : path["securityContext"][member], text)
+    private static func validateWindowsPod(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let detail = "cannot be set for a windows pod"
+        for field in linuxOnlyPodFields {
+            let isSpecLevel = specLevelFields.contains(field)
+            let parent = isSpecLevel ? spec : spec["securityContext"] ?? [:]
+            // These two may be present as long as they are false.
+            let isHostNamespace = field == "hostPID" || field == "hostIPC"
+            let isSet = isHostNamespace ? parent[field] == true : parent.has(field)
+            guard isSet else { continue }
+            issues.forbidden(isSpecLevel ? path[field] : path["securityContext"][field], detail)
         }
         for container in ContainerValidation.all(of: spec, at: path) {
             guard let context = container.value["securityContext"] else { continue }
-            for member in ofLinuxContainers where context.has(member) {
-                issues.forbidden(container.path["securityContext"][member], text)
+            for field in linuxOnlyContainerFields where context.has(field) {
+                issues.forbidden(container.path["securityContext"][field], detail)
             }
         }
     }
 
     /// Checks `hostProcess`: it must apply to all containers of a pod or to none, and needs the host's network.
-    static func hostProcess(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let ofPod = spec["securityContext", "windowsOptions", "hostProcess"]?.bool
+    static func validateHostProcess(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let podValue = spec["securityContext", "windowsOptions", "hostProcess"]?.bool
         let containers = ContainerValidation.all(of: spec, at: path)
-        var count = 0
+        var hostProcessCount = 0
         for container in containers {
-            let own = container.value["securityContext", "windowsOptions", "hostProcess"]?.bool
-            if let own, let ofPod, own != ofPod {
+            let containerValue = container.value["securityContext", "windowsOptions", "hostProcess"]?.bool
+            if let containerValue, let podValue, containerValue != podValue {
                 issues.invalid(
-                    container.path["securityContext"]["windowsOptions"]["hostProcess"], .bool(own),
-                    "pod hostProcess value must be identical if both are specified, was \(ofPod)")
+                    container.path["securityContext"]["windowsOptions"]["hostProcess"], .bool(containerValue),
+                    "pod hostProcess value must be identical if both are specified, was \(podValue)")
             }
-            if own ?? ofPod ?? false { count += 1 }
+            if containerValue ?? podValue ?? false { hostProcessCount += 1 }
         }
-        if count == 0 { return }
-        if count != containers.count {
-            let text =
+        if hostProcessCount == 0 { return }
+        if hostProcessCount != containers.count {
+            let detail =
                 "If pod contains any hostProcess containers then all containers must be HostProcess containers"
-            issues.invalid(path, "", text)
+            issues.invalid(path, "", detail)
         }
         if spec["hostNetwork"] != true {
             issues.invalid(
@@ -81,27 +82,28 @@ enum WindowsValidation {
         }
     }
 
-    static func options(_ options: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateWindowsOptions(_ options: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let options, !options.isNull else { return }
         if let name = options["gmsaCredentialSpecName"]?.string {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["gmsaCredentialSpecName"], .string(name), Names.dnsSubdomain(name))
         }
         if let text = options["gmsaCredentialSpec"]?.string {
-            let here = path["gmsaCredentialSpec"]
+            let credentialPath = path["gmsaCredentialSpec"]
             if text.isEmpty {
-                issues.invalid(here, "", "gmsaCredentialSpec cannot be an empty string")
-            } else if text.utf8.count > 64 << 10 {
-                issues.invalid(here, .string(text), "gmsaCredentialSpec size must be under 64 KiB")
+                issues.invalid(credentialPath, "", "gmsaCredentialSpec cannot be an empty string")
+            } else if text.utf8.count > 64 * 1024 {
+                issues.invalid(credentialPath, .string(text), "gmsaCredentialSpec size must be under 64 KiB")
             }
         }
         guard let name = options["runAsUserName"]?.string else { return }
-        for problem in userName(name) {
+        for problem in userNameProblems(name) {
             issues.invalid(path["runAsUserName"], .string(name), "runAsUserName\(problem)")
         }
     }
 
     /// Checks a Windows `user` or `domain\user`. Each message is meant to follow the name of the field.
-    private static func userName(_ name: String) -> [String] {
+    private static func userNameProblems(_ name: String) -> [String] {
         if name.isEmpty { return [" cannot be an empty string"] }
         if name.utf8.contains(where: { $0 < 32 || $0 == 127 }) { return [" cannot contain control characters"] }
         let parts = name.split(separator: "\\", omittingEmptySubsequences: false)

@@ -7,9 +7,9 @@ struct DisruptionBudgetKind: StoredKind {
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
-    private static let counts = ["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"]
+    private static let statusCounters = ["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"]
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = [
             "disruptionsAllowed": 0, "currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0
         ]
@@ -20,13 +20,13 @@ struct DisruptionBudgetKind: StoredKind {
         let path: FieldPath = "spec"
         let limits = ["minAvailable", "maxUnavailable"]
         if limits.allSatisfy(spec.has) {
-            let members = ["minAvailable", "selector", "maxUnavailable", "unhealthyPodEvictionPolicy"]
-            let shown = spec.printed(members)
-            issues.invalid(path, shown, "minAvailable and maxUnavailable cannot be both set")
+            let specFields = ["minAvailable", "selector", "maxUnavailable", "unhealthyPodEvictionPolicy"]
+            let printedSpec = spec.printed(specFields)
+            issues.invalid(path, printedSpec, "minAvailable and maxUnavailable cannot be both set")
         }
-        for member in limits where spec.has(member) {
-            WorkloadValidation.numberOrPercent(spec[member], at: path[member], &issues)
-            WorkloadValidation.notAbove100Percent(spec[member], at: path[member], &issues)
+        for field in limits where spec.has(field) {
+            WorkloadValidation.validateNumberOrPercent(spec[field], at: path[field], &issues)
+            WorkloadValidation.validateNotAbove100Percent(spec[field], at: path[field], &issues)
         }
         Selectors.check(spec["selector"], at: path["selector"], &issues)
         issues.oneOf(
@@ -36,6 +36,6 @@ struct DisruptionBudgetKind: StoredKind {
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         guard subresource == "status" else { return check(new, &issues) }
         ConditionValidation.check(new["status"]?[list: "conditions"] ?? [], at: "status.conditions", &issues)
-        for member in Self.counts { issues.nonNegative(FieldPath("status")[member], new["status", member]) }
+        for field in Self.statusCounters { issues.nonNegative(FieldPath("status")[field], new["status", field]) }
     }
 }

@@ -7,33 +7,33 @@ package struct EvictionBudget {
     /// The maximum number of evictions that the disruption controller has not processed yet. Beyond it, the controller
     /// is assumed to be down and evictions are rejected.
     private static let disruptedPodsMax = 2000
-    private static let refusal = "Cannot evict pod as it would violate the pod's disruption budget."
+    private static let refusalMessage = "Cannot evict pod as it would violate the pod's disruption budget."
 
     let budget: JSON
     private var status: JSON { budget["status"] ?? [:] }
-    private func count(_ member: String) -> Int64 { status[member]?.int ?? 0 }
+    private func count(_ field: String) -> Int64 { status[field]?.int ?? 0 }
 
     /// Returns the pod's budget as it is after the eviction, or nil if no budget needs an update. Throws a 429 error if
     /// the budget forbids the eviction.
-    package static func judge(_ pod: JSON, _ budgets: [JSON], now: Double) throws(StatusError) -> JSON? {
-        let own = budgets.filter { budget in
+    package static func budgetAfterEvicting(_ pod: JSON, _ budgets: [JSON], now: Double) throws(StatusError) -> JSON? {
+        let matching = budgets.filter { budget in
             let selector = budget["spec", "selector"]
             return Selectors.isWellFormed(selector) && MatchSelector(selector).matches(pod.labels)
         }
-        if own.count > 1 {
-            let text =
+        if matching.count > 1 {
+            let detail =
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
-            throw Status.failure("", text, code: 500)
+            throw Status.failure("", detail, code: 500)
         }
-        guard let budget = own.first else { return nil }
-        return try EvictionBudget(budget: budget).judge(pod, now)
+        guard let budget = matching.first else { return nil }
+        return try EvictionBudget(budget: budget).budgetAfterEvicting(pod, now)
     }
 
-    private func judge(_ pod: JSON, _ now: Double) throws(StatusError) -> JSON? {
+    private func budgetAfterEvicting(_ pod: JSON, _ now: Double) throws(StatusError) -> JSON? {
         let ready = pod["status"]?[list: "conditions"].first { $0["type"] == "Ready" }
-        if ready?["status"] != "True" && allowsUnhealthy { return nil }
+        if ready?["status"] != "True" && allowsEvictingUnhealthyPods { return nil }
         if count("observedGeneration") < budget.generation {
-            throw refuse("is still being processed by the server.", retryAfterSeconds: 10)
+            throw tooManyRequestsError("is still being processed by the server.", retryAfterSeconds: 10)
         }
         let allowed = count("disruptionsAllowed")
         let disrupted = status["disruptedPods"]?.object?.count ?? 0
@@ -42,26 +42,26 @@ package struct EvictionBudget {
             throw Status.forbidden(resource, budget.name, "pdb disruptions allowed is negative")
         }
         if disrupted > Self.disruptedPodsMax {
-            let text = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
-            throw Status.forbidden(resource, budget.name, text)
+            let detail = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
+            throw Status.forbidden(resource, budget.name, detail)
         }
-        if allowed == 0 { throw refuse(reason, retryAfterSeconds: nil) }
-        var after = budget
-        after["status", "disruptionsAllowed"] = .int(allowed - 1)
-        after["status", "disruptedPods", pod.name] = .string(Timestamp.text(now))
-        if allowed == 1 { after["status", "conditions"] = exhausted(now) }
-        return after
+        if allowed == 0 { throw tooManyRequestsError(refusalDetail, retryAfterSeconds: nil) }
+        var updated = budget
+        updated["status", "disruptionsAllowed"] = .int(allowed - 1)
+        updated["status", "disruptedPods", pod.name] = .string(Timestamp.text(now))
+        if allowed == 1 { updated["status", "conditions"] = conditionsWhenExhausted(now) }
+        return updated
     }
 
     /// The budget's conditions after its last allowed disruption has been used.
-    private func exhausted(_ now: Double) -> JSON {
+    private func conditionsWhenExhausted(_ now: Double) -> JSON {
         var conditions = status[list: "conditions"]
         let old = conditions.first { $0["type"] == "DisruptionAllowed" }
-        let isNew = old?["status"] != "False"
+        let isTransition = old?["status"] != "False"
         conditions.removeAll { $0["type"] == "DisruptionAllowed" }
         let condition: JSON = [
             "type": "DisruptionAllowed", "status": "False", "observedGeneration": .int(count("observedGeneration")),
-            "lastTransitionTime": (isNew ? nil : old?["lastTransitionTime"]) ?? .string(Timestamp.text(now)),
+            "lastTransitionTime": (isTransition ? nil : old?["lastTransitionTime"]) ?? .string(Timestamp.text(now)),
             "reason": "InsufficientPods", "message": ""
         ]
         return .array(conditions + [condition])
@@ -69,12 +69,13 @@ package struct EvictionBudget {
 
     /// Whether pods that are not ready may be evicted without using the budget: its policy allows it, or enough other
     /// pods are healthy.
-    private var allowsUnhealthy: Bool {
+    private var allowsEvictingUnhealthyPods: Bool {
         if budget["spec", "unhealthyPodEvictionPolicy"] == "AlwaysAllow" { return true }
         return count("currentHealthy") >= count("desiredHealthy") && count("desiredHealthy") > 0
     }
 
-    private var reason: String {
+    /// Why the budget allows no disruption, worded to follow "The disruption budget <name>".
+    private var refusalDetail: String {
         let condition = status[list: "conditions"].first {
             $0["type"] == "DisruptionAllowed" && $0["status"] == "False"
         }
@@ -85,13 +86,13 @@ package struct EvictionBudget {
         if count("currentHealthy") <= count("desiredHealthy") {
             return "needs \(count("desiredHealthy")) healthy pods and has \(count("currentHealthy")) currently"
         }
-        let more = message.isEmpty ? "" : " (\(condition?[text: "reason"] ?? "")): \(message)"
-        return "does not allow evicting pods currently\(more)"
+        let suffix = message.isEmpty ? "" : " (\(condition?[text: "reason"] ?? "")): \(message)"
+        return "does not allow evicting pods currently\(suffix)"
     }
 
-    private func refuse(_ why: String, retryAfterSeconds: Int?) -> StatusError {
+    private func tooManyRequestsError(_ detail: String, retryAfterSeconds: Int?) -> StatusError {
         let cause = StatusCause(
-            reason: "DisruptionBudget", message: "The disruption budget \(budget.name) \(why)", field: "")
-        return Status.tooManyRequests(Self.refusal, retryAfterSeconds: retryAfterSeconds, causes: [cause])
+            reason: "DisruptionBudget", message: "The disruption budget \(budget.name) \(detail)", field: "")
+        return Status.tooManyRequests(Self.refusalMessage, retryAfterSeconds: retryAfterSeconds, causes: [cause])
     }
 }

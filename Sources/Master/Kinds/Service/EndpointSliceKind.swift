@@ -6,18 +6,18 @@ struct EndpointSliceKind: StoredKind {
     init() {}
     var hasGeneration: Bool { true }
     private static let endpointsMax = 1000, portsMax = 20000, addressesMax = 100, hintsMax = 8
-    private static let managers: Set<String> = [
+    private static let builtInControllers: Set<String> = [
         "endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"
     ]
 
-    func fill(_ write: inout WriteRequest) { dropTopology(&write.object) }
+    func prepareNewObject(_ write: inout WriteRequest) { dropDeprecatedTopology(&write.object) }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        if write.object["endpoints"] != old["endpoints"] { dropTopology(&write.object) }
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if write.object["endpoints"] != old["endpoints"] { dropDeprecatedTopology(&write.object) }
     }
 
     /// Removes `deprecatedTopology`: this version has fields of its own for node and zone.
-    private func dropTopology(_ slice: inout JSON) {
+    private func dropDeprecatedTopology(_ slice: inout JSON) {
         guard slice[list: "endpoints"].contains(where: { $0["deprecatedTopology"] != nil }) else { return }
         let endpoints = slice[list: "endpoints"].map { endpoint in
             var endpoint = endpoint
@@ -28,47 +28,48 @@ struct EndpointSliceKind: StoredKind {
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        frame(object, &issues)
-        endpoints(object, &issues)
+        validateAddressTypeAndPorts(object, &issues)
+        validateEndpoints(object, &issues)
     }
 
-    private func frame(_ object: JSON, _ issues: inout Issues) {
+    private func validateAddressTypeAndPorts(_ object: JSON, _ issues: inout Issues) {
         issues.needOneOf(object, "addressType", ["FQDN", "IPv4", "IPv6"], at: .root)
-        ports(object[list: "ports"], &issues)
+        validatePorts(object[list: "ports"], &issues)
     }
 
-    private func endpoints(_ object: JSON, _ issues: inout Issues) {
+    private func validateEndpoints(_ object: JSON, _ issues: inout Issues) {
         let endpoints = object[list: "endpoints"]
         if endpoints.count > Self.endpointsMax {
             return issues.tooMany("endpoints", count: endpoints.count, max: Self.endpointsMax)
         }
         for (i, endpoint) in endpoints.enumerated() {
-            self.endpoint(endpoint, object[text: "addressType"], at: FieldPath("endpoints")[i], &issues)
+            validateEndpoint(endpoint, object[text: "addressType"], at: FieldPath("endpoints")[i], &issues)
         }
     }
 
-    private func endpoint(_ endpoint: JSON, _ type: String, at path: FieldPath, _ issues: inout Issues) {
+    private func validateEndpoint(_ endpoint: JSON, _ type: String, at path: FieldPath, _ issues: inout Issues) {
         let addresses = endpoint[list: "addresses"]
         if addresses.isEmpty { issues.required(path["addresses"], "must contain at least 1 address") }
         if addresses.count > Self.addressesMax {
             issues.tooMany(path["addresses"], count: addresses.count, max: Self.addressesMax)
         }
         for (i, address) in addresses.enumerated() {
-            self.address(address.string ?? "", type, at: path["addresses"], i, &issues)
+            validateAddress(address.string ?? "", type, at: path["addresses"], i, &issues)
         }
         if let name = endpoint["nodeName"]?.string {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["nodeName"], .string(name), Names.dnsSubdomain(name))
         }
         if let name = endpoint["hostname"]?.string {
             issues.invalid(path["hostname"], .string(name), Names.label(name))
         }
-        hints(endpoint["hints"], "forZones", Names.labelValue, at: path["hints"], &issues)
-        hints(endpoint["hints"], "forNodes", Names.dnsSubdomain, at: path["hints"], &issues)
+        validateHints(endpoint["hints"], "forZones", Names.labelValue, at: path["hints"], &issues)
+        validateHints(endpoint["hints"], "forNodes", Names.dnsSubdomain, at: path["hints"], &issues)
     }
 
-    private func address(_ text: String, _ type: String, at path: FieldPath, _ i: Int, _ issues: inout Issues) {
+    private func validateAddress(_ text: String, _ type: String, at path: FieldPath, _ i: Int, _ issues: inout Issues) {
         guard type == "IPv4" || type == "IPv6" else {
-            if type == "FQDN" { domain(text, at: path[i], &issues) }
+            if type == "FQDN" { validateFQDN(text, at: path[i], &issues) }
             return
         }
         var problems = AddressRules.problems(text)
@@ -77,13 +78,13 @@ struct EndpointSliceKind: StoredKind {
         }
         issues.invalid(path[i], .string(text), problems)
         guard problems.isEmpty else { return }
-        let isRight = type == "IPv4" ? Names.isIPv4(text) : Names.isIPv6(text)
-        if !isRight { issues.invalid(path, .string(text), "must be an \(type) address") }
-        AddressRules.destination(text, at: path[i], &issues)
+        let isExpectedFamily = type == "IPv4" ? Names.isIPv4(text) : Names.isIPv6(text)
+        if !isExpectedFamily { issues.invalid(path, .string(text), "must be an \(type) address") }
+        AddressRules.validateDestination(text, at: path[i], &issues)
     }
 
     /// Checks an FQDN address: it needs at least two labels and may end with a dot.
-    private func domain(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    private func validateFQDN(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if text.isEmpty { return issues.required(path) }
         let name = text.hasSuffix(".") ? String(text.dropLast()) : text
         let problems = Names.dnsSubdomain(name)
@@ -93,11 +94,11 @@ struct EndpointSliceKind: StoredKind {
             let detail = "should be a domain with at least two segments separated by dots"
             return issues.invalid(path, .string(name), detail)
         }
-        guard let long = labels.first(where: { !Names.label($0).isEmpty }) else { return }
-        issues.invalid(path, .string(long), Names.label(long).joined(separator: ","))
+        guard let invalidLabel = labels.first(where: { !Names.label($0).isEmpty }) else { return }
+        issues.invalid(path, .string(invalidLabel), Names.label(invalidLabel).joined(separator: ","))
     }
 
-    private func hints(
+    private func validateHints(
         _ hints: JSON?, _ list: String, _ rule: (String) -> [String], at path: FieldPath, _ issues: inout Issues
     ) {
         let entries = hints?[list: list] ?? []
@@ -107,13 +108,13 @@ struct EndpointSliceKind: StoredKind {
         var names = Set<String>()
         for (i, entry) in entries.enumerated() {
             let name = entry[text: "name"]
-            let here = path[list][i]["name"]
-            if !names.insert(name).inserted { issues.duplicate(here, .string(name)) }
-            issues.invalid(here, .string(name), rule(name))
+            let namePath = path[list][i]["name"]
+            if !names.insert(name).inserted { issues.duplicate(namePath, .string(name)) }
+            issues.invalid(namePath, .string(name), rule(name))
         }
     }
 
-    private func ports(_ ports: [JSON], _ issues: inout Issues) {
+    private func validatePorts(_ ports: [JSON], _ issues: inout Issues) {
         if ports.count > Self.portsMax { return issues.tooMany("ports", count: ports.count, max: Self.portsMax) }
         var names = Set<String>()
         for (i, port) in ports.enumerated() {
@@ -126,23 +127,23 @@ struct EndpointSliceKind: StoredKind {
             } else {
                 issues.required(path["protocol"])
             }
-            EndpointPorts.application(port, at: path, &issues)
+            EndpointPorts.validateAppProtocol(port, at: path, &issues)
         }
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
-        var list: [String] = []
+        var warnings: [String] = []
         if write.old == nil && write.object["addressType"] == "FQDN" {
-            list.append("spec.addressType: FQDN endpoints are deprecated")
+            warnings.append("spec.addressType: FQDN endpoints are deprecated")
         }
         let manager = write.object.labels["endpointslice.kubernetes.io/managed-by"] ?? ""
-        if Self.managers.contains(manager) { return list }
+        if Self.builtInControllers.contains(manager) { return warnings }
         for (i, endpoint) in write.object[list: "endpoints"].enumerated() {
             for (j, address) in endpoint[list: "addresses"].enumerated() {
-                list += AddressRules.warnings(address.string ?? "", at: FieldPath("endpoints")[i]["addresses"][j])
+                warnings += AddressRules.warnings(address.string ?? "", at: FieldPath("endpoints")[i]["addresses"][j])
             }
         }
-        return list
+        return warnings
     }
 
     /// A change of labels raises the generation too, because they say which Service the slice belongs to.
@@ -153,8 +154,8 @@ struct EndpointSliceKind: StoredKind {
 
     /// Unchanged endpoints are not validated again, because older rules may have accepted them.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        frame(new, &issues)
-        if new["endpoints"] != old["endpoints"] { endpoints(new, &issues) }
+        validateAddressTypeAndPorts(new, &issues)
+        if new["endpoints"] != old["endpoints"] { validateEndpoints(new, &issues) }
         issues.immutable("addressType", new["addressType"], old["addressType"])
     }
 }

@@ -14,9 +14,12 @@ struct ServiceAllocation {
     let reader: any ObjectReader
     /// The current time in seconds since 1970.
     let now: Double
+    /// The conditions that `allocate` collects for the transaction.
     var guards: [Compare] = []
+    /// The writes that `allocate` collects for the transaction.
     var effects: [Op] = []
-    private var taken: Set<Key> = []
+    /// The keys that this write has reserved so far; `view` does not show them yet.
+    private var reservedKeys: Set<Key> = []
 
     init(network: ServiceNetwork, _ write: WriteRequest, reader: any ObjectReader, view: KVView) {
         self.network = network
@@ -27,10 +30,10 @@ struct ServiceAllocation {
         self.view = view
     }
 
-    private static let addresses = "/registry/allocations/serviceip/"
-    static func addressKey(_ address: String) -> Key { Key(addresses + address) }
-    static func portKey(_ port: Int64, _ transport: String) -> Key {
-        Key("/registry/allocations/nodeport/\(port)/\(transport)")
+    private static let addressKeyPrefix = "/registry/allocations/serviceip/"
+    static func addressKey(_ address: String) -> Key { Key(addressKeyPrefix + address) }
+    static func portKey(_ port: Int64, _ portProtocol: String) -> Key {
+        Key("/registry/allocations/nodeport/\(port)/\(portProtocol)")
     }
 
     /// The value of a record: the Service that owns it.
@@ -52,49 +55,51 @@ struct ServiceAllocation {
                 keys.insert(portKey(number, port["protocol"]?.string ?? "TCP"))
             }
         }
-        if let health = service["spec", "healthCheckNodePort"]?.int, health > 0 { keys.insert(portKey(health, "TCP")) }
+        if let healthCheckPort = service["spec", "healthCheckNodePort"]?.int, healthCheckPort > 0 { keys.insert(portKey(healthCheckPort, "TCP")) }
         return keys
     }
 
-    mutating func run() throws(StatusError) {
-        let held = old.map { Self.keys(of: $0, in: view) } ?? []
-        if ServiceKind.needsAddress(service) && !ServiceKind.isHeadless(service) { try clusterAddresses(held) }
-        if ServiceKind.needsNodePort(service) { try nodePorts(held) } else { try givenPorts(held) }
-        if ServiceKind.needsHealthPort(service) { try healthPort(held) }
-        let released = held.subtracting(Self.keys(of: service))
+    /// Writes the allocated addresses and ports into `service`, and releases those that it no longer uses. `heldKeys`,
+    /// here and below, are the records that the stored Service already owns.
+    mutating func allocate() throws(StatusError) {
+        let heldKeys = old.map { Self.keys(of: $0, in: view) } ?? []
+        if ServiceKind.needsClusterIP(service) && !ServiceKind.isHeadless(service) { try allocateClusterIPs(heldKeys) }
+        if ServiceKind.needsNodePort(service) { try allocateNodePorts(heldKeys) } else { try reserveRequestedNodePorts(heldKeys) }
+        if ServiceKind.needsHealthCheckNodePort(service) { try allocateHealthCheckPort(heldKeys) }
+        let released = heldKeys.subtracting(Self.keys(of: service))
         effects += released.sorted().map { .delete($0) }
-        if let old { effects += Self.objects(of: old, in: view) { released.contains($0) } }
+        if let old { effects += Self.ipAddressDeletions(of: old, in: view) { released.contains($0) } }
     }
 
     /// The writes that free everything that a Service holds.
     static func release(_ service: JSON, in view: KVView) -> [Op] {
-        let held = keys(of: service, in: view)
-        return held.filter { view.get($0) != nil }.sorted().map { .delete($0) }
-            + objects(of: service, in: view) { held.contains($0) }
+        let heldKeys = keys(of: service, in: view)
+        return heldKeys.filter { view.get($0) != nil }.sorted().map { .delete($0) }
+            + ipAddressDeletions(of: service, in: view) { heldKeys.contains($0) }
     }
 
     /// Deletes the IPAddress objects of the released addresses. An object with a finalizer is left to the repair
     /// controller, which deletes it through the API.
-    private static func objects(of service: JSON, in view: KVView, _ isReleased: (Key) -> Bool) -> [Op] {
+    private static func ipAddressDeletions(of service: JSON, in view: KVView, _ isReleased: (Key) -> Bool) -> [Op] {
         ServiceAddress.all(of: service).filter { isReleased(addressKey($0)) }.compactMap { address in
             let key = objectKey(address)
-            guard let found = view.get(key),
-                let object = StoredObject(found.value, revision: found.modRevision)?.tree(addressKind),
+            guard let record = view.get(key),
+                let object = StoredObject(record.value, revision: record.modRevision)?.tree(addressKind),
                 ServiceAddress.service(of: object) == "\(service.namespace)/\(service.name)", object.finalizers.isEmpty
             else { return nil }
             return .delete(key)
         }
     }
 
-    private func isFree(_ key: Key) -> Bool { !taken.contains(key) && view.get(key) == nil }
+    private func isFree(_ key: Key) -> Bool { !reservedKeys.contains(key) && view.get(key) == nil }
 
-    private mutating func take(_ key: Key) {
-        guard taken.insert(key).inserted else { return }
+    private mutating func reserve(_ key: Key) {
+        guard reservedKeys.insert(key).inserted else { return }
         guards.append(.absent(key))
         effects.append(.put(key, Self.owner(service)))
     }
 
-    private func refusal(_ path: FieldPath, _ value: JSON?, _ detail: String) -> StatusError {
+    private func invalidError(_ path: FieldPath, _ value: JSON?, _ detail: String) -> StatusError {
         var issues = Issues()
         issues.invalid(path, value, detail)
         let causes = issues.list.map { StatusCause(reason: $0.reason, message: $0.message, field: $0.field) }
@@ -104,6 +109,7 @@ struct ServiceAllocation {
     /// A hash of the Service's name, which decides where the search for a free address or port begins.
     private func seed(_ salt: Int) -> UInt64 {
         let hash = FNV.hash("\(service.namespace)/\(service.name)/\(salt)".utf8)
+        // Mix the high bits into the low ones, which select the offset.
         return hash ^ (hash >> 29)
     }
 }
@@ -116,55 +122,56 @@ extension ServiceAllocation {
     }
 
     /// Allocates or keeps one cluster IP for each of the Service's `ipFamilies`, in the same order.
-    private mutating func clusterAddresses(_ held: Set<Key>) throws(StatusError) {
+    private mutating func allocateClusterIPs(_ heldKeys: Set<Key>) throws(StatusError) {
         var addresses = (service["spec", "clusterIPs"]?.elements ?? []).map { $0.string ?? "" }
         let families = (service["spec", "ipFamilies"]?.elements ?? []).compactMap {
             IPFamily(rawValue: $0.string ?? "")
         }
         for i in 0..<max(addresses.count, families.count, 1) {
             if i < addresses.count && !addresses[i].isEmpty {
-                try keep(addresses[i], held)
+                try reserveRequestedAddress(addresses[i], heldKeys)
             } else {
-                let found = try free(families.indices.contains(i) ? families[i] : network.families.first ?? .v4)
-                if i < addresses.count { addresses[i] = found } else { addresses.append(found) }
+                let allocated = try allocateAddress(families.indices.contains(i) ? families[i] : network.families.first ?? .v4)
+                if i < addresses.count { addresses[i] = allocated } else { addresses.append(allocated) }
             }
         }
         service["spec", "clusterIPs"] = .array(addresses.map { .string($0) })
         if let first = addresses.first { service["spec", "clusterIP"] = .string(first) }
     }
 
-    private mutating func free(_ family: IPFamily) throws(StatusError) -> String {
-        let present = self
+    private mutating func allocateAddress(_ family: IPFamily) throws(StatusError) -> String {
+        let snapshot = self
         let search = AddressSearch(
             entries: ServiceRanges(network, reader, view).entries.filter { $0.range.family == family }, seed: seed(0),
-            isFree: { present.isFreeAddress($0) }, taken: { present.takenAddresses() })
+            isFree: { snapshot.isFreeAddress($0) }, taken: { snapshot.takenAddresses() })
         guard let free = search.run() else {
             throw Status.internalError(
                 "failed to allocate a serviceIP for Service \(Go.quote(service.name)): range is full")
         }
-        take(free.address, in: free.entry)
+        reserve(free.address, in: free.entry)
         return free.address
     }
 
-    /// Takes the address that the client chose, unless the Service has it already.
-    private mutating func keep(_ given: String, _ held: Set<Key>) throws(StatusError) {
-        let number = IPAddress(given)
-        let name = number?.description ?? given
-        if held.contains(Self.addressKey(name)) { return }
-        func refused(_ why: String) -> StatusError {
-            refusal("spec.clusterIPs", service["spec", "clusterIPs"], "failed to allocate IP \(given): \(why)")
+    /// Reserves the address that the client chose, unless the Service has it already.
+    private mutating func reserveRequestedAddress(_ requested: String, _ heldKeys: Set<Key>) throws(StatusError) {
+        let address = IPAddress(requested)
+        let name = address?.description ?? requested
+        if heldKeys.contains(Self.addressKey(name)) { return }
+        func allocationError(_ detail: String) -> StatusError {
+            invalidError("spec.clusterIPs", service["spec", "clusterIPs"], "failed to allocate IP \(requested): \(detail)")
         }
         let entries = ServiceRanges(network, reader, view).entries
-        let holders = entries.filter { entry in number.map { entry.range.contains($0) } ?? false }
-        guard let number, let holder = holders.first else {
-            throw refused("the provided network does not match the current range")
+        let containingRanges = entries.filter { entry in address.map { entry.range.contains($0) } ?? false }
+        guard let address, let firstRange = containingRanges.first else {
+            throw allocationError("the provided network does not match the current range")
         }
-        guard let entry = holders.first(where: { $0.contains(number) }) else {
-            throw refused(
-                "the provided IP (\(given)) is not in the valid range. The range of valid IPs is \(holder.range)")
+        guard let entry = containingRanges.first(where: { $0.contains(address) }) else {
+            throw allocationError(
+                "the provided IP (\(requested)) is not in the valid range. "
+                    + "The range of valid IPs is \(firstRange.range)")
         }
-        guard isFreeAddress(name) else { throw refused("provided IP is already allocated") }
-        take(name, in: entry)
+        guard isFreeAddress(name) else { throw allocationError("provided IP is already allocated") }
+        reserve(name, in: entry)
     }
 
     /// Whether an address has neither an allocation record nor an IPAddress object. A user can reserve an address by
@@ -174,23 +181,23 @@ extension ServiceAllocation {
     }
 
     private func takenAddresses() -> [IPAddress] {
-        var found: [IPAddress] = []
-        for prefix in [Self.addresses, StoreKey.prefix(.ipAddresses)] {
+        var result: [IPAddress] = []
+        for prefix in [Self.addressKeyPrefix, StoreKey.prefix(.ipAddresses)] {
             let start = prefix.utf8.count
             view.forEach(.prefix(Key(prefix))) { record in
                 if let address = IPAddress(String(decoding: record.key.bytes[start...], as: UTF8.self)) {
-                    found.append(address)
+                    result.append(address)
                 }
                 return true
             }
         }
-        return found
+        return result
     }
 
-    private mutating func take(_ address: String, in entry: ServiceRanges.Entry) {
-        take(Self.addressKey(address))
+    private mutating func reserve(_ address: String, in entry: ServiceRanges.Entry) {
+        reserve(Self.addressKey(address))
         guards.append(.absent(Self.objectKey(address)))
-        if let condition = entry.condition { guards.append(condition) }
+        if let condition = entry.unchangedGuard { guards.append(condition) }
         var object = ServiceAddress.object(address, namespace: service.namespace, service: service.name)
         object["metadata", "uid"] = .string(Identity.uid())
         object["metadata", "creationTimestamp"] = .string(Timestamp.text(now))
@@ -200,73 +207,78 @@ extension ServiceAllocation {
 
 /// Ports.
 extension ServiceAllocation {
-    private mutating func nodePorts(_ held: Set<Key>) throws(StatusError) {
+    private mutating func allocateNodePorts(_ heldKeys: Set<Key>) throws(StatusError) {
         guard var ports = service["spec", "ports"]?.array else { return }
         for i in ports.indices {
-            let transport = ports[i]["protocol"]?.string ?? "TCP"
-            if let given = ports[i]["nodePort"]?.int, given > 0 {
-                try keepPort(given, transport, held, FieldPath("spec.ports")[i]["nodePort"])
+            let portProtocol = ports[i]["protocol"]?.string ?? "TCP"
+            if let requested = ports[i]["nodePort"]?.int, requested > 0 {
+                try reserveRequestedPort(requested, portProtocol, heldKeys, FieldPath("spec.ports")[i]["nodePort"])
             } else {
                 // Uses one node port for both protocols of a port, as Kubernetes does, for example for DNS.
-                let twin = ports.first {
+                let samePortOtherProtocol = ports.first {
                     $0["port"] == ports[i]["port"] && $0["protocol"] != ports[i]["protocol"]
                         && ($0["nodePort"]?.int ?? 0) > 0
                 }
-                ports[i]["nodePort"] = .int(try newPort(transport, preferred: twin?["nodePort"]?.int, salt: i + 1))
+                ports[i]["nodePort"] = .int(try allocatePort(portProtocol, preferred: samePortOtherProtocol?["nodePort"]?.int, salt: i + 1))
             }
         }
         service["spec", "ports"] = .array(ports)
     }
 
     /// Reserves the node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
-    private mutating func givenPorts(_ held: Set<Key>) throws(StatusError) {
+    private mutating func reserveRequestedNodePorts(_ heldKeys: Set<Key>) throws(StatusError) {
         for (i, port) in (service["spec", "ports"]?.elements ?? []).enumerated() {
-            guard let given = port["nodePort"]?.int, given > 0 else { continue }
-            try keepPort(given, port["protocol"]?.string ?? "TCP", held, FieldPath("spec.ports")[i]["nodePort"])
+            guard let requested = port["nodePort"]?.int, requested > 0 else { continue }
+            try reserveRequestedPort(requested, port["protocol"]?.string ?? "TCP", heldKeys, FieldPath("spec.ports")[i]["nodePort"])
         }
     }
 
-    private mutating func keepPort(
-        _ port: Int64, _ transport: String, _ held: Set<Key>, _ path: FieldPath
+    private mutating func reserveRequestedPort(
+        _ port: Int64, _ portProtocol: String, _ heldKeys: Set<Key>, _ path: FieldPath
     )
         throws(StatusError)
     {
-        let key = Self.portKey(port, transport)
-        if held.contains(key) || taken.contains(key) { return }
+        let key = Self.portKey(port, portProtocol)
+        if heldKeys.contains(key) || reservedKeys.contains(key) { return }
         guard network.nodePorts.contains(port) else {
             let range = "\(network.nodePorts.lowerBound)-\(network.nodePorts.upperBound)"
-            throw refusal(
+            throw invalidError(
                 path, .int(port), "provided port is not in the valid range. The range of valid ports is \(range)")
         }
-        guard isFree(key) else { throw refusal(path, .int(port), "provided port is already allocated") }
-        take(key)
+        guard isFree(key) else { throw invalidError(path, .int(port), "provided port is already allocated") }
+        reserve(key)
     }
 
-    private mutating func newPort(_ transport: String, preferred: Int64?, salt: Int) throws(StatusError) -> Int64 {
-        if let preferred, isFree(Self.portKey(preferred, transport)) {
-            take(Self.portKey(preferred, transport))
+    /// Allocates `preferred` if it is free, or else any free node port. `salt` varies where the search begins.
+    private mutating func allocatePort(_ portProtocol: String, preferred: Int64?, salt: Int) throws(StatusError) -> Int64 {
+        if let preferred, isFree(Self.portKey(preferred, portProtocol)) {
+            reserve(Self.portKey(preferred, portProtocol))
             return preferred
         }
         let count = UInt64(network.nodePorts.count)
         let start = seed(salt)
-        let band = min(max(16, count / 32), 128) < count ? min(max(16, count / 32), 128) : 0
+        // As in Kubernetes, the lowest 1/32 of the range (16 to 128 ports) is kept for ports that clients choose.
+        let preferredBandSize = min(max(16, count / 32), 128)
+        let staticBandSize = preferredBandSize < count ? preferredBandSize : 0
+        let dynamicBandSize = count - staticBandSize
         for step in 0..<count {
-            // Tries the dynamic band first, and then the low band that is meant for explicit choices.
-            let offset = step < count - band ? band + (start &+ step) % (count - band) : step - (count - band)
+            // Try the dynamic band first, and then the static band.
+            let isDynamic = step < dynamicBandSize
+            let offset = isDynamic ? staticBandSize + (start &+ step) % dynamicBandSize : step - dynamicBandSize
             let port = network.nodePorts.lowerBound + Int64(offset)
-            let key = Self.portKey(port, transport)
+            let key = Self.portKey(port, portProtocol)
             if isFree(key) {
-                take(key)
+                reserve(key)
                 return port
             }
         }
         throw Status.internalError("failed to allocate a nodePort: range is full")
     }
 
-    private mutating func healthPort(_ held: Set<Key>) throws(StatusError) {
-        if let given = service["spec", "healthCheckNodePort"]?.int, given > 0 {
-            return try keepPort(given, "TCP", held, "spec.healthCheckNodePort")
+    private mutating func allocateHealthCheckPort(_ heldKeys: Set<Key>) throws(StatusError) {
+        if let requested = service["spec", "healthCheckNodePort"]?.int, requested > 0 {
+            return try reserveRequestedPort(requested, "TCP", heldKeys, "spec.healthCheckNodePort")
         }
-        service["spec", "healthCheckNodePort"] = .int(try newPort("TCP", preferred: nil, salt: 0))
+        service["spec", "healthCheckNodePort"] = .int(try allocatePort("TCP", preferred: nil, salt: 0))
     }
 }

@@ -7,31 +7,31 @@ import Objects
 struct ServiceKind: StoredKind {
     var network: ServiceNetwork
     init(network: ServiceNetwork) { self.network = network }
-    var names: NameRule { .label }
+    var nameRule: NameRule { .label }
     var hasStatus: Bool { true }
     var createsOnUpdate: Bool { true }
     var deleteReturnsObject: Bool { true }
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["loadBalancer": [:]]
         let address = write.object["spec", "clusterIP"]?.string ?? ""
         if !address.isEmpty && (write.object["spec", "clusterIPs"]?.elements ?? []).isEmpty {
             write.object["spec", "clusterIPs"] = [.string(address)]
         }
-        write.object = ServiceFamilies.settled(write.object, old: nil, cluster: network.families)
-        traffic(&write.object)
+        write.object = ServiceFamilies.defaulted(write.object, old: nil, clusterFamilies: network.families)
+        setDefaultTrafficPolicies(&write.object)
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         guard subresource.isEmpty else { return }
         keepAllocations(&write.object, old)
-        normalize(&write.object, old)
-        dropDependent(&write.object, old)
-        write.object = ServiceFamilies.settled(write.object, old: old, cluster: network.families)
-        traffic(&write.object)
+        syncClusterIPs(&write.object, old)
+        dropTypeDependentFields(&write.object, old)
+        write.object = ServiceFamilies.defaulted(write.object, old: old, clusterFamilies: network.families)
+        setDefaultTrafficPolicies(&write.object)
     }
 
-    static func needsAddress(_ service: JSON) -> Bool { service["spec", "type"]?.string != "ExternalName" }
+    static func needsClusterIP(_ service: JSON) -> Bool { service["spec", "type"]?.string != "ExternalName" }
     /// Whether the type has node ports at all.
     static func hasNodePorts(_ service: JSON) -> Bool {
         ["NodePort", "LoadBalancer"].contains(service["spec", "type"]?.string ?? "")
@@ -40,23 +40,23 @@ struct ServiceKind: StoredKind {
     static func needsNodePort(_ service: JSON) -> Bool {
         hasNodePorts(service)
             && (service["spec", "type"] == "NodePort"
-                || service["spec", "allocateLoadBalancerNodePorts"]?.bool ?? true)
+                || (service["spec", "allocateLoadBalancerNodePorts"]?.bool ?? true))
     }
-    static func needsHealthPort(_ service: JSON) -> Bool {
+    static func needsHealthCheckNodePort(_ service: JSON) -> Bool {
         service["spec", "type"]?.string == "LoadBalancer" && service["spec", "externalTrafficPolicy"]?.string == "Local"
     }
     static func isHeadless(_ service: JSON) -> Bool { service["spec", "clusterIP"]?.string == "None" }
     /// Whether traffic from outside the cluster reaches it.
-    static func isExternal(_ service: JSON) -> Bool {
+    static func isExternallyAccessible(_ service: JSON) -> Bool {
         hasNodePorts(service)
             || (service["spec", "type"] == "ClusterIP" && !(service["spec", "externalIPs"]?.elements ?? []).isEmpty)
     }
 
     /// Updates `clusterIPs` if the client changed or cleared only `clusterIP`, as clients that know only that field do.
-    private func normalize(_ service: inout JSON, _ old: JSON) {
+    private func syncClusterIPs(_ service: inout JSON, _ old: JSON) {
         let address = service["spec", "clusterIP"]?.string ?? ""
-        let had = old["spec", "clusterIP"]?.string ?? ""
-        guard address != had, service["spec", "clusterIPs"] == old["spec", "clusterIPs"] else { return }
+        let oldAddress = old["spec", "clusterIP"]?.string ?? ""
+        guard address != oldAddress, service["spec", "clusterIPs"] == old["spec", "clusterIPs"] else { return }
         if address.isEmpty {
             service.setValue(nil, at: ["spec", "clusterIPs"])
         } else {
@@ -64,14 +64,14 @@ struct ServiceKind: StoredKind {
         }
     }
 
-    /// Drops members that only the old type has and that the client left unchanged.
-    private func dropDependent(_ service: inout JSON, _ old: JSON) {
+    /// Drops fields that only the old type has and that the client left unchanged.
+    private func dropTypeDependentFields(_ service: inout JSON, _ old: JSON) {
         func drop(_ members: [String]) {
-            for member in members where service["spec", member] == old["spec", member] {
-                service.setValue(nil, at: ["spec", member])
+            for field in members where service["spec", field] == old["spec", field] {
+                service.setValue(nil, at: ["spec", field])
             }
         }
-        if Self.needsAddress(old) && !Self.needsAddress(service) {
+        if Self.needsClusterIP(old) && !Self.needsClusterIP(service) {
             let hasSameAddress = ["clusterIP", "clusterIPs"].allSatisfy { service["spec", $0] == old["spec", $0] }
             if hasSameAddress { drop(["clusterIP", "clusterIPs"]) }
             drop(["ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"])
@@ -82,11 +82,11 @@ struct ServiceKind: StoredKind {
             for i in ports.indices { ports[i]["nodePort"] = nil }
             service["spec", "ports"] = .array(ports)
         }
-        if Self.needsHealthPort(old) && !Self.needsHealthPort(service) { drop(["healthCheckNodePort"]) }
+        if Self.needsHealthCheckNodePort(old) && !Self.needsHealthCheckNodePort(service) { drop(["healthCheckNodePort"]) }
         if old["spec", "type"] == "LoadBalancer" && service["spec", "type"] != "LoadBalancer" {
             drop(["allocateLoadBalancerNodePorts", "loadBalancerClass"])
         }
-        if Self.isExternal(old) && !Self.isExternal(service) { drop(["externalTrafficPolicy"]) }
+        if Self.isExternallyAccessible(old) && !Self.isExternallyAccessible(service) { drop(["externalTrafficPolicy"]) }
         if service["spec", "type"] != "LoadBalancer" { service["status", "loadBalancer"] = [:] }
     }
 
@@ -99,7 +99,7 @@ struct ServiceKind: StoredKind {
 
     /// Copies the allocations that the client left out from the stored Service.
     private func keepAllocations(_ service: inout JSON, _ old: JSON) {
-        if Self.needsAddress(old) && Self.needsAddress(service) {
+        if Self.needsClusterIP(old) && Self.needsClusterIP(service) {
             if (service["spec", "clusterIP"]?.string ?? "").isEmpty {
                 service["spec", "clusterIP"] = old["spec", "clusterIP"]
             }
@@ -108,31 +108,32 @@ struct ServiceKind: StoredKind {
             }
         }
         if Self.hasNodePorts(old), Self.hasNodePorts(service) { keepNodePorts(&service, old) }
-        if Self.needsHealthPort(old), Self.needsHealthPort(service),
+        if Self.needsHealthCheckNodePort(old), Self.needsHealthCheckNodePort(service),
             (service["spec", "healthCheckNodePort"]?.int ?? 0) == 0
         {
             service["spec", "healthCheckNodePort"] = old["spec", "healthCheckNodePort"]
         }
     }
 
+    /// Gives each port without a `nodePort` the one that it had, unless another port now uses it.
     private func keepNodePorts(_ service: inout JSON, _ old: JSON) {
         guard var ports = service["spec", "ports"]?.array else { return }
-        let had = old["spec", "ports"]?.elements ?? []
+        let oldPorts = old["spec", "ports"]?.elements ?? []
         for i in ports.indices where (ports[i]["nodePort"]?.int ?? 0) == 0 {
             guard
-                let same = had.first(where: {
+                let oldPort = oldPorts.first(where: {
                     $0["port"] == ports[i]["port"] && $0["protocol"] == ports[i]["protocol"]
                 }),
-                let number = same["nodePort"],
-                !ports.contains(where: { $0["nodePort"] == number && $0["protocol"] == same["protocol"] })
+                let number = oldPort["nodePort"],
+                !ports.contains(where: { $0["nodePort"] == number && $0["protocol"] == oldPort["protocol"] })
             else { continue }
             ports[i]["nodePort"] = number
         }
         service["spec", "ports"] = .array(ports)
     }
 
-    private func traffic(_ service: inout JSON) {
-        guard Self.needsAddress(service) else { return }
+    private func setDefaultTrafficPolicies(_ service: inout JSON) {
+        guard Self.needsClusterIP(service) else { return }
         if Self.hasNodePorts(service) && service["spec", "externalTrafficPolicy"] == nil {
             service["spec", "externalTrafficPolicy"] = "Cluster"
         }
@@ -141,11 +142,11 @@ struct ServiceKind: StoredKind {
 
     /// Validates a new Service. As in Kubernetes, the addresses are checked first, and their errors are reported alone.
     func validateCreate(_ write: WriteRequest) -> [FieldError] {
-        var addresses = Issues()
-        ServiceFamilies(service: write.object, old: nil, cluster: network.families).check(&addresses)
-        if !addresses.isEmpty { return addresses.list }
+        var addressIssues = Issues()
+        ServiceFamilies(service: write.object, old: nil, clusterFamilies: network.families).check(&addressIssues)
+        if !addressIssues.isEmpty { return addressIssues.list }
         var issues = Issues()
-        issues.add(Metadata.check(write.object, names: names, isNamespaced: true))
+        issues.add(Metadata.check(write.object, nameRule: nameRule, isNamespaced: true))
         ServiceValidation(service: write.object, old: nil).check(&issues)
         return issues.list
     }
@@ -155,10 +156,10 @@ struct ServiceKind: StoredKind {
         var issues = Issues()
         guard subresource.isEmpty else {
             issues.add(Metadata.checkUpdate(write.object, old, isNamespaced: true))
-            ServiceValidation(service: write.object, old: old).status(&issues)
+            ServiceValidation(service: write.object, old: old).validateStatus(&issues)
             return issues.list
         }
-        let families = ServiceFamilies(service: write.object, old: old, cluster: network.families)
+        let families = ServiceFamilies(service: write.object, old: old, clusterFamilies: network.families)
         families.check(&issues)
         if !issues.isEmpty { return issues.list }
         issues.add(Metadata.checkUpdate(write.object, old, isNamespaced: true))
@@ -170,7 +171,7 @@ struct ServiceKind: StoredKind {
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
         if write.old != nil && !write.attributes.subresource.isEmpty { return }
         var allocation = ServiceAllocation(network: network, write, reader: reader, view: view)
-        try allocation.run()
+        try allocation.allocate()
         write.object = allocation.service
         write.guards += allocation.guards
         write.effects += allocation.effects

@@ -9,24 +9,25 @@ struct ServiceRanges {
         var range: CIDR
         /// A guard that the ServiceCIDR is unchanged since it was read. Every allocation carries it, so no master
         /// allocates from a range whose deletion has begun.
-        var condition: Compare?
+        var unchangedGuard: Compare?
 
         /// The offsets of the addresses that a Service may have. The network address is excluded, and for IPv4 also the
         /// broadcast address.
-        var hosts: ClosedRange<UInt64>? {
+        var usableOffsets: ClosedRange<UInt64>? {
             range.size > 2 ? 1...(range.size - (range.isV4 ? 2 : 1)) : nil
         }
 
         /// The offset at which dynamic allocation starts. Lower addresses are preferably left to clients that choose
         /// their own (KEP-3070).
-        var firstDynamic: UInt64 {
-            let band = min(max(16, range.size / 16), 256)
-            return band + 2 < range.size ? band : 1
+        var firstDynamicOffset: UInt64 {
+            // The static band is 1/16 of the range, between 16 and 256 addresses. A tiny range has none.
+            let staticBandSize = min(max(16, range.size / 16), 256)
+            return staticBandSize + 2 < range.size ? staticBandSize : 1
         }
 
         func contains(_ address: IPAddress) -> Bool {
-            guard let hosts, let offset = range.offset(of: address) else { return false }
-            return hosts.contains(offset)
+            guard let usableOffsets, let offset = range.offset(of: address) else { return false }
+            return usableOffsets.contains(offset)
         }
     }
 
@@ -34,17 +35,17 @@ struct ServiceRanges {
 
     init(_ network: ServiceNetwork, _ reader: any ObjectReader, _ view: KVView) {
         let objects = reader.list(.serviceCIDRs, namespace: nil)
-        let first = objects.filter { $0.name == ServiceCIDRKind.defaultName }
+        let defaultCIDRs = objects.filter { $0.name == ServiceCIDRKind.defaultName }
         var entries: [Entry] = []
-        let known = objects.flatMap { $0["spec", "cidrs"]?.elements ?? [] }.map { CIDR($0.string ?? "") }
-        for range in network.ranges where !known.contains(range) { entries.append(Entry(range: range)) }
-        for object in first + objects where Self.isReady(object) {
+        let declaredRanges = objects.flatMap { $0["spec", "cidrs"]?.elements ?? [] }.map { CIDR($0.string ?? "") }
+        for range in network.ranges where !declaredRanges.contains(range) { entries.append(Entry(range: range)) }
+        for object in defaultCIDRs + objects where Self.isReady(object) {
             let key = StoreKey.object(.serviceCIDRs, namespace: nil, name: object.name)
-            let condition = view.get(key).map { Compare.modRevision(of: key, is: $0.modRevision) }
+            let unchangedGuard = view.get(key).map { Compare.modRevision(of: key, is: $0.modRevision) }
             for text in object["spec", "cidrs"]?.elements ?? [] {
                 guard let range = CIDR(text.string ?? ""), !entries.contains(where: { $0.range == range })
                 else { continue }
-                entries.append(Entry(range: range, condition: condition))
+                entries.append(Entry(range: range, unchangedGuard: unchangedGuard))
             }
         }
         self.entries = entries
@@ -86,8 +87,10 @@ struct AddressSearch {
     }
 
     private func probe(_ entry: ServiceRanges.Entry) -> String? {
-        guard let last = entry.hosts?.upperBound else { return nil }
-        let (low, stride) = (entry.firstDynamic, seed >> 32 | 1)
+        guard let last = entry.usableOffsets?.upperBound else { return nil }
+        let low = entry.firstDynamicOffset
+        // The distance between probes comes from the upper half of the seed, and is made odd so that it is never 0.
+        let stride = (seed >> 32) | 1
         let count = last - low + 1
         for step in 0..<min(Self.probesMax, count) {
             let offset = low + (seed &+ step &* stride) % count
@@ -97,8 +100,9 @@ struct AddressSearch {
     }
 
     private func firstFree(_ entry: ServiceRanges.Entry, _ taken: Set<UInt64>) -> String? {
-        guard let last = entry.hosts?.upperBound else { return nil }
-        let low = entry.firstDynamic
+        guard let last = entry.usableOffsets?.upperBound else { return nil }
+        let low = entry.firstDynamicOffset
+        // Search the dynamic band first, and then the static band below it.
         for part in [low...last, 1...max(1, low - 1)] {
             let count = part.upperBound - part.lowerBound + 1
             for step in 0..<count {

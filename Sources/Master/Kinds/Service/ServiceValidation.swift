@@ -8,24 +8,24 @@ struct ServiceValidation {
     private var spec: JSON { service["spec"] ?? [:] }
     private var type: String { spec["type"]?.string ?? "" }
     private static let types = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"]
-    private static let rangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
+    private static let sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
     func check(_ issues: inout Issues) {
-        if ServiceKind.needsAddress(service) && !ServiceKind.isHeadless(service)
+        if ServiceKind.needsClusterIP(service) && !ServiceKind.isHeadless(service)
             && (spec["ports"]?.elements ?? []).isEmpty
         {
             issues.required("spec.ports")
         }
-        byType(&issues)
-        ports(&issues)
+        validateTypeSpecificFields(&issues)
+        validatePorts(&issues)
         Metadata.labels(spec["selector"], at: "spec.selector", &issues)
-        affinity(&issues)
-        externalAddresses(&issues)
+        validateSessionAffinity(&issues)
+        validateExternalIPs(&issues)
         issues.oneOf("spec.type", spec["type"], Self.types)
-        nodePorts(&issues)
-        sourceRanges(&issues)
-        balancer(&issues)
-        traffic(&issues)
+        validateNodePorts(&issues)
+        validateSourceRanges(&issues)
+        validateLoadBalancerFields(&issues)
+        validateTrafficPolicies(&issues)
     }
 
     func checkUpdate(_ issues: inout Issues) {
@@ -35,7 +35,7 @@ struct ServiceValidation {
             {
                 issues.invalid("spec.loadBalancerClass", spec["loadBalancerClass"], "may not change once set")
             }
-            if ServiceKind.needsHealthPort(old) && ServiceKind.needsHealthPort(service)
+            if ServiceKind.needsHealthCheckNodePort(old) && ServiceKind.needsHealthCheckNodePort(service)
                 && old["spec", "healthCheckNodePort"] != spec["healthCheckNodePort"]
             {
                 issues.forbidden("spec.healthCheckNodePort", "field is immutable")
@@ -44,15 +44,15 @@ struct ServiceValidation {
         check(&issues)
     }
 
-    private func byType(_ issues: inout Issues) {
+    private func validateTypeSpecificFields(_ issues: inout Issues) {
         switch type {
         case "LoadBalancer", "NodePort":
             if ServiceKind.isHeadless(service) {
                 issues.invalid("spec.clusterIPs[0]", "None", "may not be set to 'None' for \(type) services")
             }
         case "ExternalName":
-            for member in ["clusterIPs", "ipFamilies"] where !(spec[member]?.elements ?? []).isEmpty {
-                issues.forbidden(FieldPath("spec.\(member)"), "may not be set for ExternalName services")
+            for field in ["clusterIPs", "ipFamilies"] where !(spec[field]?.elements ?? []).isEmpty {
+                issues.forbidden(FieldPath("spec.\(field)"), "may not be set for ExternalName services")
             }
             if spec["ipFamilyPolicy"]?.string != nil {
                 issues.forbidden("spec.ipFamilyPolicy", "may not be set for ExternalName services")
@@ -62,25 +62,26 @@ struct ServiceValidation {
             if text.isEmpty {
                 issues.required("spec.externalName")
             } else {
+                // `invalid` adds one error per problem in the list, so none for a valid value.
                 issues.invalid("spec.externalName", .string(text), Names.dnsSubdomain(text))
             }
         default: break
         }
     }
 
-    private func ports(_ issues: inout Issues) {
+    private func validatePorts(_ issues: inout Issues) {
         let ports = spec["ports"]?.elements ?? []
         var names = Set<String>()
         for (i, port) in ports.enumerated() {
-            self.port(port, isOnly: ports.count == 1, at: FieldPath("spec.ports")[i], names: &names, &issues)
+            validatePort(port, isOnlyPort: ports.count == 1, at: FieldPath("spec.ports")[i], names: &names, &issues)
         }
     }
 
-    private func port(_ port: JSON, isOnly: Bool, at path: FieldPath, names: inout Set<String>, _ issues: inout Issues)
+    private func validatePort(_ port: JSON, isOnlyPort: Bool, at path: FieldPath, names: inout Set<String>, _ issues: inout Issues)
     {
         let name = port["name"]?.string ?? ""
         if name.isEmpty {
-            if !isOnly { issues.required(path["name"]) }
+            if !isOnlyPort { issues.required(path["name"]) }
         } else {
             let problems = Names.label(name)
             issues.invalid(path["name"], .string(name), problems)
@@ -92,38 +93,38 @@ struct ServiceValidation {
         } else {
             issues.oneOf(path["protocol"], port["protocol"], ["SCTP", "TCP", "UDP"])
         }
-        HandlerValidation.portOrName(port["targetPort"] ?? port["port"], at: path["targetPort"], &issues)
-        if let application = port["appProtocol"]?.string {
-            issues.invalid(path["appProtocol"], .string(application), Names.qualifiedName(application))
+        HandlerValidation.validatePortNumberOrName(port["targetPort"] ?? port["port"], at: path["targetPort"], &issues)
+        if let appProtocol = port["appProtocol"]?.string {
+            issues.invalid(path["appProtocol"], .string(appProtocol), Names.qualifiedName(appProtocol))
         }
     }
 
-    private func nodePorts(_ issues: inout Issues) {
+    private func validateNodePorts(_ issues: inout Issues) {
         let ports = (spec["ports"]?.elements ?? []).enumerated().map { (path: FieldPath("spec.ports")[$0], port: $1) }
         for (path, port) in ports where type == "ClusterIP" && (port["nodePort"]?.int ?? 0) != 0 {
             issues.forbidden(path["nodePort"], "may not be used when `type` is 'ClusterIP'")
         }
-        var taken = Set<String>()
+        var seenNodePorts = Set<String>()
         for (path, port) in ports {
-            guard let node = port["nodePort"]?.int, node != 0 else { continue }
-            if !taken.insert("\(node)/\(port["protocol"]?.string ?? "")").inserted {
-                issues.duplicate(path["nodePort"], .int(node))
+            guard let nodePort = port["nodePort"]?.int, nodePort != 0 else { continue }
+            if !seenNodePorts.insert("\(nodePort)/\(port["protocol"]?.string ?? "")").inserted {
+                issues.duplicate(path["nodePort"], .int(nodePort))
             }
         }
-        var numbers = Set<String>()
+        var seenPorts = Set<String>()
         for (path, port) in ports {
-            let transport = port["protocol"]?.string ?? ""
-            if !numbers.insert("\(port["port"]?.int ?? 0)/\(transport)").inserted {
-                let shown: JSON = [
-                    "Name": "", "Protocol": .string(transport), "AppProtocol": nil, "Port": port["port"] ?? 0,
+            let portProtocol = port["protocol"]?.string ?? ""
+            if !seenPorts.insert("\(port["port"]?.int ?? 0)/\(portProtocol)").inserted {
+                let printedPort: JSON = [
+                    "Name": "", "Protocol": .string(portProtocol), "AppProtocol": nil, "Port": port["port"] ?? 0,
                     "TargetPort": 0, "NodePort": 0
                 ]
-                issues.duplicate(path, shown)
+                issues.duplicate(path, printedPort)
             }
         }
     }
 
-    private func affinity(_ issues: inout Issues) {
+    private func validateSessionAffinity(_ issues: inout Issues) {
         let affinity = spec["sessionAffinity"]?.string ?? ""
         if affinity.isEmpty {
             issues.required("spec.sessionAffinity")
@@ -144,18 +145,18 @@ struct ServiceValidation {
 
     /// Checks `externalIPs`. Loopback and link-local addresses are rejected, because workers redirect all traffic for
     /// these addresses to the Service.
-    private func externalAddresses(_ issues: inout Issues) {
-        let known = old?["spec", "externalIPs"]?.elements ?? []
+    private func validateExternalIPs(_ issues: inout Issues) {
+        let oldAddresses = old?["spec", "externalIPs"]?.elements ?? []
         for (i, address) in (spec["externalIPs"]?.elements ?? []).enumerated() {
             let path = FieldPath("spec.externalIPs")[i]
             let text = address.string ?? ""
-            let problems = known.contains(address) ? [] : AddressRules.problems(text)
+            let problems = oldAddresses.contains(address) ? [] : AddressRules.problems(text)
             issues.invalid(path, address, problems)
-            if problems.isEmpty { AddressRules.destination(text, at: path, &issues) }
+            if problems.isEmpty { AddressRules.validateDestination(text, at: path, &issues) }
         }
     }
 
-    private func balancer(_ issues: inout Issues) {
+    private func validateLoadBalancerFields(_ issues: inout Issues) {
         if spec["allocateLoadBalancerNodePorts"]?.bool != nil && type != "LoadBalancer" {
             issues.forbidden("spec.allocateLoadBalancerNodePorts", "may only be used when `type` is 'LoadBalancer'")
         }
@@ -167,8 +168,8 @@ struct ServiceValidation {
         }
     }
 
-    private func traffic(_ issues: inout Issues) {
-        let isExternal = ServiceKind.isExternal(service)
+    private func validateTrafficPolicies(_ issues: inout Issues) {
+        let isExternal = ServiceKind.isExternallyAccessible(service)
         if let policy = spec["externalTrafficPolicy"]?.string, !policy.isEmpty {
             if !isExternal {
                 issues.invalid(
@@ -179,9 +180,9 @@ struct ServiceValidation {
         } else if isExternal {
             issues.required("spec.externalTrafficPolicy", "")
         }
-        if let health = spec["healthCheckNodePort"]?.int, health != 0, !ServiceKind.needsHealthPort(service) {
-            let text = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-            issues.invalid("spec.healthCheckNodePort", .int(health), text)
+        if let healthCheckPort = spec["healthCheckNodePort"]?.int, healthCheckPort != 0, !ServiceKind.needsHealthCheckNodePort(service) {
+            let detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
+            issues.invalid("spec.healthCheckNodePort", .int(healthCheckPort), detail)
         }
         issues.oneOf("spec.internalTrafficPolicy", spec["internalTrafficPolicy"], ["Cluster", "Local"])
         issues.oneOf(
@@ -191,24 +192,24 @@ struct ServiceValidation {
 
     /// Checks the source ranges, which may have spaces around them. As in upstream, the field path begins with a
     /// capital letter.
-    private func sourceRanges(_ issues: inout Issues) {
+    private func validateSourceRanges(_ issues: inout Issues) {
         func trimmed(_ text: String) -> String {
             let front = text.drop(while: \.isWhitespace)
             return String(front.reversed().drop(while: \.isWhitespace).reversed())
         }
         let ranges = (spec["loadBalancerSourceRanges"]?.elements ?? []).map { trimmed($0.string ?? "") }
-        let known = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map { trimmed($0.string ?? "") }
-        let isUseless = type != "LoadBalancer"
+        let oldRanges = (old?["spec", "loadBalancerSourceRanges"]?.elements ?? []).map { trimmed($0.string ?? "") }
+        let isWrongType = type != "LoadBalancer"
         if !ranges.isEmpty {
             let path: FieldPath = "spec.LoadBalancerSourceRanges"
-            if isUseless { issues.forbidden(path, "may only be used when `type` is 'LoadBalancer'") }
-            for (i, range) in ranges.enumerated() where !known.contains(range) {
+            if isWrongType { issues.forbidden(path, "may only be used when `type` is 'LoadBalancer'") }
+            for (i, range) in ranges.enumerated() where !oldRanges.contains(range) {
                 issues.invalid(path[i], .string(range), AddressRules.rangeProblems(range))
             }
-        } else if let list = service.annotations[Self.rangesAnnotation] {
-            let path = FieldPath("metadata.annotations").key(Self.rangesAnnotation)
-            if isUseless { issues.forbidden(path, "may only be used when `type` is 'LoadBalancer'") }
-            guard old?.annotations[Self.rangesAnnotation] != list, !trimmed(list).isEmpty else { return }
+        } else if let list = service.annotations[Self.sourceRangesAnnotation] {
+            let path = FieldPath("metadata.annotations").key(Self.sourceRangesAnnotation)
+            if isWrongType { issues.forbidden(path, "may only be used when `type` is 'LoadBalancer'") }
+            guard old?.annotations[Self.sourceRangesAnnotation] != list, !trimmed(list).isEmpty else { return }
             for range in list.split(separator: ",", omittingEmptySubsequences: false).map({ trimmed(String($0)) }) {
                 issues.invalid(path, .string(range), AddressRules.rangeProblems(range))
             }
@@ -218,20 +219,20 @@ struct ServiceValidation {
 
 /// The status, which load balancers write.
 extension ServiceValidation {
-    func status(_ issues: inout Issues) {
+    func validateStatus(_ issues: inout Issues) {
         let path: FieldPath = "status.loadBalancer.ingress"
         let entries = service["status", "loadBalancer", "ingress"]?.elements ?? []
         if type != "LoadBalancer" {
             if !entries.isEmpty { issues.forbidden(path, "may only be used when `spec.type` is 'LoadBalancer'") }
             return
         }
-        let known = (old?["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { $0["ip"]?.string }
+        let oldAddresses = (old?["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { $0["ip"]?.string }
         for (i, entry) in entries.enumerated() {
             let address = entry["ip"]?.string ?? ""
-            if !address.isEmpty && !known.contains(address) {
+            if !address.isEmpty && !oldAddresses.contains(address) {
                 issues.invalid(path[i]["ip"], .string(address), AddressRules.problems(address))
             }
-            mode(entry["ipMode"], hasAddress: !address.isEmpty, at: path[i]["ipMode"], &issues)
+            validateIPMode(entry["ipMode"], hasAddress: !address.isEmpty, at: path[i]["ipMode"], &issues)
             let host = entry["hostname"]?.string ?? ""
             if host.isEmpty { continue }
             issues.invalid(path[i]["hostname"], .string(host), Names.dnsSubdomain(host))
@@ -241,7 +242,7 @@ extension ServiceValidation {
         }
     }
 
-    private func mode(_ mode: JSON?, hasAddress: Bool, at path: FieldPath, _ issues: inout Issues) {
+    private func validateIPMode(_ mode: JSON?, hasAddress: Bool, at path: FieldPath, _ issues: inout Issues) {
         if hasAddress && mode?.string == nil {
             issues.required(path, "must be specified when `ip` is set")
         } else if !hasAddress && mode?.string != nil {

@@ -1,4 +1,4 @@
-// Warnings about members of a Service that have no effect now or in future, worded as in Kubernetes. No I/O.
+// Warnings about fields of a Service that have no effect now or in future, worded as in Kubernetes. No I/O.
 import API
 
 struct ServiceWarnings {
@@ -6,24 +6,24 @@ struct ServiceWarnings {
     private var spec: JSON { service["spec"] ?? [:] }
     private var isExternalName: Bool { spec["type"] == "ExternalName" }
     private var isHeadless: Bool { spec["type"] == "ClusterIP" && ServiceKind.isHeadless(service) }
-    private var externalAddresses: [String] { texts("externalIPs") }
+    private var externalAddresses: [String] { strings("externalIPs") }
 
-    private func texts(_ member: String) -> [String] { spec[member]?.elements.compactMap(\.string) ?? [] }
-    private func text(_ member: String) -> String { spec[member]?.string ?? "" }
+    private func strings(_ field: String) -> [String] { spec[field]?.elements.compactMap(\.string) ?? [] }
+    private func text(_ field: String) -> String { spec[field]?.string ?? "" }
 
     var list: [String] {
         var list: [String] = []
-        let oldHints = "service.kubernetes.io/topology-aware-hints"
-        if service.annotations[oldHints] != nil {
-            list.append("annotation \(oldHints) is deprecated, please use service.kubernetes.io/topology-mode instead")
+        let legacyHints = "service.kubernetes.io/topology-aware-hints"
+        if service.annotations[legacyHints] != nil {
+            list.append("annotation \(legacyHints) is deprecated, please use service.kubernetes.io/topology-mode instead")
         }
-        if isHeadless { list += headless } else { list += addresses("clusterIPs") }
-        list += addresses("externalIPs")
+        if isHeadless { list += headlessWarnings } else { list += addressWarnings("clusterIPs") }
+        list += addressWarnings("externalIPs")
         if !externalAddresses.isEmpty && !isHeadless && !isExternalName {
             list.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
         }
         list += AddressRules.warnings(text("loadBalancerIP"), at: "spec.loadBalancerIP")
-        for (i, range) in texts("loadBalancerSourceRanges").enumerated() {
+        for (i, range) in strings("loadBalancerSourceRanges").enumerated() {
             list += AddressRules.rangeWarnings(range, at: FieldPath("spec.loadBalancerSourceRanges")[i])
         }
         if isExternalName && !externalAddresses.isEmpty {
@@ -38,15 +38,15 @@ struct ServiceWarnings {
         return list
     }
 
-    private var headless: [String] {
-        let ignored = [
+    private var headlessWarnings: [String] {
+        let ignored: [(isSet: Bool, field: String)] = [
             (!text("loadBalancerIP").isEmpty, "spec.loadBalancerIP"), (!externalAddresses.isEmpty, "spec.externalIPs"),
             (text("sessionAffinity") != "None", "spec.SessionAffinity")
         ]
-        return ignored.filter(\.0).map { "\($0.1) is ignored for headless services" }
+        return ignored.filter(\.isSet).map { "\($0.field) is ignored for headless services" }
     }
 
-    private func addresses(_ member: String) -> [String] {
-        texts(member).enumerated().flatMap { AddressRules.warnings($1, at: FieldPath("spec.\(member)")[$0]) }
+    private func addressWarnings(_ field: String) -> [String] {
+        strings(field).enumerated().flatMap { AddressRules.warnings($1, at: FieldPath("spec.\(field)")[$0]) }
     }
 }

@@ -9,34 +9,35 @@ struct StorageClassKind: StoredKind {
     var deleteReturnsObject: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        ClassParameters.driver(object[text: "provisioner"], at: "provisioner", &issues)
+        ClassParameters.validateDriverName(object[text: "provisioner"], at: "provisioner", &issues)
         ClassParameters.check(object["parameters"], at: "parameters", &issues)
         issues.oneOf("reclaimPolicy", object["reclaimPolicy"], ["Delete", "Retain"])
         issues.needOneOf(object, "volumeBindingMode", ["Immediate", "WaitForFirstConsumer"], at: .root)
         for (i, term) in object[list: "allowedTopologies"].enumerated() {
-            topology(term, at: FieldPath("allowedTopologies")[i], &issues)
+            validateTopologyTerm(term, at: FieldPath("allowedTopologies")[i], &issues)
         }
     }
 
-    private func topology(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateTopologyTerm(_ term: JSON, at path: FieldPath, _ issues: inout Issues) {
         var keys = Set<String>()
         for (i, requirement) in term[list: "matchLabelExpressions"].enumerated() {
-            let here = path["matchLabelExpressions"][i]
+            let requirementPath = path["matchLabelExpressions"][i]
             let values = requirement[list: "values"]
-            if values.isEmpty { issues.required(here["values"]) }
+            if values.isEmpty { issues.required(requirementPath["values"]) }
             var seen = Set<JSON>()
             for (j, value) in values.enumerated() where !seen.insert(value).inserted {
-                issues.duplicate(here["values"][j], value)
+                issues.duplicate(requirementPath["values"][j], value)
             }
             let key = requirement[text: "key"]
-            issues.invalid(here["key"], .string(key), Names.qualifiedName(key))
-            if !keys.insert(key).inserted { issues.duplicate(here["key"], .string(key)) }
+            // `invalid` adds one error per problem in the list, so none for a valid value.
+            issues.invalid(requirementPath["key"], .string(key), Names.qualifiedName(key))
+            if !keys.insert(key).inserted { issues.duplicate(requirementPath["key"], .string(key)) }
         }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        for member in ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] {
-            issues.immutable(FieldPath(member), new[member], old[member])
+        for field in ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] {
+            issues.immutable(FieldPath(field), new[field], old[field])
         }
     }
 }
@@ -47,7 +48,7 @@ struct VolumeAttributesClassKind: StoredKind {
     var deleteReturnsObject: Bool { true }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        ClassParameters.driver(object[text: "driverName"], at: "driverName", &issues)
+        ClassParameters.validateDriverName(object[text: "driverName"], at: "driverName", &issues)
         ClassParameters.check(object["parameters"], at: "parameters", &issues)
         if object["parameters"]?.object?.isEmpty ?? true {
             issues.required("parameters", "must contain at least one key/value pair")
@@ -55,8 +56,8 @@ struct VolumeAttributesClassKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        for member in ["driverName", "parameters"] where new[member] != old[member] {
-            issues.forbidden(FieldPath(member), "updates to \(member) are forbidden.")
+        for field in ["driverName", "parameters"] where new[field] != old[field] {
+            issues.forbidden(FieldPath(field), "updates to \(field) are forbidden.")
         }
         check(new, &issues)
     }
@@ -66,7 +67,7 @@ enum ClassParameters {
     static let countMax = 512
     static let bytesMax = 256 * 1024
 
-    static func driver(_ name: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validateDriverName(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if name.isEmpty { return issues.required(path) }
         issues.invalid(path, .string(name.lowercased()), Names.qualifiedName(name.lowercased()))
     }

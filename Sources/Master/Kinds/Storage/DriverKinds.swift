@@ -7,38 +7,39 @@ struct CSIDriverKind: StoredKind {
     var isNamespaced: Bool { false }
     var deleteReturnsObject: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
-    static let tokenSeconds: ClosedRange<Int64> = 600...(1 << 32)
+    static let tokenSecondsRange: ClosedRange<Int64> = 600...(1 << 32)
 
     /// Only updates raise the generation; a new driver begins without one.
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         if write.object["spec"] != old["spec"] { write.object["metadata", "generation"] = .int(old.generation &+ 1) }
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
-        for (member, shown) in [
+        // Kubernetes' messages misspell `attachRequired`.
+        for (field, printedName) in [
             ("attachRequired", "attachedRequired"), ("podInfoOnMount", "podInfoOnMount"),
             ("storageCapacity", "storageCapacity")
-        ] where !spec.has(member) {
-            issues.required(path[shown])
+        ] where !spec.has(field) {
+            issues.required(path[printedName])
         }
         issues.oneOf(path["fsGroupPolicy"], spec["fsGroupPolicy"], ["File", "None", "ReadWriteOnceWithFSType"])
-        tokens(spec[list: "tokenRequests"], at: path["tokenRequests"], &issues)
+        validateTokenRequests(spec[list: "tokenRequests"], at: path["tokenRequests"], &issues)
         for mode in spec[list: "volumeLifecycleModes"] {
             issues.oneOf(path["volumeLifecycleModes"], mode, ["Persistent", "Ephemeral"])
         }
         if let seconds = spec["nodeAllocatableUpdatePeriodSeconds"]?.int, seconds < 10 {
-            let text = "must be greater than or equal to 10 seconds"
-            issues.invalid(path["nodeAllocatableUpdatePeriodSeconds"], .int(seconds), text)
+            let detail = "must be greater than or equal to 10 seconds"
+            issues.invalid(path["nodeAllocatableUpdatePeriodSeconds"], .int(seconds), detail)
         }
         if spec.has("serviceAccountTokenInSecrets") && spec[list: "tokenRequests"].isEmpty {
-            let text = "serviceAccountTokenInSecrets is set but no tokenRequests are specified"
-            issues.invalid(path["serviceAccountTokenInSecrets"], spec["serviceAccountTokenInSecrets"], text)
+            let detail = "serviceAccountTokenInSecrets is set but no tokenRequests are specified"
+            issues.invalid(path["serviceAccountTokenInSecrets"], spec["serviceAccountTokenInSecrets"], detail)
         }
     }
 
-    private func tokens(_ requests: [JSON], at path: FieldPath, _ issues: inout Issues) {
+    private func validateTokenRequests(_ requests: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var audiences = Set<String>()
         for (i, request) in requests.enumerated() {
             let audience = request[text: "audience"]
@@ -46,7 +47,7 @@ struct CSIDriverKind: StoredKind {
                 issues.duplicate(path[i]["audience"], .string(audience))
                 continue
             }
-            guard let seconds = request["expirationSeconds"]?.int, !Self.tokenSeconds.contains(seconds) else {
+            guard let seconds = request["expirationSeconds"]?.int, !Self.tokenSecondsRange.contains(seconds) else {
                 continue
             }
             let text = seconds < 600 ? "less than 10 minutes" : "larger than 2^32 seconds"
@@ -56,10 +57,10 @@ struct CSIDriverKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         check(new, &issues)
-        for (member, shown) in [
+        for (field, printedName) in [
             ("attachRequired", "attachedRequired"), ("volumeLifecycleModes", "volumeLifecycleModes")
         ] {
-            issues.immutable(FieldPath("spec")[shown], new["spec", member], old["spec", member])
+            issues.immutable(FieldPath("spec")[printedName], new["spec", field], old["spec", field])
         }
     }
 }
@@ -80,14 +81,15 @@ struct CSINodeKind: StoredKind {
             let id = driver[text: "nodeID"]
             if id.isEmpty { issues.required(path["nodeID"]) }
             if id.utf8.count > Self.nodeIDBytesMax {
-                let text = "must be \(Self.nodeIDBytesMax) characters or less"
-                issues.invalid(path["nodeID"], .string(id), text)
+                let detail = "must be \(Self.nodeIDBytesMax) characters or less"
+                issues.invalid(path["nodeID"], .string(id), detail)
             }
             issues.nonNegative(path["allocatable"]["count"], driver["allocatable", "count"])
             if !names.insert(name).inserted { issues.duplicate(path["name"], .string(name)) }
             var keys = Set<JSON>()
             for key in driver[list: "topologyKeys"] {
                 if !keys.insert(key).inserted { issues.duplicate(path, key) }
+                // `invalid` adds one error per problem in the list, so none for a valid value.
                 issues.invalid(path, key, Names.qualifiedName(key.string ?? ""))
             }
         }
@@ -120,8 +122,8 @@ struct CSIStorageCapacityKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        for member in ["nodeTopology", "storageClassName"] {
-            issues.immutable(FieldPath(member), new[member], old[member])
+        for field in ["nodeTopology", "storageClassName"] {
+            issues.immutable(FieldPath(field), new[field], old[field])
         }
     }
 }
@@ -135,46 +137,47 @@ struct VolumeAttachmentKind: StoredKind {
     static let metadataBytesMax = 256 * 1024
     static let messageBytesMax = 1024
 
-    func fill(_ write: inout WriteRequest) { write.object["status"] = ["attached": false] }
+    func prepareNewObject(_ write: inout WriteRequest) { write.object["status"] = ["attached": false] }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
         DriverNames.check(spec[text: "attacher"], at: path["attacher"], &issues)
-        source(spec["source"] ?? [:], at: path["source"], &issues)
+        validateSource(spec["source"] ?? [:], at: path["source"], &issues)
         let node = spec[text: "nodeName"]
         issues.invalid(path["nodeName"], .string(node), Names.dnsSubdomain(node))
-        status(object["status"] ?? [:], &issues)
+        validateStatus(object["status"] ?? [:], &issues)
     }
 
-    private func source(_ source: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let one = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
+    private func validateSource(_ source: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let detail = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
         switch (source.has("inlineVolumeSpec"), source["persistentVolumeName"]?.string) {
-        case (false, nil): issues.required(path, one)
-        case (true, .some): issues.forbidden(path, one)
+        case (false, nil): issues.required(path, detail)
+        case (true, .some): issues.forbidden(path, detail)
         case (false, let name?):
-            let here = path["persistentVolumeName"]
-            if name.isEmpty { return issues.required(here, "must specify non empty persistentVolumeName") }
-            issues.invalid(here, .string(name), Names.dnsSubdomain(name))
+            let namePath = path["persistentVolumeName"]
+            if name.isEmpty { return issues.required(namePath, "must specify non empty persistentVolumeName") }
+            issues.invalid(namePath, .string(name), Names.dnsSubdomain(name))
         case (true, nil):
             PersistentVolumeValidation(name: "", isInline: true)
                 .check(source["inlineVolumeSpec"] ?? [:], at: path["inlineVolumeSpec"], &issues)
         }
     }
 
-    private func status(_ status: JSON, _ issues: inout Issues) {
+    private func validateStatus(_ status: JSON, _ issues: inout Issues) {
         let bytes = (status["attachmentMetadata"]?.object?.members ?? []).reduce(0) {
             $0 + $1.key.utf8.count + ($1.value.string?.utf8.count ?? 0)
         }
         if bytes > Self.metadataBytesMax {
             issues.tooLong("status.attachmentMetadata", bytesMax: Self.metadataBytesMax)
         }
-        for member in ["attachError", "detachError"] {
-            let message = status[member]?[text: "message"] ?? ""
+        for field in ["attachError", "detachError"] {
+            let message = status[field]?[text: "message"] ?? ""
             if message.utf8.count > Self.messageBytesMax {
-                issues.tooLong(FieldPath("status")[member]["message"], bytesMax: Self.metadataBytesMax)
+                // As in Kubernetes, the error names the limit of the metadata, not that of the message.
+                issues.tooLong(FieldPath("status")[field]["message"], bytesMax: Self.metadataBytesMax)
             }
-            issues.nonNegative(FieldPath("status")[member]["errorCode"], status[member, "errorCode"])
+            issues.nonNegative(FieldPath("status")[field]["errorCode"], status[field, "errorCode"])
         }
     }
 
@@ -182,13 +185,13 @@ struct VolumeAttachmentKind: StoredKind {
         check(new, &issues)
         if new["spec"] == old["spec"] { return }
         let source = new["spec", "source"]
-        let shown: JSON = [
+        let printedSpec: JSON = [
             "Attacher": new["spec", "attacher"] ?? "",
             "Source": [
                 "PersistentVolumeName": source?["persistentVolumeName"] ?? .null,
                 "InlineVolumeSpec": source?["inlineVolumeSpec"] ?? .null
             ], "NodeName": new["spec", "nodeName"] ?? ""
         ]
-        issues.invalid("spec", shown, "field is immutable")
+        issues.invalid("spec", printedSpec, "field is immutable")
     }
 }

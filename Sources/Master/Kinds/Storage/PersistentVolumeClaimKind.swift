@@ -8,19 +8,19 @@ struct PersistentVolumeClaimKind: StoredKind {
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["phase": "Pending"]
-        write.object.modify("spec") { Self.settleSources(&$0, old: nil) }
+        write.object.modify("spec") { Self.syncDataSources(&$0, old: nil) }
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         guard subresource.isEmpty else { return }
-        write.object.modify("spec") { Self.settleSources(&$0, old: old["spec"]) }
+        write.object.modify("spec") { Self.syncDataSources(&$0, old: old["spec"]) }
     }
 
     /// Reconciles `dataSource` and `dataSourceRef`, which have the same meaning. The old field supports only claims and
     /// snapshots; upstream silently drops anything else from it.
-    private static func settleSources(_ spec: inout JSON, old: JSON?) {
+    private static func syncDataSources(_ spec: inout JSON, old: JSON?) {
         let wasSet = old?.has("dataSource") == true || old?.has("dataSourceRef") == true
         if !wasSet, !spec.has("dataSourceRef"), let source = spec["dataSource"] {
             let kind = source[text: "kind"]
@@ -34,13 +34,13 @@ struct PersistentVolumeClaimKind: StoredKind {
             spec["dataSourceRef"] = spec["dataSource"]
         } else if !spec.has("dataSource"), let reference = spec["dataSourceRef"], reference[text: "namespace"].isEmpty {
             var source: JSON = [:]
-            for member in ["apiGroup", "kind", "name"] { source[member] = reference[member] }
+            for field in ["apiGroup", "kind", "name"] { source[field] = reference[field] }
             spec["dataSource"] = source
         }
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        ClaimValidation.spec(object["spec"] ?? [:], at: "spec", &issues)
+        ClaimValidation.validateSpec(object["spec"] ?? [:], at: "spec", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
@@ -48,65 +48,66 @@ struct PersistentVolumeClaimKind: StoredKind {
         check(new, &issues)
         let annotation = ClaimWarnings.classAnnotation
         let spec = new["spec"] ?? [:]
-        let before = old["spec"] ?? [:]
-        if Self.comparable(spec, before, new) != Self.comparable(before, before, new) {
-            let text =
+        let oldSpec = old["spec"] ?? [:]
+        if Self.withoutMutableFields(spec, oldSpec, new) != Self.withoutMutableFields(oldSpec, oldSpec, new) {
+            let detail =
                 "spec is immutable after creation except resources.requests and volumeAttributesClassName for "
                 + "bound claims"
-            issues.forbidden("spec", text)
+            issues.forbidden("spec", detail)
         }
-        let isUpgraded =
-            !before.has("storageClassName") && old.annotations[annotation] != nil
+        // The deprecated class annotation may change only in the update that moves its value to `storageClassName`.
+        let movesClassToField =
+            !oldSpec.has("storageClassName") && old.annotations[annotation] != nil
             && spec["storageClassName"]?.string == old.annotations[annotation]
-        if new.annotations[annotation] != old.annotations[annotation] && !isUpgraded {
+        if new.annotations[annotation] != old.annotations[annotation] && !movesClassToField {
             issues.invalid(
                 FieldPath("metadata.annotations").key(annotation), new["metadata", "annotations", annotation],
                 "field is immutable")
         }
-        size(spec, before, old, &issues)
-        issues.immutable("volumeMode", spec["volumeMode"], before["volumeMode"])
+        validateSizeReduction(spec, oldSpec, old, &issues)
+        issues.immutable("volumeMode", spec["volumeMode"], oldSpec["volumeMode"])
         let attributes = spec["volumeAttributesClassName"]?.string
         if (attributes ?? "").isEmpty, old["status"]?.has("currentVolumeAttributesClassName") == true {
-            let what = attributes == nil ? "nil" : "empty string"
+            let newValue = attributes == nil ? "nil" : "empty string"
             issues.forbidden(
                 "spec.volumeAttributesClassName",
-                "update to \(what) is forbidden when status.currentVolumeAttributesClassName is not nil")
+                "update to \(newValue) is forbidden when status.currentVolumeAttributesClassName is not nil")
         }
     }
 
     /// The spec without the fields that this update may change.
-    private static func comparable(_ spec: JSON, _ old: JSON, _ claim: JSON) -> JSON {
-        var rest = spec
-        if old[text: "volumeName"].isEmpty { rest["volumeName"] = nil }
-        if !old.has("storageClassName") { rest["storageClassName"] = nil }
+    private static func withoutMutableFields(_ spec: JSON, _ old: JSON, _ claim: JSON) -> JSON {
+        var immutablePart = spec
+        if old[text: "volumeName"].isEmpty { immutablePart["volumeName"] = nil }
+        if !old.has("storageClassName") { immutablePart["storageClassName"] = nil }
         if claim["status", "phase"] == "Bound" {
-            rest["resources", "requests", "storage"] = nil
-            rest["volumeAttributesClassName"] = nil
+            immutablePart["resources", "requests", "storage"] = nil
+            immutablePart["volumeAttributesClassName"] = nil
         }
-        return rest
+        return immutablePart
     }
 
     /// Checks a reduction of the requested size. It must stay above the current capacity, so it can only take back an
     /// expansion that has not happened yet.
-    private func size(_ spec: JSON, _ before: JSON, _ old: JSON, _ issues: inout Issues) {
-        guard let wanted = Quantity(spec["resources", "requests", "storage"]),
-            let had = Quantity(before["resources", "requests", "storage"]), wanted < had
+    private func validateSizeReduction(_ spec: JSON, _ oldSpec: JSON, _ old: JSON, _ issues: inout Issues) {
+        guard let newSize = Quantity(spec["resources", "requests", "storage"]),
+            let oldSize = Quantity(oldSpec["resources", "requests", "storage"]), newSize < oldSize
         else { return }
         let capacity = Quantity(old["status", "capacity", "storage"]) ?? .zero
-        if wanted <= capacity {
+        if newSize <= capacity {
             issues.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
         }
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
         ClaimWarnings.annotations(write.object).filter { $0.contains(ClaimWarnings.classAnnotation) }
-            + VolumeWarnings.amounts(write.object["spec", "resources"], at: "spec.resources")
+            + VolumeWarnings.forFractionalStorage(write.object["spec", "resources"], at: "spec.resources")
     }
 }
 
 /// Checks the status that the binder and drivers write.
 enum ClaimStatusValidation {
-    private static let states = [
+    private static let resizeStates = [
         "ControllerResizeInProgress", "ControllerResizeInfeasible", "NodeResizePending", "NodeResizeInProgress",
         "NodeResizeInfeasible"
     ].sorted()
@@ -114,15 +115,15 @@ enum ClaimStatusValidation {
     static func check(_ status: JSON, _ issues: inout Issues) {
         for list in ["capacity", "allocatedResources"] {
             let path = FieldPath("status")[list]
-            for member in status[list]?.sortedMembers ?? [] {
-                if let quantity = Quantity(member.value), quantity.isNegative {
-                    issues.invalid(path.key(member.key), member.value, "must be a valid resource quantity")
+            for entry in status[list]?.sortedMembers ?? [] {
+                if let quantity = Quantity(entry.value), quantity.isNegative {
+                    issues.invalid(path.key(entry.key), entry.value, "must be a valid resource quantity")
                 }
             }
         }
-        for member in status["allocatedResourceStatuses"]?.sortedMembers ?? []
-        where !states.contains(member.value.string ?? "") {
-            issues.unsupported("status.allocatedResourceStatuses", .string(member.key), states)
+        for entry in status["allocatedResourceStatuses"]?.sortedMembers ?? []
+        where !resizeStates.contains(entry.value.string ?? "") {
+            issues.unsupported("status.allocatedResourceStatuses", .string(entry.key), resizeStates)
         }
     }
 }

@@ -9,22 +9,22 @@ struct PersistentVolumeKind: StoredKind {
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = [
             "phase": "Pending", "lastPhaseTransitionTime": .string(Timestamp.text(write.now))
         ]
     }
 
     /// Sets `lastPhaseTransitionTime` when the phase changes, unless the client has set a new time.
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         guard subresource == "status" else { return }
-        let member = "lastPhaseTransitionTime"
-        let given = write.object["status", member]
-        let before = old["status", member]
+        let field = "lastPhaseTransitionTime"
+        let newTime = write.object["status", field]
+        let oldTime = old["status", field]
         if write.object["status", "phase"] == old["status", "phase"] {
-            if given == nil { write.object["status", member] = before }
-        } else if given == nil || given == before {
-            write.object["status", member] = .string(Timestamp.text(write.now))
+            if newTime == nil { write.object["status", field] = oldTime }
+        } else if newTime == nil || newTime == oldTime {
+            write.object["status", field] = .string(Timestamp.text(write.now))
         }
     }
 
@@ -37,16 +37,16 @@ struct PersistentVolumeKind: StoredKind {
         if subresource == "status" { return }
         check(new, &issues)
         let spec = new["spec"] ?? [:]
-        let before = old["spec"] ?? [:]
-        if PersistentVolumeValidation.source(of: spec) != PersistentVolumeValidation.source(of: before) {
+        let oldSpec = old["spec"] ?? [:]
+        if PersistentVolumeValidation.source(of: spec) != PersistentVolumeValidation.source(of: oldSpec) {
             issues.forbidden("spec.persistentvolumesource", "spec.persistentvolumesource is immutable after creation")
         }
-        issues.immutable("volumeMode", spec["volumeMode"], before["volumeMode"])
-        if before.has("nodeAffinity") && spec["nodeAffinity"] != before["nodeAffinity"] {
-            let text = "field is immutable, except for updating from beta label to GA"
-            issues.invalid("nodeAffinity", spec["nodeAffinity"], text)
+        issues.immutable("volumeMode", spec["volumeMode"], oldSpec["volumeMode"])
+        if oldSpec.has("nodeAffinity") && spec["nodeAffinity"] != oldSpec["nodeAffinity"] {
+            let detail = "field is immutable, except for updating from beta label to GA"
+            issues.invalid("nodeAffinity", spec["nodeAffinity"], detail)
         }
-        if before.has("volumeAttributesClassName") && !spec.has("volumeAttributesClassName") {
+        if oldSpec.has("volumeAttributesClassName") && !spec.has("volumeAttributesClassName") {
             issues.forbidden("spec.volumeAttributesClassName", "update from non-nil value to nil is forbidden")
         }
     }
@@ -59,20 +59,21 @@ struct PersistentVolumeKind: StoredKind {
                 "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
                     + "Instead, the recommended approach is to use dynamic provisioning.")
         }
-        return warnings + VolumeWarnings.drivers(of: spec, at: "spec")
+        return warnings + VolumeWarnings.forRemovedDrivers(of: spec, at: "spec")
     }
 }
 
 /// Warnings that volumes and claims share.
 package enum ClaimWarnings {
     package static let classAnnotation = "volume.beta.kubernetes.io/storage-class"
-    private static let old = [
+    private static let deprecatedAnnotations: [(key: String, advice: String)] = [
         (classAnnotation, "deprecated since v1.8; use \"storageClassName\" attribute instead"),
         ("volume.beta.kubernetes.io/mount-options", "deprecated since v1.31; use \"mountOptions\" attribute instead")
     ]
 
     static func annotations(_ object: JSON) -> [String] {
         let annotations = object.annotations
-        return old.filter { annotations[$0.0] != nil }.map { "metadata.annotations[\($0.0)]: \($0.1)" }
+        return deprecatedAnnotations.filter { annotations[$0.key] != nil }
+            .map { "metadata.annotations[\($0.key)]: \($0.advice)" }
     }
 }

@@ -18,16 +18,16 @@ struct PersistentVolumeValidation {
 
     /// The source of the volume, without the secret for growing a CSI volume, which may be added later.
     static func source(of spec: JSON) -> [String: JSON] {
-        var found: [String: JSON] = [:]
-        for source in sources where spec.has(source) { found[source] = spec[source] }
-        found["csi"]?["controllerExpandSecretRef"] = nil
-        return found
+        var result: [String: JSON] = [:]
+        for source in sources where spec.has(source) { result[source] = spec[source] }
+        result["csi"]?["controllerExpandSecretRef"] = nil
+        return result
     }
 
     func check(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        if isInline { inline(spec, at: path, &issues) }
-        modes(spec, at: path, &issues)
-        if !isInline { capacity(spec["capacity"], at: path["capacity"], &issues) }
+        if isInline { validateInlineSpec(spec, at: path, &issues) }
+        validateAccessModes(spec, at: path, &issues)
+        if !isInline { validateCapacity(spec["capacity"], at: path["capacity"], &issues) }
         let policy = spec[text: "persistentVolumeReclaimPolicy"]
         let policyPath = path["persistentVolumeReclaimPolicy"]
         if isInline && !policy.isEmpty && policy != "Retain" {
@@ -35,116 +35,118 @@ struct PersistentVolumeValidation {
         } else if !isInline && !policy.isEmpty {
             issues.oneOf(policyPath, .string(policy), ["Delete", "Recycle", "Retain"])
         }
-        if !isInline { affinity(spec, at: path["nodeAffinity"], &issues) }
-        source(spec, at: path, &issues)
+        if !isInline { validateNodeAffinity(spec, at: path["nodeAffinity"], &issues) }
+        validateExactlyOneSource(spec, at: path, &issues)
         if policy == "Recycle", spec["hostPath", "path"] == "/" {
             issues.forbidden(policyPath, "may not be 'recycle' for a hostPath mount of '/'")
         }
-        classes(spec, at: path, &issues)
+        validateClassesAndVolumeMode(spec, at: path, &issues)
     }
 
-    private func inline(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let text = "in the context of inline volumes"
-        for member in ["claimRef", "capacity", "nodeAffinity"] where spec.has(member) {
-            issues.forbidden(path[member], "may not be specified \(text)")
+    private func validateInlineSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let detail = "in the context of inline volumes"
+        for field in ["claimRef", "capacity", "nodeAffinity"] where spec.has(field) {
+            issues.forbidden(path[field], "may not be specified \(detail)")
         }
         if !spec[text: "storageClassName"].isEmpty {
-            issues.forbidden(path["storageClassName"], "may not be specified \(text)")
+            issues.forbidden(path["storageClassName"], "may not be specified \(detail)")
         }
-        if !spec.has("csi") { issues.required(path["csi"], "has to be specified \(text)") }
+        if !spec.has("csi") { issues.required(path["csi"], "has to be specified \(detail)") }
         if let mode = spec["volumeMode"]?.string, mode != "Filesystem" {
-            issues.forbidden(path["volumeMode"], "may not specify volumeMode other than Filesystem \(text)")
+            issues.forbidden(path["volumeMode"], "may not specify volumeMode other than Filesystem \(detail)")
         }
     }
 
-    private func modes(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let given = spec[list: "accessModes"]
-        if given.isEmpty { issues.required(path["accessModes"]) }
-        ClaimValidation.modes(given, at: path["accessModes"], &issues)
+    private func validateAccessModes(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let accessModes = spec[list: "accessModes"]
+        if accessModes.isEmpty { issues.required(path["accessModes"]) }
+        ClaimValidation.validateAccessModes(accessModes, at: path["accessModes"], &issues)
     }
 
-    private func capacity(_ capacity: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    private func validateCapacity(_ capacity: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let count = capacity?.object?.count ?? 0
         if count == 0 { issues.required(path) }
         if capacity?["storage"] == nil || count > 1 { issues.unsupported(path, capacity, ["storage"]) }
-        for member in capacity?.sortedMembers ?? [] {
-            guard let quantity = Quantity(member.value) else { continue }
+        for entry in capacity?.sortedMembers ?? [] {
+            guard let quantity = Quantity(entry.value) else { continue }
             if quantity.isNegative {
-                issues.invalid(path.key(member.key), member.value, "must be a valid resource quantity")
+                issues.invalid(path.key(entry.key), entry.value, "must be a valid resource quantity")
             }
-            if quantity <= .zero { issues.invalid(path.key(member.key), member.value, "must be greater than zero") }
+            if quantity <= .zero { issues.invalid(path.key(entry.key), entry.value, "must be greater than zero") }
         }
     }
 
-    private func affinity(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateNodeAffinity(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec.has("nodeAffinity") else { return }
         guard let required = spec["nodeAffinity", "required"], !required.isNull else {
             return issues.required(path["required"], "must specify required node constraints")
         }
-        AffinityValidation.selector(required, at: path["required"], &issues)
+        AffinityValidation.validateNodeSelector(required, at: path["required"], &issues)
     }
 
-    private func source(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
-        let given = Self.sources.filter(spec.has)
-        if given.isEmpty { issues.required(path, "must specify a volume type") }
-        for (i, source) in given.enumerated() {
+    private func validateExactlyOneSource(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let setSources = Self.sources.filter(spec.has)
+        if setSources.isEmpty { issues.required(path, "must specify a volume type") }
+        for (i, source) in setSources.enumerated() {
             if i > 0 {
-                let shown = source == "cephfs" ? "cephFS" : source
-                issues.forbidden(path[shown], "may not specify more than 1 volume type")
+                let printedName = source == "cephfs" ? "cephFS" : source
+                issues.forbidden(path[printedName], "may not specify more than 1 volume type")
             } else {
-                one(source, spec, at: path, &issues)
+                validateSource(source, spec, at: path, &issues)
             }
         }
     }
 
-    private func one(_ source: String, _ spec: JSON, at place: FieldPath, _ issues: inout Issues) {
+    private func validateSource(_ source: String, _ spec: JSON, at specPath: FieldPath, _ issues: inout Issues) {
         let value = spec[source] ?? [:]
-        let path = place[source]
+        let path = specPath[source]
         switch source {
-        case "hostPath": VolumeValidation().hostPath(value, at: path, &issues)
+        case "hostPath": VolumeValidation().validateHostPath(value, at: path, &issues)
         case "local":
             let folder = value[text: "path"]
             if folder.isEmpty { issues.required(path["path"]) } else { issues.noBacksteps(path["path"], folder) }
             if !spec.has("nodeAffinity") {
-                issues.required(place["nodeAffinity"], "Local volume requires node affinity")
+                issues.required(specPath["nodeAffinity"], "Local volume requires node affinity")
             }
-        case "csi": csi(value, at: path, &issues)
+        case "csi": validateCSI(value, at: path, &issues)
         default:
+            // `StorageValidation` expects a pod's volume, which has its name beside its source.
             var named = spec
             named["name"] = .string(name)
-            StorageValidation.check(source, named, at: place, &issues)
+            StorageValidation.check(source, named, at: specPath, &issues)
         }
     }
 
-    private func csi(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         DriverNames.check(value[text: "driver"], at: path["driver"], &issues)
         issues.needText(value, "volumeHandle", at: path)
         for action in ["controllerPublish", "controllerExpand", "nodePublish", "nodeExpand"] {
-            let member = action + "SecretRef"
-            guard let secret = value[member], !secret.isNull else { continue }
+            let field = action + "SecretRef"
+            guard let secret = value[field], !secret.isNull else { continue }
             for part in ["name", "namespace"] {
                 if secret[text: part].isEmpty {
-                    issues.required(path[member][part])
+                    issues.required(path[field][part])
                 } else {
                     let rule: NameRule = part == "name" ? .subdomain : .label
-                    issues.invalid(path[member][part], secret[part], rule.problems(secret[text: part]))
+                    // `invalid` adds one error per problem in the list, so none for a valid value.
+                    issues.invalid(path[field][part], secret[part], rule.problems(secret[text: part]))
                 }
             }
         }
     }
 
-    private func classes(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateClassesAndVolumeMode(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = spec[text: "storageClassName"]
         if !isInline && !name.isEmpty {
             issues.invalid(path["storageClassName"], .string(name), Names.dnsSubdomain(name))
         }
         if !isInline { issues.oneOf(path["volumeMode"], spec["volumeMode"], ["Block", "Filesystem"]) }
         guard let attributes = spec["volumeAttributesClassName"]?.string else { return }
-        let here = path["volumeAttributesClassName"]
+        let classNamePath = path["volumeAttributesClassName"]
         if attributes.isEmpty {
-            issues.required(here, "an empty string is disallowed")
+            issues.required(classNamePath, "an empty string is disallowed")
         } else {
-            issues.invalid(here, .string(attributes), Names.dnsSubdomain(attributes))
+            issues.invalid(classNamePath, .string(attributes), Names.dnsSubdomain(attributes))
         }
         if !spec.has("csi") {
             issues.required(path["csi"], "has to be specified when using volumeAttributesClassName")

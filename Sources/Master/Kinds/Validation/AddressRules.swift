@@ -41,15 +41,15 @@ enum AddressRules {
     }
 
     /// Checks an address that traffic is sent to, such as an endpoint or an external IP.
-    static func destination(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validateDestination(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         if IPAddress(text) == nil && IPAddress(withoutLeadingZeros(text)) == nil {
             return issues.invalid(path, .string(text), "must be a valid IP address")
         }
-        special(text, at: path, &issues)
+        validateNotLocal(text, at: path, &issues)
     }
 
     /// Refuses addresses that mean the local machine or link: traffic to them must never go to a Service.
-    static func special(_ text: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validateNotLocal(_ text: String, at path: FieldPath, _ issues: inout Issues) {
         guard let address = IPAddress(text) else { return }
         if address.isUnspecified { issues.invalid(path, .string(text), "may not be unspecified (\(text))") }
         if address.isLoopback {

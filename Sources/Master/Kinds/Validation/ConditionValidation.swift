@@ -7,21 +7,22 @@ enum ConditionValidation {
     static func check(_ conditions: [JSON], at path: FieldPath, _ issues: inout Issues) {
         var types = Set<String>()
         for (i, condition) in conditions.enumerated() {
-            let place = path[i]
+            let conditionPath = path[i]
             let type = condition[text: "type"]
-            if !type.isEmpty && !types.insert(type).inserted { issues.duplicate(place["type"], .string(type)) }
+            if !type.isEmpty && !types.insert(type).inserted { issues.duplicate(conditionPath["type"], .string(type)) }
             if type.isEmpty {
-                issues.required(place["type"], "must be set")
+                issues.required(conditionPath["type"], "must be set")
             } else {
-                issues.invalid(place["type"], .string(type), Names.qualifiedName(type))
+                // `invalid` adds one error per problem in the list, so none for a valid value.
+                issues.invalid(conditionPath["type"], .string(type), Names.qualifiedName(type))
             }
             let status = condition["status"] ?? ""
             if !["True", "False", "Unknown"].contains(status) {
-                issues.unsupported(place["status"], status, ["False", "True", "Unknown"])
+                issues.unsupported(conditionPath["status"], status, ["False", "True", "Unknown"])
             }
-            issues.nonNegative(place["observedGeneration"], condition["observedGeneration"])
-            if !condition.has("lastTransitionTime") { issues.required(place["lastTransitionTime"], "must be set") }
-            if condition[text: "reason"].isEmpty { issues.required(place["reason"], "must be set") }
+            issues.nonNegative(conditionPath["observedGeneration"], condition["observedGeneration"])
+            if !condition.has("lastTransitionTime") { issues.required(conditionPath["lastTransitionTime"], "must be set") }
+            if condition[text: "reason"].isEmpty { issues.required(conditionPath["reason"], "must be set") }
         }
     }
 }

@@ -9,25 +9,27 @@ package enum Metadata {
     static let annotationBytesMax = 262_144
     private static let standardFinalizers: Set<String> = ["kubernetes", "orphan", "foregroundDeletion"]
 
+    /// Validates the metadata of a new object.
     static func check(
-        _ object: JSON, names: NameRule, isNamespaced: Bool, requiresQualifiedFinalizers: Bool = true
+        _ object: JSON, nameRule: NameRule, isNamespaced: Bool, requiresQualifiedFinalizers: Bool = true
     ) -> [FieldError] {
         var issues = Issues()
         let path: FieldPath = "metadata"
         if let prefix = object["metadata", "generateName"]?.string, !prefix.isEmpty {
-            issues.invalid(path["generateName"], .string(prefix), names.problems(prefix, isPrefix: true))
+            // `invalid` adds one error per problem in the list, so none for a valid value.
+            issues.invalid(path["generateName"], .string(prefix), nameRule.problems(prefix, isPrefix: true))
         }
         if object.name.isEmpty {
             issues.required(path["name"], "name or generateName is required")
         } else {
-            issues.invalid(path["name"], .string(object.name), names.problems(object.name))
+            issues.invalid(path["name"], .string(object.name), nameRule.problems(object.name))
         }
-        checkNamespace(object, isNamespaced, &issues)
-        checkShared(object, requiresQualifiedFinalizers, &issues)
+        validateNamespace(object, isNamespaced, &issues)
+        validateCommonFields(object, requiresQualifiedFinalizers, &issues)
         return issues.list
     }
 
-    private static func checkNamespace(_ object: JSON, _ isNamespaced: Bool, _ issues: inout Issues) {
+    private static func validateNamespace(_ object: JSON, _ isNamespaced: Bool, _ issues: inout Issues) {
         let namespace = object.namespace
         if isNamespaced {
             if namespace.isEmpty {
@@ -40,50 +42,50 @@ package enum Metadata {
         }
     }
 
-    private static func checkShared(_ object: JSON, _ requiresQualifiedFinalizers: Bool, _ issues: inout Issues) {
+    private static func validateCommonFields(_ object: JSON, _ requiresQualifiedFinalizers: Bool, _ issues: inout Issues) {
         if let generation = object["metadata", "generation"] { issues.nonNegative("metadata.generation", generation) }
         labels(object["metadata", "labels"], at: "metadata.labels", &issues)
         annotations(object["metadata", "annotations"], at: "metadata.annotations", &issues)
-        ownerReferences(object["metadata", "ownerReferences"], &issues)
+        validateOwnerReferences(object["metadata", "ownerReferences"], &issues)
         let finalizers = object["metadata", "finalizers"]?.elements ?? []
-        self.finalizers(finalizers, at: "metadata.finalizers", mustBeQualified: requiresQualifiedFinalizers, &issues)
+        validateFinalizers(finalizers, at: "metadata.finalizers", mustBeQualified: requiresQualifiedFinalizers, &issues)
     }
 
     package static func labels(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
-        for member in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {
-            issues.invalid(path, .string(member.key), Names.qualifiedName(member.key))
-            let text = member.value.string ?? ""
+        for entry in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {
+            issues.invalid(path, .string(entry.key), Names.qualifiedName(entry.key))
+            let text = entry.value.string ?? ""
             issues.invalid(path, .string(text), Names.labelValue(text))
         }
     }
 
     package static func annotations(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         var bytes = 0
-        for member in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {
-            issues.invalid(path, .string(member.key), Names.qualifiedName(member.key.lowercased()))
-            bytes += member.key.utf8.count + (member.value.string?.utf8.count ?? 0)
+        for entry in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {
+            issues.invalid(path, .string(entry.key), Names.qualifiedName(entry.key.lowercased()))
+            bytes += entry.key.utf8.count + (entry.value.string?.utf8.count ?? 0)
         }
         if bytes > annotationBytesMax { issues.tooLong(path, bytesMax: annotationBytesMax) }
     }
 
     /// Checks the owner references. As in Kubernetes, errors omit the index from their path.
-    private static func ownerReferences(_ value: JSON?, _ issues: inout Issues) {
+    private static func validateOwnerReferences(_ value: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.ownerReferences"
-        let all = JSON.array((value?.elements ?? []).map(OwnerReferences.printed))
-        var first: String?
+        let printedReferences = JSON.array((value?.elements ?? []).map(OwnerReferences.printed))
+        var firstController: String?
         for owner in value?.elements ?? [] {
-            ownerReference(owner, at: path, &issues)
+            validateOwnerReference(owner, at: path, &issues)
             guard owner["controller"] == true else { continue }
             let name = "\(owner.kind)/\(owner[text: "name"])"
-            if let first {
-                let text = "Found \"true\" in references for \(first) and \(name)"
-                issues.invalid(path, all, "Only one reference can have Controller set to true. \(text)")
+            if let firstController {
+                let detail = "Found \"true\" in references for \(firstController) and \(name)"
+                issues.invalid(path, printedReferences, "Only one reference can have Controller set to true. \(detail)")
             }
-            first = first ?? name
+            firstController = firstController ?? name
         }
     }
 
-    private static func ownerReference(_ owner: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateOwnerReference(_ owner: JSON, at path: FieldPath, _ issues: inout Issues) {
         if !OwnerReferences.hasVersion(owner) {
             issues.invalid(path["apiVersion"], .string(owner.apiVersion), "version must not be empty")
         }
@@ -91,18 +93,18 @@ package enum Metadata {
         if (owner["name"]?.string ?? "").isEmpty { issues.invalid(path["name"], .string(""), "must not be empty") }
         if (owner["uid"]?.string ?? "").isEmpty { issues.invalid(path["uid"], .string(""), "must not be empty") }
         if owner.apiVersion == "v1" && owner.kind == "Event" {
-            let text = "/v1, Kind=Event is disallowed from being an owner"
-            issues.invalid(path, OwnerReferences.printed(owner), text)
+            let detail = "/v1, Kind=Event is disallowed from being an owner"
+            issues.invalid(path, OwnerReferences.printed(owner), detail)
         }
     }
 
-    private static func finalizers(_ values: [JSON], at path: FieldPath, mustBeQualified: Bool, _ issues: inout Issues)
+    private static func validateFinalizers(_ values: [JSON], at path: FieldPath, mustBeQualified: Bool, _ issues: inout Issues)
     {
         let names = values.compactMap(\.string)
         for name in names { issues.invalid(path, .string(name), Names.qualifiedName(name)) }
         if names.contains("orphan") && names.contains("foregroundDeletion") {
-            let both = "finalizer orphan and foregroundDeletion cannot be both set"
-            issues.invalid(path, .array(values), both)
+            let detail = "finalizer orphan and foregroundDeletion cannot be both set"
+            issues.invalid(path, .array(values), detail)
         }
         guard mustBeQualified else { return }
         for (i, name) in names.enumerated() where !name.contains("/") && !standardFinalizers.contains(name) {
@@ -119,28 +121,28 @@ package enum Metadata {
             let problems = NameRule.pathSegment.problems(prefix, isPrefix: true)
             issues.invalid("metadata.generateName", .string(prefix), problems)
         }
-        for member in [
+        for field in [
             "name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"
         ] {
-            if member == "namespace" && !isNamespaced { continue }
-            issues.immutable(FieldPath("metadata.\(member)"), new["metadata"]?[member], old["metadata"]?[member])
+            if field == "namespace" && !isNamespaced { continue }
+            issues.immutable(FieldPath("metadata.\(field)"), new["metadata"]?[field], old["metadata"]?[field])
         }
         if new.generation < old.generation {
             issues.invalid("metadata.generation", .int(new.generation), "must not be decremented")
         }
-        checkShared(new, requiresQualifiedFinalizers, &issues)
+        validateCommonFields(new, requiresQualifiedFinalizers, &issues)
         return issues.list
     }
 
-    /// Copies members that the client left out or may not change from the stored object.
+    /// Copies fields that the client left out or may not change from the stored object.
     static func carryOver(_ new: inout JSON, from old: JSON) {
         var metadata = new["metadata"] ?? [:]
         let stored = old["metadata"] ?? [:]
-        for member in ["uid", "creationTimestamp", "name", "namespace"] where (metadata[member]?.string ?? "").isEmpty {
-            if let value = stored[member] { metadata[member] = value }
+        for field in ["uid", "creationTimestamp", "name", "namespace"] where (metadata[field]?.string ?? "").isEmpty {
+            if let value = stored[field] { metadata[field] = value }
         }
-        for member in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
-            metadata[member] = stored[member]
+        for field in ["deletionTimestamp", "deletionGracePeriodSeconds", "generation"] {
+            metadata[field] = stored[field]
         }
         metadata["selfLink"] = nil
         new["metadata"] = metadata

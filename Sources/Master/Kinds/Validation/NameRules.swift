@@ -10,8 +10,9 @@ package enum NameRule: Sendable {
 
     /// The problems of `name`; with `isPrefix` a trailing dash is fine (generateName).
     package func problems(_ name: String, isPrefix: Bool = false) -> [String] {
-        let isMasked = isPrefix && name.utf8.count > 1 && name.hasSuffix("-")
-        let text = isMasked ? String(name.dropLast()) + "a" : name
+        let hasTrailingDash = isPrefix && name.utf8.count > 1 && name.hasSuffix("-")
+        // Replace the dash with a letter, which stands for the generated suffix.
+        let text = hasTrailingDash ? String(name.dropLast()) + "a" : name
         return switch self {
         case .subdomain: Names.dnsSubdomain(text)
         case .label: Names.label(text)
@@ -59,6 +60,14 @@ extension Names {
     static func isIPv4(_ text: String) -> Bool { IPAddress(text)?.isV4 == true }
     static func isIPv6(_ text: String) -> Bool { IPAddress(text)?.isV4 == false }
     static func isCIDR(_ text: String) -> Bool { CIDR(text) != nil }
+    /// Whether the byte is an ASCII letter, in either case.
+    static func isLetter(_ byte: UInt8) -> Bool {
+        let isUppercase = byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z")
+        return isUppercase || isLowercaseLetter(byte)
+    }
+
+    static func isLowercaseLetter(_ byte: UInt8) -> Bool { byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z") }
+
     package static func isDigit(_ byte: UInt8) -> Bool { byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9") }
 }
 

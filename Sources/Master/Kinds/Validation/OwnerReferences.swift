@@ -9,23 +9,24 @@ package enum OwnerReferences {
         guard all.count > 1 else { return (object, []) }
         var seen = Set<JSON>()
         var kept: [JSON] = []
-        var doubled: [String] = []
+        var duplicateUIDs: [String] = []
         for reference in all {
             if seen.insert(reference).inserted {
                 kept.append(reference)
             } else {
-                doubled.append(reference[text: "uid"])
+                duplicateUIDs.append(reference[text: "uid"])
             }
         }
-        if doubled.isEmpty { return (object, []) }
+        if duplicateUIDs.isEmpty { return (object, []) }
         var object = object
         object["metadata", "ownerReferences"] = .array(kept)
         // Upstream looks at the result of a patch only after admission, and says so.
-        let time = verb == "patch" ? " after mutating admission happens" : ""
-        let text =
-            ".metadata.ownerReferences contains duplicate entries\(time); API server dedups owner references in 1.20+, "
+        let timing = verb == "patch" ? " after mutating admission happens" : ""
+        let detail =
+            ".metadata.ownerReferences contains duplicate entries\(timing); "
+            + "API server dedups owner references in 1.20+, "
             + "and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
-        return (object, [text + doubled.joined(separator: ", ")])
+        return (object, [detail + duplicateUIDs.joined(separator: ", ")])
     }
 
     /// Whether `apiVersion` names a version: `v1` or `group/v1`.
@@ -34,11 +35,11 @@ package enum OwnerReferences {
         return parts.count <= 2 && parts.last?.isEmpty == false
     }
 
-    /// An owner reference as error messages show it: in Kubernetes' member order, and including empty strings.
+    /// An owner reference as error messages show it: in Kubernetes' field order, and including empty strings.
     static func printed(_ owner: JSON) -> JSON {
-        var shown: JSON = [:]
-        for member in ["apiVersion", "kind", "name", "uid"] { shown[member] = .string(owner[text: member]) }
-        for member in ["controller", "blockOwnerDeletion"] where owner.has(member) { shown[member] = owner[member] }
-        return shown
+        var result: JSON = [:]
+        for field in ["apiVersion", "kind", "name", "uid"] { result[field] = .string(owner[text: field]) }
+        for field in ["controller", "blockOwnerDeletion"] where owner.has(field) { result[field] = owner[field] }
+        return result
     }
 }

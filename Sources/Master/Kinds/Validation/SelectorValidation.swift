@@ -6,14 +6,15 @@ package enum Selectors {
     package static func check(_ selector: JSON?, at path: FieldPath, _ issues: inout Issues) {
         Metadata.labels(selector?["matchLabels"], at: path["matchLabels"], &issues)
         for (i, requirement) in (selector?["matchExpressions"]?.elements ?? []).enumerated() {
-            let here = path["matchExpressions"][i]
-            checkRequirement(requirement, at: here, allowsGtLt: false, &issues)
-            checkValues(requirement, at: here, &issues)
+            let requirementPath = path["matchExpressions"][i]
+            checkRequirement(requirement, at: requirementPath, allowsGtLt: false, &issues)
+            checkValues(requirement, at: requirementPath, &issues)
         }
     }
 
     package static func checkValues(_ requirement: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (i, value) in requirement[list: "values"].enumerated() {
+            // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["values"][i], value, Names.labelValue(value.string ?? ""))
         }
     }
@@ -65,17 +66,17 @@ package enum Selectors {
     /// A selector as error messages show it, with Kubernetes' field order and sorted labels.
     static func printed(_ selector: JSON?) -> JSON? {
         guard let selector, selector.object != nil else { return selector }
-        var shown: JSON = [:]
-        if let labels = selector["matchLabels"] { shown["matchLabels"] = labels.sorted }
+        var result: JSON = [:]
+        if let labels = selector["matchLabels"] { result["matchLabels"] = labels.sorted }
         if selector.has("matchExpressions") {
             let terms = selector[list: "matchExpressions"].map { term in
                 var ordered: JSON = ["key": term["key"] ?? "", "operator": term["operator"] ?? ""]
                 if term.has("values") { ordered["values"] = term["values"] }
                 return ordered
             }
-            shown["matchExpressions"] = .array(terms)
+            result["matchExpressions"] = .array(terms)
         }
-        return shown
+        return result
     }
 
     static func isEmpty(_ selector: JSON?) -> Bool {

@@ -6,42 +6,43 @@ struct DaemonSetKind: StoredKind {
     init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
-    private static let generation = "deprecated.daemonset.template.generation"
-    private static let counts = [
+    /// The annotation that counts the changes of the pod template.
+    private static let templateGenerationAnnotation = "deprecated.daemonset.template.generation"
+    private static let statusCounters = [
         "currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady", "observedGeneration",
         "updatedNumberScheduled", "numberAvailable", "numberUnavailable", "collisionCount"
     ]
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         GatedFields.dropFromTemplate(&write.object, old: nil)
-        write.object["metadata", "annotations", Self.generation] = "1"
+        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = "1"
         for count in ["currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady"] {
             write.object["status", count] = 0
         }
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         GatedFields.dropFromTemplate(&write.object, old: old)
-        let before = old.annotations[Self.generation].flatMap { Int64($0) } ?? 1
+        let oldGeneration = old.annotations[Self.templateGenerationAnnotation].flatMap { Int64($0) } ?? 1
         let isChanged = write.object["spec", "template"] != old["spec", "template"]
-        write.object["metadata", "annotations", Self.generation] = .string(String(isChanged ? before &+ 1 : before))
+        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = .string(String(isChanged ? oldGeneration &+ 1 : oldGeneration))
     }
 
-    func warnings(_ write: WriteRequest) -> [String] { PodWarnings.ofTemplate(write) }
+    func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write) }
 
-    func check(_ object: JSON, _ issues: inout Issues) { spec(object["spec"] ?? [:], old: nil, &issues) }
+    func check(_ object: JSON, _ issues: inout Issues) { validateSpec(object["spec"] ?? [:], old: nil, &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
-            for member in Self.counts { issues.nonNegative(FieldPath("status")[member], new["status", member]) }
-            return WorkloadValidation.collisions(new, old, &issues)
+            for field in Self.statusCounters { issues.nonNegative(FieldPath("status")[field], new["status", field]) }
+            return WorkloadValidation.validateCollisionCount(new, old, &issues)
         }
-        spec(new["spec"] ?? [:], old: old["spec"], &issues)
+        validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
         issues.immutable(
             "spec.selector", Selectors.printed(new["spec", "selector"]), Selectors.printed(old["spec", "selector"]))
     }
 
-    private func spec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    private func validateSpec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         let selector = spec["selector"]
         Selectors.check(selector, at: "spec.selector", &issues)
         let labels = spec["template", "metadata", "labels"]
@@ -52,29 +53,29 @@ struct DaemonSetKind: StoredKind {
         if spec.has("selector") && Selectors.isEmpty(selector) {
             issues.invalid("spec.selector", Selectors.printed(selector), "empty selector is invalid for daemonset")
         }
-        WorkloadValidation.template(spec, old: old, owner: "DaemonSet", &issues)
+        WorkloadValidation.validateTemplate(spec, old: old, owner: "DaemonSet", &issues)
         issues.nonNegative("spec.minReadySeconds", spec["minReadySeconds"])
-        strategy(spec["updateStrategy"] ?? [:], &issues)
+        validateUpdateStrategy(spec["updateStrategy"] ?? [:], &issues)
         issues.nonNegative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
     }
 
-    private func strategy(_ strategy: JSON, _ issues: inout Issues) {
+    private func validateUpdateStrategy(_ strategy: JSON, _ issues: inout Issues) {
         switch strategy["type"]?.string ?? "" {
         case "OnDelete": break
-        case "RollingUpdate": rolling(strategy["rollingUpdate"], &issues)
+        case "RollingUpdate": validateRollingUpdate(strategy["rollingUpdate"], &issues)
         case let other:
             let rolling = strategy["rollingUpdate"].map(WorkloadValidation.printed) ?? .null
-            let shown: JSON = ["Type": .string(other), "RollingUpdate": rolling]
-            issues.unsupported("spec.updateStrategy", shown, ["RollingUpdate", "OnDelete"])
+            let printedStrategy: JSON = ["Type": .string(other), "RollingUpdate": rolling]
+            issues.unsupported("spec.updateStrategy", printedStrategy, ["RollingUpdate", "OnDelete"])
         }
     }
 
-    private func rolling(_ rolling: JSON?, _ issues: inout Issues) {
+    private func validateRollingUpdate(_ rolling: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "spec.updateStrategy.rollingUpdate"
         guard let rolling, !rolling.isNull else { return issues.required(path, "") }
-        for member in ["maxUnavailable", "maxSurge"] {
-            WorkloadValidation.numberOrPercent(rolling[member], at: path[member], &issues)
-            WorkloadValidation.notAbove100Percent(rolling[member], at: path[member], &issues)
+        for field in ["maxUnavailable", "maxSurge"] {
+            WorkloadValidation.validateNumberOrPercent(rolling[field], at: path[field], &issues)
+            WorkloadValidation.validateNotAbove100Percent(rolling[field], at: path[field], &issues)
         }
         let noUnavailable = WorkloadValidation.isZero(rolling["maxUnavailable"])
         let noSurge = WorkloadValidation.isZero(rolling["maxSurge"])

@@ -14,19 +14,19 @@ struct DeploymentKind: StoredKind {
     }
 
     /// Drops the pod fields that upstream disables by default with a feature gate.
-    func fill(_ write: inout WriteRequest) { GatedFields.dropFromTemplate(&write.object, old: nil) }
+    func prepareNewObject(_ write: inout WriteRequest) { GatedFields.dropFromTemplate(&write.object, old: nil) }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         // As in upstream, an update of the status cannot change the labels.
         if subresource == "status" { write.object["metadata", "labels"] = old["metadata", "labels"] }
         GatedFields.dropFromTemplate(&write.object, old: old)
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
-        PodWarnings.ofName(write, use: "Pod names and hostnames") + PodWarnings.ofTemplate(write)
+        PodWarnings.forName(write, use: "Pod names and hostnames") + PodWarnings.forTemplate(write)
     }
 
-    func check(_ object: JSON, _ issues: inout Issues) { spec(object["spec"] ?? [:], old: nil, &issues) }
+    func check(_ object: JSON, _ issues: inout Issues) { validateSpec(object["spec"] ?? [:], old: nil, &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
@@ -34,29 +34,29 @@ struct DeploymentKind: StoredKind {
                 "observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas",
                 "unavailableReplicas", "terminatingReplicas", "collisionCount"
             ]
-            WorkloadValidation.counts(
+            WorkloadValidation.validateStatusCounters(
                 new["status"], all: all, bounded: ["updatedReplicas", "readyReplicas", "availableReplicas"], &issues)
-            return WorkloadValidation.collisions(new, old, &issues)
+            return WorkloadValidation.validateCollisionCount(new, old, &issues)
         }
-        spec(new["spec"] ?? [:], old: old["spec"], &issues)
+        validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
         issues.immutable(
             "spec.selector", Selectors.printed(new["spec", "selector"]), Selectors.printed(old["spec", "selector"]))
     }
 
-    private func spec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    private func validateSpec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         issues.nonNegative("spec.replicas", spec["replicas"])
-        WorkloadValidation.selectorAndTemplate(spec, old: old, kind: "deployment", &issues)
-        strategy(spec["strategy"] ?? [:], &issues)
+        WorkloadValidation.validateSelectorAndTemplate(spec, old: old, kind: "deployment", &issues)
+        validateStrategy(spec["strategy"] ?? [:], &issues)
         issues.nonNegative("spec.minReadySeconds", spec["minReadySeconds"])
         issues.nonNegative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
         guard let deadline = spec["progressDeadlineSeconds"]?.int else { return }
         issues.nonNegative("spec.progressDeadlineSeconds", .int(deadline))
-        if deadline <= spec["minReadySeconds"]?.int ?? 0 {
+        if deadline <= (spec["minReadySeconds"]?.int ?? 0) {
             issues.invalid("spec.progressDeadlineSeconds", .int(deadline), "must be greater than minReadySeconds")
         }
     }
 
-    private func strategy(_ strategy: JSON, _ issues: inout Issues) {
+    private func validateStrategy(_ strategy: JSON, _ issues: inout Issues) {
         let rolling = strategy["rollingUpdate"]
         switch strategy["type"]?.string ?? "" {
         case "Recreate":
@@ -64,25 +64,25 @@ struct DeploymentKind: StoredKind {
                 issues.forbidden(
                     "spec.strategy.rollingUpdate", "may not be specified when strategy `type` is 'Recreate'")
             }
-        case "RollingUpdate": self.rolling(rolling, &issues)
+        case "RollingUpdate": validateRollingUpdate(rolling, &issues)
         case let other:
-            let shown: JSON = [
+            let printedStrategy: JSON = [
                 "Type": .string(other), "RollingUpdate": rolling.map(WorkloadValidation.printed) ?? .null
             ]
-            issues.unsupported("spec.strategy", shown, ["Recreate", "RollingUpdate"])
+            issues.unsupported("spec.strategy", printedStrategy, ["Recreate", "RollingUpdate"])
         }
     }
 
-    private func rolling(_ rolling: JSON?, _ issues: inout Issues) {
+    private func validateRollingUpdate(_ rolling: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "spec.strategy.rollingUpdate"
         guard let rolling, !rolling.isNull else {
             return issues.required(path, "this should be defaulted and never be nil")
         }
-        WorkloadValidation.numberOrPercent(rolling["maxUnavailable"], at: path["maxUnavailable"], &issues)
-        WorkloadValidation.numberOrPercent(rolling["maxSurge"], at: path["maxSurge"], &issues)
+        WorkloadValidation.validateNumberOrPercent(rolling["maxUnavailable"], at: path["maxUnavailable"], &issues)
+        WorkloadValidation.validateNumberOrPercent(rolling["maxSurge"], at: path["maxSurge"], &issues)
         if WorkloadValidation.isZero(rolling["maxUnavailable"]) && WorkloadValidation.isZero(rolling["maxSurge"]) {
             issues.invalid(path["maxUnavailable"], rolling["maxUnavailable"], "may not be 0 when `maxSurge` is 0")
         }
-        WorkloadValidation.notAbove100Percent(rolling["maxUnavailable"], at: path["maxUnavailable"], &issues)
+        WorkloadValidation.validateNotAbove100Percent(rolling["maxUnavailable"], at: path["maxUnavailable"], &issues)
     }
 }

@@ -6,13 +6,13 @@ struct PodTemplateKind: StoredKind {
     init() {}
     var hasGeneration: Bool { true }
 
-    func warnings(_ write: WriteRequest) -> [String] { PodWarnings.ofTemplate(write, at: "template") }
+    func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write, at: "template") }
 
     func check(_ object: JSON, _ issues: inout Issues) {
-        PodSpecValidation.template(object["template"], at: "template", &issues)
+        PodSpecValidation.validateTemplate(object["template"], at: "template", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        PodSpecValidation.template(new["template"], replacing: old["template"], at: "template", &issues)
+        PodSpecValidation.validateTemplate(new["template"], replacing: old["template"], at: "template", &issues)
     }
 }

@@ -11,34 +11,35 @@ struct ReplicaSetKind: StoredKind {
     ]
     static let bounded = ["fullyLabeledReplicas", "readyReplicas", "availableReplicas"]
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["replicas": 0]
         GatedFields.dropFromTemplate(&write.object, old: nil)
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         GatedFields.dropFromTemplate(&write.object, old: old)
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
-        PodWarnings.ofName(write, use: "Pod names and hostnames") + PodWarnings.ofTemplate(write)
+        PodWarnings.forName(write, use: "Pod names and hostnames") + PodWarnings.forTemplate(write)
     }
 
-    func check(_ object: JSON, _ issues: inout Issues) { spec(object["spec"] ?? [:], old: nil, &issues) }
+    func check(_ object: JSON, _ issues: inout Issues) { validateSpec(object["spec"] ?? [:], old: nil, &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
-            return WorkloadValidation.counts(new["status"], all: Self.counts, bounded: Self.bounded, &issues)
+            return WorkloadValidation.validateStatusCounters(new["status"], all: Self.counts, bounded: Self.bounded, &issues)
         }
-        spec(new["spec"] ?? [:], old: old["spec"], &issues)
+        validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
         issues.immutable(
             "spec.selector", Selectors.printed(new["spec", "selector"]), Selectors.printed(old["spec", "selector"]))
     }
 
-    private func spec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    private func validateSpec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         issues.nonNegative("spec.replicas", spec["replicas"])
         issues.nonNegative("spec.minReadySeconds", spec["minReadySeconds"])
-        WorkloadValidation.selectorAndTemplate(spec, old: old, kind: "deployment", &issues)
+        // Kubernetes' message says "deployment" for a ReplicaSet too.
+        WorkloadValidation.validateSelectorAndTemplate(spec, old: old, kind: "deployment", &issues)
     }
 }
 
@@ -48,41 +49,41 @@ struct ReplicationControllerKind: StoredKind {
     var hasGeneration: Bool { true }
     var defaultPropagation: String { "Orphan" }
 
-    func fill(_ write: inout WriteRequest) {
+    func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["replicas": 0]
         GatedFields.dropFromTemplate(&write.object, old: nil)
     }
 
-    func fillUpdate(_ write: inout WriteRequest, old: JSON, subresource: String) {
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         GatedFields.dropFromTemplate(&write.object, old: old)
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
-        PodWarnings.ofName(write, use: "Pod names and hostnames") + PodWarnings.ofTemplate(write)
+        PodWarnings.forName(write, use: "Pod names and hostnames") + PodWarnings.forTemplate(write)
     }
 
-    func check(_ object: JSON, _ issues: inout Issues) { spec(object["spec"] ?? [:], old: nil, &issues) }
+    func check(_ object: JSON, _ issues: inout Issues) { validateSpec(object["spec"] ?? [:], old: nil, &issues) }
 
-    private func spec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
+    private func validateSpec(_ spec: JSON, old: JSON?, _ issues: inout Issues) {
         issues.nonNegative("spec.minReadySeconds", spec["minReadySeconds"])
         let selector = spec["selector"]?.stringMap ?? [:]
         if selector.isEmpty { issues.required("spec.selector") }
         issues.nonNegative("spec.replicas", spec["replicas"])
         guard let template = spec["template"], !template.isNull else { return issues.required("spec.template") }
         let labels = template["metadata", "labels"]
-        let has = labels?.stringMap ?? [:]
-        if !selector.allSatisfy({ has[$0.key] == $0.value }) {
+        let templateLabels = labels?.stringMap ?? [:]
+        if !selector.allSatisfy({ templateLabels[$0.key] == $0.value }) {
             issues.invalid(
                 "spec.template.metadata.labels", labels?.sorted, "`selector` does not match template `labels`")
         }
-        WorkloadValidation.template(spec, old: old, owner: "ReplicationController", &issues)
+        WorkloadValidation.validateTemplate(spec, old: old, owner: "ReplicationController", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
-            return WorkloadValidation.counts(
+            return WorkloadValidation.validateStatusCounters(
                 new["status"], all: ReplicaSetKind.counts, bounded: ReplicaSetKind.bounded, &issues)
         }
-        spec(new["spec"] ?? [:], old: old["spec"], &issues)
+        validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
     }
 }

@@ -5,7 +5,7 @@ import API
 enum WorkloadValidation {
     /// Validates `spec.selector` and `spec.template`. `kind` appears in the message about an empty selector, and `old`
     /// is the spec that an update replaces.
-    static func selectorAndTemplate(_ spec: JSON, old: JSON?, kind: String, _ issues: inout Issues) {
+    static func validateSelectorAndTemplate(_ spec: JSON, old: JSON?, kind: String, _ issues: inout Issues) {
         let path: FieldPath = "spec.selector"
         let selector = spec["selector"]
         if selector == nil || selector?.isNull == true {
@@ -24,11 +24,12 @@ enum WorkloadValidation {
             issues.invalid(
                 "spec.template.metadata.labels", labels?.sorted, "`selector` does not match template `labels`")
         }
-        template(spec, old: old, owner: "ReplicaSet", &issues)
+        validateTemplate(spec, old: old, owner: "ReplicaSet", &issues)
     }
 
-    static func template(_ spec: JSON, old: JSON?, owner: String, _ issues: inout Issues) {
-        PodSpecValidation.template(spec["template"], replacing: old?["template"], at: "spec.template", &issues)
+    /// Validates `spec.template`, whose pods must always restart. `owner` names the kind in messages.
+    static func validateTemplate(_ spec: JSON, old: JSON?, owner: String, _ issues: inout Issues) {
+        PodSpecValidation.validateTemplate(spec["template"], replacing: old?["template"], at: "spec.template", &issues)
         let policy = spec["template", "spec", "restartPolicy"]
         if policy != "Always" {
             issues.unsupported("spec.template.spec.restartPolicy", policy, ["Always"])
@@ -40,7 +41,7 @@ enum WorkloadValidation {
     }
 
     /// Checks that a value is a non-negative integer or a percentage.
-    static func numberOrPercent(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateNumberOrPercent(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let text = value?.string {
             if percent(text) == nil {
                 let detail =
@@ -53,12 +54,13 @@ enum WorkloadValidation {
         }
     }
 
-    static func notAbove100Percent(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateNotAbove100Percent(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let text = value?.string, let number = percent(text), number > 100 {
             issues.invalid(path, .string(text), "must not be greater than 100%")
         }
     }
 
+    /// The number in a text such as `25%`; nil for any other text.
     static func percent(_ text: String) -> Int? {
         guard text.hasSuffix("%"), !text.dropLast().isEmpty, text.dropLast().utf8.allSatisfy(Names.isDigit) else {
             return nil
@@ -76,23 +78,23 @@ enum WorkloadValidation {
     }
 
     /// Checks that `collisionCount` does not decrease, since names of objects are derived from it.
-    static func collisions(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
-        guard let before = old["status", "collisionCount"]?.int else { return }
-        let now = new["status", "collisionCount"]?.int ?? 0
-        if now < before { issues.invalid("status.collisionCount", .int(now), "cannot be decremented") }
+    static func validateCollisionCount(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        guard let oldCount = old["status", "collisionCount"]?.int else { return }
+        let newCount = new["status", "collisionCount"]?.int ?? 0
+        if newCount < oldCount { issues.invalid("status.collisionCount", .int(newCount), "cannot be decremented") }
     }
 
     /// Checks that the counts in `all` are not negative, and that those in `bounded` do not exceed `status.replicas`.
-    static func counts(_ status: JSON?, all: [String], bounded: [String], _ issues: inout Issues) {
+    static func validateStatusCounters(_ status: JSON?, all: [String], bounded: [String], _ issues: inout Issues) {
         let path: FieldPath = "status"
-        for member in all { issues.nonNegative(path[member], status?[member]) }
+        for field in all { issues.nonNegative(path[field], status?[field]) }
         let replicas = status?["replicas"]?.int ?? 0
-        for member in bounded {
-            if let count = status?[member]?.int, count > replicas {
-                issues.invalid(path[member], .int(count), "cannot be greater than status.replicas")
+        for field in bounded {
+            if let count = status?[field]?.int, count > replicas {
+                issues.invalid(path[field], .int(count), "cannot be greater than status.replicas")
             }
         }
-        if let available = status?["availableReplicas"]?.int, available > status?["readyReplicas"]?.int ?? 0 {
+        if let available = status?["availableReplicas"]?.int, available > (status?["readyReplicas"]?.int ?? 0) {
             issues.invalid(path["availableReplicas"], .int(available), "cannot be greater than readyReplicas")
         }
     }

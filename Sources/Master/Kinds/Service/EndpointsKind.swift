@@ -8,7 +8,7 @@ struct EndpointsKind: StoredKind {
 
     func check(_ object: JSON, _ issues: inout Issues) {
         for (i, subset) in object[list: "subsets"].enumerated() {
-            self.subset(subset, at: FieldPath("subsets")[i], &issues)
+            validateSubset(subset, at: FieldPath("subsets")[i], &issues)
         }
     }
 
@@ -17,47 +17,48 @@ struct EndpointsKind: StoredKind {
         if new["subsets"] != old["subsets"] { check(new, &issues) }
     }
 
-    private func subset(_ subset: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateSubset(_ subset: JSON, at path: FieldPath, _ issues: inout Issues) {
         let lists = ["addresses", "notReadyAddresses"]
         if lists.allSatisfy({ subset[list: $0].isEmpty }) {
             issues.required(path, "must specify `addresses` or `notReadyAddresses`")
         }
         for list in lists {
-            for (i, address) in subset[list: list].enumerated() { self.address(address, at: path[list][i], &issues) }
+            for (i, address) in subset[list: list].enumerated() { validateAddress(address, at: path[list][i], &issues) }
         }
         let ports = subset[list: "ports"]
         for (i, port) in ports.enumerated() {
-            self.port(port, isOnly: ports.count == 1, at: path["ports"][i], &issues)
+            validatePort(port, isOnlyPort: ports.count == 1, at: path["ports"][i], &issues)
         }
     }
 
-    private func address(_ address: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private func validateAddress(_ address: JSON, at path: FieldPath, _ issues: inout Issues) {
         let text = address[text: "ip"]
+        // `invalid` adds one error per problem in the list, so none for a valid value.
         issues.invalid(path["ip"], .string(text), AddressRules.problems(text))
         let host = address[text: "hostname"]
         if !host.isEmpty { issues.invalid(path["hostname"], .string(host), Names.label(host)) }
         if let node = address["nodeName"]?.string {
             issues.invalid(path["nodeName"], .string(node), Names.dnsSubdomain(node))
         }
-        AddressRules.destination(text, at: path["ip"], &issues)
+        AddressRules.validateDestination(text, at: path["ip"], &issues)
     }
 
-    private func port(_ port: JSON, isOnly: Bool, at path: FieldPath, _ issues: inout Issues) {
+    private func validatePort(_ port: JSON, isOnlyPort: Bool, at path: FieldPath, _ issues: inout Issues) {
         let name = port[text: "name"]
         if name.isEmpty {
-            if !isOnly { issues.required(path["name"]) }
+            if !isOnlyPort { issues.required(path["name"]) }
         } else {
             issues.invalid(path["name"], .string(name), Names.label(name))
         }
         issues.port(path["port"], port["port"])
         issues.needOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path)
-        EndpointPorts.application(port, at: path, &issues)
+        EndpointPorts.validateAppProtocol(port, at: path, &issues)
     }
 }
 
 enum EndpointPorts {
     /// Checks a port's `appProtocol`, if it has one.
-    static func application(_ port: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateAppProtocol(_ port: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let name = port["appProtocol"]?.string else { return }
         issues.invalid(path["appProtocol"], .string(name), Names.qualifiedName(name))
     }

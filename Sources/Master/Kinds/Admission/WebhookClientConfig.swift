@@ -3,7 +3,7 @@ import API
 import NetPKI
 
 /// Where a webhook is reached, by Service or by URL, and which CAs are trusted for it.
-package struct WebhookPlace: Sendable, Hashable {
+package struct WebhookClientConfig: Sendable, Hashable {
     package struct Service: Sendable, Hashable {
         package var namespace: String
         package var name: String
@@ -22,10 +22,10 @@ package struct WebhookPlace: Sendable, Hashable {
     package var authorities: String?
 
     package init(_ client: JSON?) {
-        if let given = client?["service"], !given.isNull {
+        if let reference = client?["service"], !reference.isNull {
             service = Service(
-                namespace: given["namespace"]?.string ?? "", name: given["name"]?.string ?? "",
-                port: given["port"]?.int.flatMap { Int(exactly: $0) } ?? 443, path: given["path"]?.string ?? "")
+                namespace: reference["namespace"]?.string ?? "", name: reference["name"]?.string ?? "",
+                port: reference["port"]?.int.flatMap { Int(exactly: $0) } ?? 443, path: reference["path"]?.string ?? "")
         }
         url = client?["url"]?.string ?? ""
         let bundle = client?["caBundle"]?.string ?? ""
