@@ -5,12 +5,14 @@ import APIClient
 import APIServer
 
 struct AggregatedClient: ObjectClient {
-    let stored: InProcessClient
+    /// The client for built-in and custom resources.
+    let local: InProcessClient
+    /// The client for the resources of aggregated API servers.
     let remote: RESTClient
     let catalogue: LiveCatalogue
 
     private func client(_ resource: GroupVersionResource) -> any ObjectClient {
-        catalogue.current.isRemote(resource) ? remote : stored
+        catalogue.current.isRemote(resource) ? remote : local
     }
 
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) async throws(StatusError) -> JSON {
@@ -37,7 +39,7 @@ struct AggregatedClient: ObjectClient {
         try await client(resource).watch(resource, namespace: namespace, options)
     }
 
-    func requestBookmarks() async throws(StatusError) -> String { try await stored.requestBookmarks() }
+    func requestBookmarks() async throws(StatusError) -> String { try await local.requestBookmarks() }
 
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON

@@ -5,9 +5,12 @@ import KVReplica
 import NetPKI
 import Raft
 
+/// The file has a header line, a line `cluster ID`, and one line `member ID HOST PORT NAME` for each member. The IDs
+/// are hexadecimal.
 package struct ClusterRecord: Hashable, Sendable {
     static let fileName = "cluster"
-    private static let heading = "tern cluster 1"
+    private static let headerLine = "tern cluster 1"
+    /// The cluster's ID.
     var cluster: UInt64
     package var members: [PeerAddress]
 
@@ -24,26 +27,26 @@ package struct ClusterRecord: Hashable, Sendable {
         let path = Self.path(identityDirectory)
         guard PrivateFile.exists(path) else { return nil }
         let lines = try PrivateFile.read(path).split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
-        guard lines.count >= 2, lines[0].joined(separator: " ") == Self.heading, lines[1].count == 2,
+        guard lines.count >= 2, lines[0].joined(separator: " ") == Self.headerLine, lines[1].count == 2,
             lines[1][0] == "cluster", let cluster = UInt64(lines[1][1], radix: 16)
         else { throw MasterError("\(path) is malformed") }
-        let members = lines.dropFirst(2).map(Self.member)
+        let members = lines.dropFirst(2).map(Self.parseMember)
         guard !members.contains(nil) else { throw MasterError("\(path) is malformed") }
         self.init(cluster: cluster, members: members.compactMap { $0 })
     }
 
-    private static func member(_ words: [String]) -> PeerAddress? {
-        guard words.count >= 4, words[0] == "member", let id = UInt64(words[1], radix: 16), let port = Int(words[3])
+    private static func parseMember(_ fields: [String]) -> PeerAddress? {
+        guard fields.count >= 4, fields[0] == "member", let id = UInt64(fields[1], radix: 16), let port = Int(fields[3])
         else { return nil }
         return PeerAddress(
-            id: PeerID(id), name: words.dropFirst(4).joined(separator: " "), host: words[2], port: port)
+            id: PeerID(id), name: fields.dropFirst(4).joined(separator: " "), host: fields[2], port: port)
     }
 
     func write(_ identityDirectory: String) throws {
         let lines = members.map { member in
             "member \(String(member.id.rawValue, radix: 16)) \(member.host) \(member.port) \(member.name)"
         }
-        let text = ([Self.heading, "cluster \(String(cluster, radix: 16))"] + lines).joined(separator: "\n") + "\n"
+        let text = ([Self.headerLine, "cluster \(String(cluster, radix: 16))"] + lines).joined(separator: "\n") + "\n"
         try PrivateFile.write(text, to: Self.path(identityDirectory), mode: 0o644)
     }
 }

@@ -12,21 +12,23 @@ struct ComponentPort: Sendable {
     let name: String
     let port: Int
     /// The name prefixes of the component's own metrics.
-    let prefixes: [String]
-    /// The name prefixes of the metrics that both ports show.
-    private static let common = ["process_", "rest_client_", "kubernetes_build_info"]
+    let metricPrefixes: [String]
+    /// The name prefixes of the metrics that both ports expose.
+    private static let commonMetricPrefixes = ["process_", "rest_client_", "kubernetes_build_info"]
 
+    /// The components whose port is enabled.
     static func all(_ configuration: MasterConfiguration) -> [ComponentPort] {
         let all = [
             ComponentPort(
                 name: "kube-controller-manager", port: configuration.controllerManagerPort,
-                prefixes: ["workqueue_", "job_controller_", "cronjob_controller_", "ttl_after_finished_"]),
-            ComponentPort(name: "kube-scheduler", port: configuration.schedulerPort, prefixes: ["scheduler_"])
+                metricPrefixes: ["workqueue_", "job_controller_", "cronjob_controller_", "ttl_after_finished_"]),
+            ComponentPort(name: "kube-scheduler", port: configuration.schedulerPort, metricPrefixes: ["scheduler_"])
         ]
         return all.filter { $0.port != 0 }
     }
 
-    func shows(_ metric: String) -> Bool { (prefixes + Self.common).contains { metric.hasPrefix($0) } }
+    /// Whether a metric belongs on this port's `/metrics`.
+    func exposes(_ metric: String) -> Bool { (metricPrefixes + Self.commonMetricPrefixes).contains { metric.hasPrefix($0) } }
 }
 
 /// Serves the health and metrics endpoints on a component's port.
@@ -59,7 +61,7 @@ struct ComponentService: HTTPService {
             switch request.path {
             case "/metrics":
                 metrics.renderInBackground(
-                    where: { component.shows($0) },
+                    where: { component.exposes($0) },
                     then: { Self.send(response, 200, $0, MetricsRegistry.contentType) })
             case "/metrics/slis":
                 health.note("leaderElection", of: "healthz", isGood: hasLeader())

@@ -7,6 +7,7 @@ final class ControllerMetrics: Sendable {
 
     init(_ registry: MetricsRegistry) {
         let all = Measure.Name.allCases.map { name in
+            // A measure with buckets is a histogram; any other is a counter.
             let family =
                 name.buckets.map {
                     registry.histogram(name.text, help: name.help, labels: name.labels, buckets: $0)
@@ -16,7 +17,7 @@ final class ControllerMetrics: Sendable {
         families = Dictionary(all, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Shows the controllers' queues with Kubernetes' names.
+    /// Exposes the controllers' work queues under Kubernetes' metric names.
     static func follow(_ group: ControllerGroup, _ registry: MetricsRegistry) {
         let depth = registry.gauge("workqueue_depth", help: "Keys that wait for a controller.", labels: ["name"])
         let adds = registry.counter("workqueue_adds_total", help: "Keys that came into a queue.", labels: ["name"])

@@ -13,14 +13,14 @@ package struct KeyService: Sendable {
 
     private let directory: String
     /// The keys that this process has used since it started.
-    package let used: [ClusterKey: KeyFacts]
+    package let keysInUse: [ClusterKey: KeyFacts]
     /// Starts the program again. If nil, the operator must do it.
     private let restart: (@Sendable () -> Void)?
 
     package init(directory: String, restart: (@Sendable () -> Void)? = nil) throws(PKIError) {
         self.directory = directory
         self.restart = restart
-        used = try KeyFiles(directory: directory).facts()
+        keysInUse = try KeyFiles(directory: directory).facts()
     }
 
     static func isSender(_ certificate: ClientCertificate?) -> Bool {
@@ -30,10 +30,10 @@ package struct KeyService: Sendable {
 
     /// Writes the files into the `pki` directory. Throws unless, for each cluster key, the new files trust at least one
     /// key that this process trusts.
-    package func take(_ files: KeyFiles) throws {
+    package func install(_ files: KeyFiles) throws {
         let facts = try files.facts()
         for key in ClusterKey.allCases {
-            guard let new = facts[key], let old = used[key], !Set(new.trusted).isDisjoint(with: old.trusted) else {
+            guard let new = facts[key], let old = keysInUse[key], !Set(new.trusted).isDisjoint(with: old.trusted) else {
                 throw MasterError("this master trusts no key of the \(key.rawValue) identity that was sent")
             }
         }
@@ -42,12 +42,12 @@ package struct KeyService: Sendable {
 
     /// Handles a request with new key files and returns the response. The caller restarts the master after it has sent
     /// that response.
-    func answer(_ body: ByteBuffer) -> (status: Int, body: JSON) {
+    func handleUpload(_ body: ByteBuffer) -> (status: Int, body: JSON) {
         do {
-            try take(KeyFiles(try JSON.parse(Array(body.readableBytesView)).stringMap))
+            try install(KeyFiles(try JSON.parse(Array(body.readableBytesView)).stringMap))
             return (200, ["restarts": .bool(restart != nil)])
         } catch { return (400, ["error": .string("\(error)")]) }
     }
 
-    func startAgain() { restart?() }
+    func restartProcess() { restart?() }
 }

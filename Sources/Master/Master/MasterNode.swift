@@ -25,7 +25,8 @@ package final class MasterNode: Sendable {
     private let identity: ClusterIdentity
     private let replica: Replica
     private let server: APIServer
-    private let outsideTokens: OpenIDTokens
+    /// Verifies the tokens of OpenID Connect issuers.
+    private let openIDTokens: OpenIDTokens
     /// The configured authorizers; nil for the default, Node and then RBAC.
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
@@ -34,38 +35,38 @@ package final class MasterNode: Sendable {
     private let metrics: MetricsRegistry
     private let group: any EventLoopGroup
     /// The servers for health and metrics of the scheduler and the controller manager.
-    private let components = Mutex<[HTTPServer]>([])
-    private let duties: Duties
-    private let record: ClusterRecordKeeper
+    private let componentServers = Mutex<[HTTPServer]>([])
+    private let leaderTasks: LeaderTasks
+    private let recordUpdater: ClusterRecordUpdater
     private let peers: MasterPeers
     /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
     /// The encryption of stored values; nil if they are stored unencrypted.
     private let encryption: ValueEncryption?
     private let keyCheck = KeyCheck()
-    private let dismissal: ClientDismissal
+    private let clientDisconnector: ClientDisconnector
     /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
-    private let api: RESTClient
+    private let loopbackClient: RESTClient
     private let logger: Logger
 
     /// Creates the master. If its store is empty although its cluster exists, it first joins that cluster, which needs
     /// a majority of masters with data. Meanwhile the API port answers health checks and refuses other requests with
-    /// 503. `waits` is called when an attempt to join fails for a new reason.
+    /// 503. `onJoinFailure` is called when an attempt to join fails for a new reason.
     package static func enter(
-        _ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger, waits: () -> Void = {}
+        _ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger, onJoinFailure: () -> Void = {}
     ) async throws -> MasterNode {
         let identity = try ClusterIdentity(directory: configuration.identityDirectory)
-        let entry = ClusterEntry(
+        let joiner = ClusterJoiner(
             configuration: configuration, tls: try peerTLS(configuration, identity), group: group, logger: logger)
-        if try entry.isNeeded() {
+        if try joiner.isNeeded() {
             let waiting = WaitingService("its store is empty, and it looks for the members of its cluster")
             let serving = try ServingCertificate(configuration, identity, logger)
             let http = httpServer(configuration, serving, waiting, group, logger)
             _ = try await http.start()
-            try await entry.join { why in
-                guard waiting.tell(why) else { return }
-                logger.error("not joined yet: \(why)")
-                waits()
+            try await joiner.join { reason in
+                guard waiting.updateReason(reason) else { return }
+                logger.error("not joined yet: \(reason)")
+                onJoinFailure()
             }
             await http.stop(grace: .milliseconds(100))
         }
@@ -98,10 +99,10 @@ package final class MasterNode: Sendable {
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork)
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
-        outsideTokens = OpenIDTokens(
+        openIDTokens = OpenIDTokens(
             configuration.access.authentication.issuers, proxy: configuration.access.outboundProxy, group: group,
             logger: logger)
-        configuration.access.apply(to: &policies, outsideTokens)
+        configuration.access.apply(to: &policies, openIDTokens)
         authorizers = configuration.access.authorizers(metrics, group: group, logger: logger)
         policies.authorizers = authorizers
         let policy = Policy(policies)
@@ -114,25 +115,25 @@ package final class MasterNode: Sendable {
         http = Self.httpServer(
             configuration, serving,
             MasterService(
-                server: server, replica: replica, authority: identity.clusterCA.certificatePEM,
+                server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
                 configuration: configuration, keys: keys, keyCheck: keyCheck), group, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.part("etcd"))
-        api = try Self.ownAPI(configuration, identity, group, logger)
-        api.count(in: metrics)
-        let reader = AggregatedClient(stored: server.client(), remote: api, catalogue: server.catalogue)
+        loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
+        loopbackClient.count(in: metrics)
+        let controllerClient = AggregatedClient(local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
-        options.measure = { [counts = ControllerMetrics(metrics)] in counts.record($0) }
-        let controllers = ControllerGroup(client: reader, options: options)
+        options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
+        let controllers = ControllerGroup(client: controllerClient, options: options)
         ControllerMetrics.follow(controllers, metrics)
-        duties = Duties(
-            try DutyParts(
+        leaderTasks = LeaderTasks(
+            try LeaderTaskFactory(
                 configuration: configuration, identity: identity, replica: replica, server: server,
                 version: settings.gitVersion, controllers: controllers,
-                scheduling: SchedulerMetrics(metrics), encryption: encryption, group: group, logger: logger
+                schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, group: group, logger: logger
             ).all())
-        record = ClusterRecordKeeper(
+        recordUpdater = ClusterRecordUpdater(
             directory: configuration.identityDirectory, replica: replica, logger: logger)
-        dismissal = ClientDismissal(replica, logger) { [http, server] in
+        clientDisconnector = ClientDisconnector(replica, logger) { [http, server] in
             http.dismissClients()
             server.dismissClients()
         }
@@ -154,14 +155,14 @@ package final class MasterNode: Sendable {
         if let etcd { _ = try await etcd.start() }
         await serveComponents()
         logger.info("master started", metadata: ["name": "\(configuration.name)", "port": "\(port)"])
-        duties.prepare()
-        record.start()
-        dismissal.start()
+        leaderTasks.prepare()
+        recordUpdater.start()
+        clientDisconnector.start()
         if replica.configuration.joins { Task { [replica] in await replica.settleIn(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
             switch leadership {
-            case .leading(let fence): lead(fence)
-            case .following: duties.end()
+            case .leading(let fence): startLeading(fence)
+            case .following: leaderTasks.end()
             }
         }
     }
@@ -171,48 +172,49 @@ package final class MasterNode: Sendable {
             let service = ComponentService(component, server, metrics) { [replica] in replica.leaderlessSince == nil }
             let http = await ComponentPort.serve(
                 service, host: configuration.listenHost, serving.tls, group, logger.part(component.name))
-            if let http { components.withLock { $0.append(http) } }
+            if let http { componentServers.withLock { $0.append(http) } }
         }
     }
 
     /// Transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
         server.drain()
-        dismissal.stop()
-        duties.end()
+        clientDisconnector.stop()
+        leaderTasks.end()
         do {
             if replica.status.role == .leader { try await replica.transferLeadership(to: nil) }
         } catch {
             logger.warning("leadership was not handed over: \(error)")
         }
         await http.stop(grace: .seconds(2))
-        for component in components.withLock({ $0 }) { await component.stop(grace: .milliseconds(10)) }
+        for component in componentServers.withLock({ $0 }) { await component.stop(grace: .milliseconds(10)) }
         await server.finishAudit()
         await etcd?.stop(grace: .seconds(1))
-        await duties.close()
-        record.stop()
+        await leaderTasks.close()
+        recordUpdater.stop()
         serving.stop()
         await encryption?.stop()
-        await api.shutdown()
+        await loopbackClient.shutdown()
         await peers.shutdown()
         await tracer?.stop()
         await replica.stop()
     }
 
     /// Replaces the OpenID Connect issuers.
-    package func replaceIssuers(_ issuers: [IssuerRules]) { outsideTokens.replace(issuers) }
+    package func replaceIssuers(_ issuers: [IssuerRules]) { openIDTokens.replace(issuers) }
 
     /// Replaces the authorizers. Called when their configuration file changes.
     package func replaceAuthorizers(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
         authorizers?.replace(settings, servers: servers)
     }
 
-    private func lead(_ fence: Term) {
+    /// Starts the leader tasks, with clients whose writes are valid only during the term `fence`.
+    private func startLeading(_ fence: Term) {
         logger.info("leading", metadata: ["term": "\(fence.rawValue)"])
         for loop in ["kube-controller-manager", "kube-scheduler"] { logger.part(loop).info("active on this master") }
         let client = server.client(fence: fence)
-        let wide = AggregatedClient(stored: client, remote: api, catalogue: server.catalogue)
-        duties.begin(LeaderTerm(fence, client: client, wideClient: wide))
+        let aggregated = AggregatedClient(local: client, remote: loopbackClient, catalogue: server.catalogue)
+        leaderTasks.begin(LeaderTerm(fence, client: client, aggregatedClient: aggregated))
     }
 
     // MARK: - Settings of the parts
@@ -223,15 +225,16 @@ package final class MasterNode: Sendable {
         guard let me = configuration.peers.first(where: { $0.name == configuration.name }) else {
             throw MasterError("--initial-cluster does not name this master, \(configuration.name)")
         }
-        let directory = configuration.identityDirectory, cluster = configuration.configuredCluster
+        let directory = configuration.identityDirectory, cluster = configuration.configuredClusterID
         var result = ReplicaConfiguration(
             dataDirectory: configuration.storeDirectory, id: me.id, name: me.name, clusterID: cluster,
             initialPeers: configuration.peers, listenHost: configuration.listenHost, listenPort: configuration.peerPort,
             tls: try peerTLS(configuration, identity), logger: logger)
         let isEncrypted = ValueEncryption.file(configuration) != nil
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues
-        if let own = try StoreIdentity(result.dataDirectory),
-            !result.initialPeers.contains(where: { $0.id == own.member })
+        // If the store's member ID is not one of `--initial-cluster`, this master has joined an existing cluster.
+        if let storedIdentity = try StoreIdentity(result.dataDirectory),
+            !result.initialPeers.contains(where: { $0.id == storedIdentity.member })
         {
             result.joins = true
             // Prefer the recorded members, because other masters may have joined since the flags were written.
@@ -239,14 +242,14 @@ package final class MasterNode: Sendable {
             if !recorded.isEmpty { result.initialPeers = recorded }
         }
         let founders = configuration.peers
-        let record: @Sendable () -> Void = {
+        let writeRecord: @Sendable () -> Void = {
             do { try ClusterRecord(cluster: cluster, members: founders).write(directory) } catch {
-                logger.warning("the cluster is not recorded: \(error)")
+                logger.warning("failed to write the cluster record: \(error)")
             }
         }
         // Write the record when this master bootstraps the cluster, and also when the others refuse it as a founder. In
         // the second case, the record makes it join at its next start.
-        (result.willFound, result.wasRefused) = (record, record)
+        (result.willFound, result.wasRefused) = (writeRecord, writeRecord)
         return result
     }
 
@@ -261,29 +264,29 @@ package final class MasterNode: Sendable {
         let kubelet = try identity.kubeletClientCertificate()
         settings.kubelet = KubeletAccess(
             tls: try ClientTLS(trustRootsPEM: identity.clusterCA.certificatePEM, identity: try TLSIdentity(kubelet)))
-        settings.kubelet?.isForeign = KubeletPlaces(configuration).isForeign
+        settings.kubelet?.isForeign = KubeletAddressFilter(configuration).isForeign
         settings.master = { [replica, port = configuration.apiPort] name in
             replica.status.members.first { $0.name == name && !$0.isWitness }.map {
                 HTTPEndpoint(host: $0.host, port: port, isSecure: true)
             }
         }
-        settings.kubelet?.formerTLS = try ownTLS(identity, try identity.formerKubeletClientCertificate())
+        settings.kubelet?.formerTLS = try clientTLS(identity, try identity.legacyKubeletClientCertificate())
         settings.frontProxy = try TLSIdentity(try identity.frontProxyCertificate())
         return settings
     }
 
     /// A client of this master's own API.
-    private static func ownAPI(
+    private static func makeLoopbackClient(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ group: any EventLoopGroup, _ logger: Logger
     ) throws -> RESTClient {
         let name = configuration.advertiseAddress.bracketed
-        let tls = try ownTLS(identity, try identity.controllerCertificate())
+        let tls = try clientTLS(identity, try identity.controllerCertificate())
         return try RESTClient(
             RESTClientConfiguration(servers: ["https://\(name):\(configuration.apiPort)"], tls: tls), group: group,
             logger: logger)
     }
 
-    static func ownTLS(_ identity: ClusterIdentity, _ certificate: IssuedCertificate) throws -> ClientTLS {
+    static func clientTLS(_ identity: ClusterIdentity, _ certificate: IssuedCertificate) throws -> ClientTLS {
         try ClientTLS(
             trustRootsPEM: identity.clusterCA.certificatePEM, identity: try TLSIdentity(certificate))
     }
@@ -328,7 +331,7 @@ package final class MasterNode: Sendable {
             replica, settings, host: configuration.listenHost, port: port, tls: tls, group: group, logger: logger)
     }
 
-    private static func cloud(_ configuration: MasterConfiguration) throws -> (any CloudProvider)? {
+    private static func makeCloudProvider(_ configuration: MasterConfiguration) throws -> (any CloudProvider)? {
         guard let addresses = configuration.cloudAddresses else { return nil }
         guard let provider = StaticPoolProvider(pool: addresses) else {
             throw MasterError("an address of the load balancers' pool cannot be read: \(addresses)")
@@ -352,7 +355,7 @@ package final class MasterNode: Sendable {
                 TakenNames(
                     masters: replica.status.members.map { ($0.name, $0.host) }, configuration, serving.names)
             })
-        options.cloud = try cloud(configuration)
+        options.cloud = try makeCloudProvider(configuration)
         options.masters = { Set(replica.status.members.map(\.name)) }
         options.tokenHeaders = Set(
             ([identity.serviceAccountKey.publicKey] + identity.tokenKeys + configuration.serviceAccounts.keys)

@@ -18,13 +18,13 @@ struct MasterService: HTTPService {
     let server: APIServer
     let replica: Replica
     /// PEM of the cluster's CA.
-    let authority: String
+    let authorityPEM: String
     let configuration: MasterConfiguration
     let keys: KeyService
     let keyCheck: KeyCheck
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
-    private static func isOwn(_ path: String) -> Bool {
+    private static func isHandledHere(_ path: String) -> Bool {
         path.hasPrefix(prefix) || path.hasPrefix(ComponentLogs.prefix)
     }
 
@@ -34,7 +34,7 @@ struct MasterService: HTTPService {
     }
 
     func streamsBody(of head: HTTPRequest) -> Bool {
-        !Self.isOwn(head.path) && server.streamsBody(of: head)
+        !Self.isHandledHere(head.path) && server.streamsBody(of: head)
     }
 
     func admit(
@@ -44,29 +44,30 @@ struct MasterService: HTTPService {
     }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        guard Self.isOwn(request.path) else {
-            guard let why = missing else { return server.respond(to: request, response) }
-            return server.record(request, response) { WaitingService.respond(to: request, response, why) }
+        guard Self.isHandledHere(request.path) else {
+            guard let reason = notServingReason else { return server.respond(to: request, response) }
+            return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
         }
         if request.method == "GET", request.path == "/tern/ca" {
             return server.record(request, response) {
                 response.send(
                     status: 200, headers: [("content-type", "application/x-pem-file")],
-                    body: ByteBuffer(string: authority))
+                    body: ByteBuffer(string: authorityPEM))
             }
         }
+        // Any node may read the cluster settings, without an RBAC role.
         if request.method == "GET", request.path == ClusterSettings.path, let node = request.clientCertificate,
             node.isUser, node.organizations.contains("system:nodes")
         {
-            return server.record(request, response) { answer(response, 200, settingsTree) }
+            return server.record(request, response) { sendJSON(response, 200, settingsJSON) }
         }
-        if Self.isOfMaster(request) { return server.record(request, response) { serve(request, response) } }
+        if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }
         server.permit(request, response) { serve(request, response) }
     }
 
     /// Whether this is a master-to-master request. It needs no RBAC role, because a leader of an older version would
     /// not have created one.
-    private static func isOfMaster(_ request: HTTPRequest) -> Bool {
+    private static func isFromMaster(_ request: HTTPRequest) -> Bool {
         guard request.method == "GET", let master = request.clientCertificate, master.isUser else { return false }
         return switch master.commonName {
         case Authenticator.kubeletClientName: request.path.hasPrefix(ComponentLogs.prefix)
@@ -82,28 +83,28 @@ struct MasterService: HTTPService {
             return
         }
         switch (request.method, request.path) {
-        case ("GET", "/tern/status"): answer(response, 200, status())
+        case ("GET", "/tern/status"): sendJSON(response, 200, status())
         case ("GET", Dashboard.writesPath):
-            answer(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
-        case ("GET", ClusterSettings.path): answer(response, 200, settingsTree)
+            sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
+        case ("GET", ClusterSettings.path): sendJSON(response, 200, settingsJSON)
         case ("GET", KeyService.path):
-            answer(
+            sendJSON(
                 response, 200,
-                ["name": .string(configuration.name), "startedAt": .string(startedAt), "keys": keys.used.tree])
-        case ("POST", KeyService.path): takeKeys(request, response)
+                ["name": .string(configuration.name), "startedAt": .string(startedAt), "keys": keys.keysInUse.tree])
+        case ("POST", KeyService.path): receiveKeys(request, response)
         case ("POST", "/tern/transfer"): transfer(to: request.query("to"), response)
-        default: answer(response, 404, ["error": "no such path"])
+        default: sendJSON(response, 404, ["error": "no such path"])
         }
     }
 
     private func status() -> JSON {
-        var status = MasterStatus.tree(replica.status)
+        var status = MasterStatus.json(replica.status)
         status["startedAt"] = .string(startedAt)
         return status
     }
 
     /// The reason why this master cannot serve yet; nil if it can.
-    private var missing: String? {
+    private var notServingReason: String? {
         if !replica.hasJoined {
             return "it has not received the cluster's state yet, or was removed from the cluster"
         }
@@ -119,38 +120,39 @@ struct MasterService: HTTPService {
     }
 
     /// The cluster settings for nodes, including the keys that they must trust and use from now on.
-    private var settingsTree: JSON {
-        var tree = settings.tree
-        tree[NodeKeys.authorities] = .string(authority)
-        tree[NodeKeys.tokenKey] = .string(keys.used[.serviceAccounts]?.signer ?? "")
-        return tree
+    private var settingsJSON: JSON {
+        var json = settings.tree
+        json[NodeKeys.authorities] = .string(authorityPEM)
+        json[NodeKeys.tokenKey] = .string(keys.keysInUse[.serviceAccounts]?.signer ?? "")
+        return json
     }
 
-    private func takeKeys(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
+    private func receiveKeys(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
         guard KeyService.isSender(request.clientCertificate) else {
-            return answer(response, 403, ["error": "only 'tern keys' with an identity directory may send keys"])
+            return sendJSON(response, 403, ["error": "only 'tern keys' with an identity directory may send keys"])
         }
         Task {
-            let outcome = keys.answer(request.body)
-            answer(response, outcome.status, outcome.body)
-            if outcome.status == 200 { response.onSent { keys.startAgain() } }
+            let outcome = keys.handleUpload(request.body)
+            sendJSON(response, outcome.status, outcome.body)
+            if outcome.status == 200 { response.onSent { keys.restartProcess() } }
         }
     }
 
+    /// Transfers leadership to the member `name`, or to any other member if it is nil.
     private func transfer(to name: String?, _ response: HTTPResponseWriter) {
         let target = name.flatMap { name in replica.status.members.first { $0.name == name }?.id }
-        if name != nil && target == nil { return answer(response, 404, ["error": "no such member"]) }
+        if name != nil && target == nil { return sendJSON(response, 404, ["error": "no such member"]) }
         Task {
             do {
                 try await replica.transferLeadership(to: target)
-                answer(response, 200, ["ok": true])
+                sendJSON(response, 200, ["ok": true])
             } catch {
-                answer(response, 503, ["error": .string("\(error)")])
+                sendJSON(response, 503, ["error": .string("\(error)")])
             }
         }
     }
 
-    private func answer(_ response: HTTPResponseWriter, _ code: Int, _ body: JSON) {
+    private func sendJSON(_ response: HTTPResponseWriter, _ code: Int, _ body: JSON) {
         response.send(
             status: code, headers: [("content-type", "application/json")], body: ByteBuffer(bytes: body.serialized()))
     }

@@ -4,35 +4,35 @@ import Scheduler
 
 final class SchedulerMetrics: Sendable {
     private static let profile = "default-scheduler"
-    private let algorithms: MetricFamily
-    private let attempts: MetricFamily
-    private let waits: MetricFamily
-    private let volumes: MetricFamily
+    private let algorithmDuration: MetricFamily
+    private let attemptDuration: MetricFamily
+    private let schedulingDuration: MetricFamily
+    private let volumeBindingDuration: MetricFamily
 
     init(_ registry: MetricsRegistry) {
-        func doubled(_ first: Double, _ count: Int) -> [Double] { (0..<count).map { first * Double(1 << $0) } }
-        algorithms = registry.histogram(
+        func exponentialBuckets(_ first: Double, _ count: Int) -> [Double] { (0..<count).map { first * Double(1 << $0) } }
+        algorithmDuration = registry.histogram(
             "scheduler_scheduling_algorithm_duration_seconds", help: "Seconds in which a node is looked for.",
-            buckets: doubled(0.001, 15))
-        attempts = registry.histogram(
+            buckets: exponentialBuckets(0.001, 15))
+        attemptDuration = registry.histogram(
             "scheduler_scheduling_attempt_duration_seconds",
             help: "Seconds from the search for a node to the end of its writes.", labels: ["profile", "result"],
-            buckets: doubled(0.001, 15))
-        waits = registry.histogram(
+            buckets: exponentialBuckets(0.001, 15))
+        schedulingDuration = registry.histogram(
             "scheduler_pod_scheduling_sli_duration_seconds", help: "Seconds in which pods wait for a node.",
-            labels: ["attempts"], buckets: doubled(0.01, 20))
-        volumes = registry.histogram(
+            labels: ["attempts"], buckets: exponentialBuckets(0.01, 20))
+        volumeBindingDuration = registry.histogram(
             "scheduler_volume_scheduling_duration_seconds", help: "Seconds in which volumes are bound for a pod.",
-            labels: ["operation"], buckets: doubled(0.001, 15))
+            labels: ["operation"], buckets: exponentialBuckets(0.001, 15))
     }
 
     func record(_ measure: SchedulerMeasure) {
         switch measure {
-        case .algorithm(let time): algorithms.observe(time / .seconds(1))
-        case .attempt(let result, let time): attempts.observe(time / .seconds(1), [Self.profile, result.rawValue])
+        case .algorithm(let time): algorithmDuration.observe(time / .seconds(1))
+        case .attempt(let result, let time): attemptDuration.observe(time / .seconds(1), [Self.profile, result.rawValue])
         // Limit the number of label values by reporting more than 15 attempts as "15+".
-        case .scheduled(let time, let count): waits.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])
-        case .volumes(let time): volumes.observe(time / .seconds(1), ["bind"])
+        case .scheduled(let time, let count): schedulingDuration.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])
+        case .volumes(let time): volumeBindingDuration.observe(time / .seconds(1), ["bind"])
         }
     }
 }

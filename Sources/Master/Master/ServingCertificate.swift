@@ -15,7 +15,7 @@ final class ServingCertificate: Sendable {
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
     private let logger: Logger
-    private let shown = Mutex(ControlPlaneNames())
+    private let currentNames = Mutex(ControlPlaneNames())
     private let task = Mutex<Task<Void, Never>?>(nil)
 
     init(_ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ logger: Logger) throws {
@@ -30,28 +30,28 @@ final class ServingCertificate: Sendable {
     }
 
     /// The names in the certificate other than this master's own.
-    var names: ControlPlaneNames { shown.withLock { $0 } }
+    var names: ControlPlaneNames { currentNames.withLock { $0 } }
 
     /// Keeps the certificate's names up to date. On return it has the names from this master's local store, even if
     /// there is no leader yet, because clients that connect at once must find the name that they use.
     func follow(_ server: APIServer) {
         let reader = server.objects.reader()
-        if let known = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {
-            do { try show(ControlPlaneNames(known)) } catch {
+        if let configMap = reader.get(.configMaps, namespace: "kube-system", name: ControlPlaneNames.object) {
+            do { try reissueIfChanged(ControlPlaneNames(configMap)) } catch {
                 logger.warning("the certificate lacks the masters' names: \(error)")
             }
         }
         let client = server.client()
         task.withLock { task in
             task = Task { [self] in
-                var complaint = ""
+                var lastError = ""
                 while !Task.isCancelled {
                     do {
-                        try await look(client)
-                        complaint = ""
+                        try await refresh(client)
+                        lastError = ""
                     } catch {
-                        if complaint != "\(error)" { logger.warning("the masters' names cannot be read: \(error)") }
-                        complaint = "\(error)"
+                        if lastError != "\(error)" { logger.warning("the masters' names cannot be read: \(error)") }
+                        lastError = "\(error)"
                     }
                     do { try await Task.sleep(for: Self.period) } catch { return }
                 }
@@ -61,17 +61,17 @@ final class ServingCertificate: Sendable {
 
     func stop() { task.withLock { $0?.cancel() } }
 
-    private func look(_ client: any ObjectClient) async throws {
+    private func refresh(_ client: any ObjectClient) async throws {
         // List with resourceVersion "0", which reads the local state and works without a leader.
         let options = ListOptions(fieldSelector: "metadata.name=\(ControlPlaneNames.object)", resourceVersion: "0")
-        let found = try await client.list(.configMaps, namespace: "kube-system", options)
-        try show(found.items.first.map { ControlPlaneNames($0) } ?? ControlPlaneNames())
+        let configMaps = try await client.list(.configMaps, namespace: "kube-system", options)
+        try reissueIfChanged(configMaps.items.first.map { ControlPlaneNames($0) } ?? ControlPlaneNames())
     }
 
-    private func show(_ names: ControlPlaneNames) throws {
+    private func reissueIfChanged(_ names: ControlPlaneNames) throws {
         guard names != self.names else { return }
         try tls.replace(identity: try Self.issue(configuration, identity, names))
-        shown.withLock { $0 = names }
+        currentNames.withLock { $0 = names }
         let all = (names.dnsNames + names.addresses).joined(separator: ", ")
         logger.notice("the API has a new certificate", metadata: ["names": "\(all)"])
     }
@@ -83,6 +83,6 @@ final class ServingCertificate: Sendable {
             try identity.servingCertificate(
                 name: configuration.name, addresses: [configuration.advertiseAddress],
                 serviceAddress: configuration.serviceAddress, clusterDomain: configuration.clusterDomain,
-                further: names))
+                sharedNames: names))
     }
 }

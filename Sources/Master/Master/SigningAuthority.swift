@@ -11,14 +11,14 @@ package struct SigningRefusal: Error, CustomStringConvertible {
 }
 
 package enum SigningAuthority {
-    static let secondsMax: Int64 = 365 * 86_400
+    static let validitySecondsMax: Int64 = 365 * 86_400
 
     /// `taken` returns the names and addresses that no kubelet's serving certificate may contain.
     static func make(
         _ authority: NetPKI.CertificateAuthority, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
     ) -> Controllers.CertificateAuthority {
         Controllers.CertificateAuthority(
-            inspect: { text in read(text).map(identity) },
+            inspect: { text in parseRequest(text).map(identity) },
             sign: { text, signer, usages, seconds in
                 try sign(text, for: signer, usages: usages, seconds: seconds, by: authority)
             }, masterTicket: { MasterTicket.secretName($0) }, taken: taken)
@@ -29,13 +29,13 @@ package enum SigningAuthority {
     package static func sign(
         _ text: String, for signer: String, usages: [String], seconds: Int64?, by authority: NetPKI.CertificateAuthority
     ) throws -> String {
-        guard let request = read(text) else { throw SigningRefusal(description: "the request cannot be read") }
+        guard let request = parseRequest(text) else { throw SigningRefusal(description: "the request cannot be read") }
         if let refusal = SignerRules.refusal(of: identity(request), usages: usages, signer: signer) {
             throw SigningRefusal(description: refusal)
         }
         let purpose: CertificateUsage = signer == CertificatePlan.servingSigner ? .server : .client
         let pem = try authority.sign(
-            request, usages: [purpose], validitySeconds: min(seconds ?? secondsMax, secondsMax))
+            request, usages: [purpose], validitySeconds: min(seconds ?? validitySecondsMax, validitySecondsMax))
         return Base64.encode(Array(pem.utf8))
     }
 
@@ -45,7 +45,7 @@ package enum SigningAuthority {
             addresses: request.ipAddresses, hasOtherNames: !request.uris.isEmpty)
     }
 
-    private static func read(_ text: String) -> CertificateRequest? {
+    private static func parseRequest(_ text: String) -> CertificateRequest? {
         do { return try CertificateRequest(pem: String(decoding: try Base64.decode(text), as: UTF8.self)) } catch {
             return nil
         }
@@ -56,7 +56,7 @@ extension TakenNames {
     /// The names and addresses to which clients of the API and of services connect.
     package init(
         masters: [(name: String, host: String)], _ configuration: MasterConfiguration,
-        _ further: ControlPlaneNames = ControlPlaneNames()
+        _ sharedNames: ControlPlaneNames = ControlPlaneNames()
     ) {
         let service = "kubernetes.default.svc"
         self.init(
@@ -64,8 +64,9 @@ extension TakenNames {
                 "localhost", "kubernetes", "kubernetes.default", service, "\(service).\(configuration.clusterDomain)"
             ],
             ranges: [configuration.serviceNetwork, configuration.podNetwork].flatMap { CIDR.list($0) ?? [] })
-        names.formUnion(further.dnsNames)
-        shared = Set(further.addresses)
+        names.formUnion(sharedNames.dnsNames)
+        shared = Set(sharedNames.addresses)
+        // A master's IP address is reserved for that master's name. A DNS name other than its own is reserved outright.
         for (name, host) in masters {
             if let address = IPAddress(host) {
                 self.masters[name, default: []].insert(address.description)
@@ -73,7 +74,7 @@ extension TakenNames {
                 names.insert(host.lowercased())
             }
         }
-        let own = configuration.advertiseAddress
-        self.masters[configuration.name, default: []].insert(IPAddress(own)?.description ?? own)
+        let ownAddress = configuration.advertiseAddress
+        self.masters[configuration.name, default: []].insert(IPAddress(ownAddress)?.description ?? ownAddress)
     }
 }

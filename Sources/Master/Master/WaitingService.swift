@@ -6,37 +6,38 @@ import NetHTTP
 import Synchronization
 
 final class WaitingService: HTTPService {
-    private let why: Mutex<String>
+    private let reason: Mutex<String>
 
-    init(_ why: String) { self.why = Mutex(why) }
+    init(_ reason: String) { self.reason = Mutex(reason) }
 
     /// Sets the reason for waiting, and returns whether it has changed.
-    func tell(_ text: String) -> Bool {
-        why.withLock { why in
-            defer { why = text }
-            return why != text
+    func updateReason(_ text: String) -> Bool {
+        reason.withLock { reason in
+            defer { reason = text }
+            return reason != text
         }
     }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        Self.respond(to: request, response, why.withLock { $0 })
+        Self.respond(to: request, response, reason.withLock { $0 })
     }
 
-    static func respond(to request: HTTPRequest, _ response: HTTPResponseWriter, _ why: String) {
-        let root = request.path.split(separator: "/").first ?? ""
-        switch root {
+    /// Answers a request on behalf of a master that cannot serve for `reason`. `MasterService` uses it too.
+    static func respond(to request: HTTPRequest, _ response: HTTPResponseWriter, _ reason: String) {
+        let firstSegment = request.path.split(separator: "/").first ?? ""
+        switch firstSegment {
         // The master is alive, but `retry-after` keeps balancers away from it.
-        case "livez", "healthz": text(response, 200, "ok")
-        case "readyz": text(response, 500, "[-]membership failed: \(why)\nreadyz check failed\n")
+        case "livez", "healthz": sendText(response, 200, "ok")
+        case "readyz": sendText(response, 500, "[-]membership failed: \(reason)\nreadyz check failed\n")
         default:
             let answer = APIServer.answer(
-                to: HTTPServerError(status: 503, message: "this master does not serve: \(why)"))
+                to: HTTPServerError(status: 503, message: "this master does not serve: \(reason)"))
             response.send(
                 status: answer.status, headers: answer.headers + [("retry-after", "1")], body: answer.body)
         }
     }
 
-    private static func text(_ response: HTTPResponseWriter, _ code: Int, _ text: String) {
+    private static func sendText(_ response: HTTPResponseWriter, _ code: Int, _ text: String) {
         response.send(
             status: code, headers: [("content-type", "text/plain; charset=utf-8"), ("retry-after", "1")],
             body: ByteBuffer(string: text))

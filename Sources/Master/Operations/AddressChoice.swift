@@ -28,31 +28,31 @@ package struct AddressChoice: Sendable {
         self.routesV6 = routesV6
     }
 
-    /// Chooses this machine's address for reaching `other`. If `other` is nil, chooses an address of `family`. Returns
-    /// nil if there is no clear choice.
-    package func address(towards other: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
-        let family = other?.family ?? family
+    /// Chooses this machine's address for reaching `master`. If `master` is nil, chooses an address of `family`.
+    /// Returns nil if there is no clear choice.
+    package func address(towards master: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
+        let family = master?.family ?? family
         let usable = usable(family)
-        if let other, let near = usable.first(where: { $0.network.contains(other) }) { return near.address }
-        let found = usable.first { $0.interface == defaultInterface(family) }
-        return found?.address ?? (usable.count == 1 ? usable[0].address : nil)
+        if let master, let sameNetwork = usable.first(where: { $0.network.contains(master) }) { return sameNetwork.address }
+        let onDefaultRoute = usable.first { $0.interface == defaultInterface(family) }
+        return onDefaultRoute?.address ?? (usable.count == 1 ? usable[0].address : nil)
     }
 
-    /// Chooses a node's address again after the machine's addresses have changed. `known` is the node's current
-    /// address, `interface` the interface that it was on, and `other` the address of a master.
+    /// Chooses a node's address again after the machine's addresses have changed. `current` is the node's current
+    /// address, `interface` the interface that it was on, and `master` the address of a master.
     ///
-    /// The node keeps `known` while the machine has it, unless only a different address is in the master's network.
+    /// The node keeps `current` while the machine has it, unless only a different address is in the master's network.
     /// Otherwise the choice is an address in the master's network, then one on `interface`, then one on the interface
     /// of the default route. `isSure` is false in the last case, because the cluster may not reach that address.
     /// Returns nil if there is no such address.
     package func next(
-        after known: IPAddress?, on interface: String?, towards other: IPAddress?
+        after current: IPAddress?, on interface: String?, towards master: IPAddress?
     ) -> (address: IPAddress, isSure: Bool)? {
-        let family = known?.family ?? other?.family ?? .v4
+        let family = current?.family ?? master?.family ?? .v4
         let usable = usable(family)
-        let near = usable.filter { one in other.map { one.network.contains($0) } ?? false }
-        if let known, (near.isEmpty ? usable : near).contains(where: { $0.address == known }) { return (known, true) }
-        if let sure = near.first ?? usable.first(where: { $0.interface == interface }) { return (sure.address, true) }
+        let sameNetwork = usable.filter { candidate in master.map { candidate.network.contains($0) } ?? false }
+        if let current, (sameNetwork.isEmpty ? usable : sameNetwork).contains(where: { $0.address == current }) { return (current, true) }
+        if let preferred = sameNetwork.first ?? usable.first(where: { $0.interface == interface }) { return (preferred.address, true) }
         return usable.first { $0.interface == defaultInterface(family) }.map { ($0.address, false) }
     }
 
@@ -67,20 +67,21 @@ package struct AddressChoice: Sendable {
     /// The interface of the IPv6 default route. The kernel's built-in reject route on `lo` is skipped.
     package var defaultInterfaceV6: String? {
         for line in routesV6.split(separator: "\n") {
-            let cells: [Substring] = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
-            guard cells.count > 9, cells[0].allSatisfy({ $0 == "0" }), cells[1] == "00", cells[9] != "lo" else {
+            let columns: [Substring] = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
+            // Columns 0, 1 and 9 are the destination, its prefix length and the interface.
+            guard columns.count > 9, columns[0].allSatisfy({ $0 == "0" }), columns[1] == "00", columns[9] != "lo" else {
                 continue
             }
-            return String(cells[9])
+            return String(columns[9])
         }
         return nil
     }
 
     private var defaultInterface: String? {
         for line in routes.split(separator: "\n") {
-            let cells: [Substring] = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
-            // The destination and its mask are 0.0.0.0.
-            if cells.count > 7, cells[1] == "00000000", cells[7] == "00000000" { return String(cells[0]) }
+            let columns: [Substring] = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
+            // Column 0 is the interface. The destination (column 1) and its mask (column 7) must be 0.0.0.0.
+            if columns.count > 7, columns[1] == "00000000", columns[7] == "00000000" { return String(columns[0]) }
         }
         return nil
     }

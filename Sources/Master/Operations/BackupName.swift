@@ -12,6 +12,7 @@ package struct BackupName: Hashable, Sendable {
     /// The start time of the newest backup among these file names, in seconds since 1970.
     package static func newest(_ names: [String]) -> Double? {
         guard let name = surplus(names, keep: 0).last else { return nil }
+        // The digits are YYYYMMDDhhmmss.
         let digits = name.dropFirst("tern-".count).filter(\.isNumber).map(String.init)
         func part(_ range: Range<Int>) -> String { digits[range].joined() }
         return Timestamp.parse(

@@ -46,9 +46,9 @@ package struct ClusterNetwork: Hashable, Sendable {
         guard dns.count <= ranges.count else {
             throw Self.error("--cluster-dns names more addresses than --service-cluster-ip-range has ranges")
         }
-        var found = [try Self.address(dns.first, "--cluster-dns", at: Self.dnsOffset, in: ranges[0])]
-        if dns.count == 2 { found.append(try Self.address(dns[1], "--cluster-dns", at: Self.dnsOffset, in: ranges[1])) }
-        self.dnsAddresses = found
+        var addresses = [try Self.address(dns.first, "--cluster-dns", at: Self.dnsOffset, in: ranges[0])]
+        if dns.count == 2 { addresses.append(try Self.address(dns[1], "--cluster-dns", at: Self.dnsOffset, in: ranges[1])) }
+        self.dnsAddresses = addresses
     }
 
     /// Throws unless the master's advertised address has the family of the primary Service range. The masters are the
@@ -64,14 +64,14 @@ package struct ClusterNetwork: Hashable, Sendable {
     private static func error(_ text: String) -> ClusterNetworkError { ClusterNetworkError(description: text) }
 
     private static func address(
-        _ given: String?, _ flag: String, at offset: UInt64, in range: CIDR
+        _ flagValue: String?, _ flag: String, at offset: UInt64, in range: CIDR
     ) throws(ClusterNetworkError) -> String {
-        guard let given else {
-            if let usual = range.address(at: offset) { return usual.description }
+        guard let flagValue else {
+            if let defaultAddress = range.address(at: offset) { return defaultAddress.description }
             throw error("--service-cluster-ip-range \(range) is too small for an address of \(flag): name one")
         }
-        guard let address = IPAddress(given), range.contains(address) else {
-            throw error("\(flag) \(given) is not in --service-cluster-ip-range \(range)")
+        guard let address = IPAddress(flagValue), range.contains(address) else {
+            throw error("\(flag) \(flagValue) is not in --service-cluster-ip-range \(range)")
         }
         return address.description
     }
@@ -100,7 +100,7 @@ package struct ClusterNetwork: Hashable, Sendable {
     }
 
     private static func podRanges(_ text: String, _ prefixes: NodePrefixes) throws(ClusterNetworkError) -> [PodRange] {
-        guard let ranges = CIDR.list(text) else { throw error("--cluster-cidr is no range of addresses: \(text)") }
+        guard let ranges = CIDR.list(text) else { throw error("--cluster-cidr is not a valid CIDR: \(text)") }
         guard ranges.count <= 2 else {
             throw error("length of clusterCIDRs is:\(ranges.count) more than max allowed of 2")
         }

@@ -38,7 +38,8 @@ package struct ClusterSettings: Hashable, Sendable {
 
     package init() {}
 
-    private static let names: [(String, any WritableKeyPath<Self, String> & Sendable)] = [
+    /// Each flag's name, with the field that holds its value.
+    private static let flagFields: [(String, any WritableKeyPath<Self, String> & Sendable)] = [
         ("initial-cluster-token", \.clusterToken), ("service-cluster-ip-range", \.serviceNetwork),
         ("service-address", \.serviceAddress), ("cluster-dns", \.dnsAddress), ("cluster-domain", \.clusterDomain),
         ("cluster-cidr", \.podNetwork), ("node-cidr-mask-size", \.nodePrefix),
@@ -49,7 +50,7 @@ package struct ClusterSettings: Hashable, Sendable {
         ("service-account-jwks-uri", \.jwksURI), ("service-account-extend-token-expiration", \.extendsTokens),
         ("cloud-provider", \.cloudProvider), ("load-balancer-addresses", \.loadBalancerAddresses)
     ]
-    private static let workerNames: Set<String> = [
+    private static let workerFlagNames: Set<String> = [
         "service-address", "cluster-dns", "cluster-domain", "cluster-cidr", "overlay", "network-policy", "proxy",
         "seccomp-default", "pod-max-pids"
     ]
@@ -57,16 +58,16 @@ package struct ClusterSettings: Hashable, Sendable {
     /// The flags without a value: `--name` or `--no-name`.
     private static let switches: Set<String> = ["network-policy", "proxy", "seccomp-default"]
     /// The flags that need not be the same on all workers.
-    private static let recommendedNames: Set<String> = ["seccomp-default", "pod-max-pids"]
+    private static let overridableFlagNames: Set<String> = ["seccomp-default", "pod-max-pids"]
 
     /// Parses a master's settings. Fields that a master of another version does not send get their defaults.
     package init(_ tree: JSON) {
         masters = tree["masters"]?.elements.compactMap(\.string) ?? []
-        for (name, path) in Self.names { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }
+        for (name, path) in Self.flagFields { if let text = tree["flags", name]?.string { self[keyPath: path] = text } }
     }
 
     package var tree: JSON {
-        let flags = Self.names.map { JSONObject.Member(key: $0, value: .string(self[keyPath: $1])) }
+        let flags = Self.flagFields.map { JSONObject.Member(key: $0, value: .string(self[keyPath: $1])) }
         return [
             "masters": .array(masters.map { .string($0) }), "flags": .object(JSONObject(uniqueMembers: flags))
         ]
@@ -77,16 +78,18 @@ package struct ClusterSettings: Hashable, Sendable {
     /// Flags of `tern worker` that differ from the defaults.
     package var workerFlags: [String] { workerFlags(without: []) }
 
-    /// The flags for a worker. `own` names the flags that its operator set, which override the cluster's
+    /// The flags for a worker. `operatorFlags` names the flags that its operator set, which override the cluster's
     /// recommendations.
-    package func workerFlags(without own: Set<String>) -> [String] {
-        let replaced = Self.recommendedNames.intersection(own)
-        return flags { Self.workerNames.contains($0) && !replaced.contains($0) }
+    package func workerFlags(without operatorFlags: Set<String>) -> [String] {
+        let overridden = Self.overridableFlagNames.intersection(operatorFlags)
+        return flags { Self.workerFlagNames.contains($0) && !overridden.contains($0) }
     }
 
-    private func flags(_ isKnown: (String) -> Bool) -> [String] {
-        let usual = Self()
-        return Self.names.filter { isKnown($0.0) && self[keyPath: $0.1] != usual[keyPath: $0.1] }
+    /// The command-line arguments for the included settings that differ from their defaults.
+    private func flags(_ isIncluded: (String) -> Bool) -> [String] {
+        let defaults = Self()
+        return Self.flagFields
+            .filter { name, path in isIncluded(name) && self[keyPath: path] != defaults[keyPath: path] }
             .flatMap { name, path in
                 let value = self[keyPath: path]
                 guard Self.switches.contains(name) else { return ["--\(name)", value] }

@@ -2,9 +2,9 @@
 // a kubeadm, k3s or docker command. No I/O.
 
 package enum CommandHint {
-    private static let slipsMax = 2
+    private static let distanceMax = 2
     /// Commands of kubeadm, k3s and docker, with their equivalents here.
-    private static let habits = [
+    private static let equivalents = [
         "reset": "tern stop", "uninstall": "apt-get remove tern", "server": "tern master", "agent": "tern worker",
         "logs": "kubectl logs, journalctl -u tern-master or -u tern-worker", "kubectl": "kubectl",
         "images": "tern image list", "load": "tern image load", "certs": "tern keys", "etcd": "tern kv",
@@ -12,25 +12,25 @@ package enum CommandHint {
     ]
 
     /// The command that the user probably meant; nil if none is similar.
-    package static func meant(_ word: String, among names: [String]) -> String? {
-        if let habit = habits[word] { return habit }
-        let part = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {
+    package static func suggestion(_ word: String, among names: [String]) -> String? {
+        if let equivalent = equivalents[word] { return equivalent }
+        let prefixMatch = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {
             $0.count < $1.count
         }
-        let near = names.map { (name: $0, slips: slips(word, $0)) }.min { $0.slips < $1.slips }
-        let slipsMax = min(slipsMax, word.count / 2)
-        return (part ?? near.flatMap { $0.slips <= slipsMax ? $0.name : nil }).map { "tern \($0)" }
+        let nearest = names.map { (name: $0, editDistance: editDistance(word, $0)) }.min { $0.editDistance < $1.editDistance }
+        let distanceMax = min(distanceMax, word.count / 2)
+        return (prefixMatch ?? nearest.flatMap { $0.editDistance <= distanceMax ? $0.name : nil }).map { "tern \($0)" }
     }
 
-    /// The edit distance: letters to insert, remove or replace.
-    private static func slips(_ one: String, _ other: String) -> Int {
+    /// The Levenshtein distance: the number of letters to insert, remove or replace.
+    private static func editDistance(_ word: String, _ other: String) -> Int {
         let other = Array(other)
         var row = Array(0...other.count)
-        for (line, letter) in one.enumerated() {
+        for (line, letter) in word.enumerated() {
             var diagonal = row[0]
             row[0] = line + 1
-            for (column, wanted) in other.enumerated() {
-                let cost = min(diagonal + (letter == wanted ? 0 : 1), row[column] + 1, row[column + 1] + 1)
+            for (column, otherLetter) in other.enumerated() {
+                let cost = min(diagonal + (letter == otherLetter ? 0 : 1), row[column] + 1, row[column + 1] + 1)
                 (diagonal, row[column + 1]) = (row[column + 1], cost)
             }
         }

@@ -11,17 +11,17 @@ package struct ControlPlaneNameError: Error, Sendable, Hashable, CustomStringCon
 package struct ControlPlaneNames: Hashable, Sendable {
     /// The ConfigMap in kube-system.
     package static let object = "tern-control-plane"
-    private static let endpointMember = "controlPlaneEndpoint"
-    private static let furtherMember = "certSANs"
-    private static let usualPort = 6443
+    private static let endpointKey = "controlPlaneEndpoint"
+    private static let extraNamesKey = "certSANs"
+    private static let defaultPort = 6443
     /// The maximum number of extra names. Clients reject an oversized certificate, which would lock everyone out of the
     /// API.
-    package static let furtherMax = 100
+    package static let extraNamesMax = 100
 
     /// The shared `host:port` of all masters; nil if each is reached at its own address.
     package private(set) var endpoint: String?
     /// Additional names and addresses for the certificates.
-    package private(set) var further: [String] = []
+    package private(set) var extraNames: [String] = []
     private var endpointHost: String?
 
     package init() {}
@@ -29,15 +29,15 @@ package struct ControlPlaneNames: Hashable, Sendable {
     /// Reads the ConfigMap. Invalid names are ignored, because an operator may have edited the object.
     package init(_ configMap: JSON) {
         let data = configMap["data"]?.stringMap ?? [:]
-        do throws(ControlPlaneNameError) { try use(endpoint: data[Self.endpointMember] ?? "") } catch { endpoint = nil }
-        further = Array(
-            Self.parts([data[Self.furtherMember] ?? ""]).lazy.filter { Self.isName($0, mayBeWildcard: true) }
-                .prefix(Self.furtherMax))
+        do throws(ControlPlaneNameError) { try use(endpoint: data[Self.endpointKey] ?? "") } catch { endpoint = nil }
+        extraNames = Array(
+            Self.splitList([data[Self.extraNamesKey] ?? ""]).lazy.filter { Self.isValidName($0, mayBeWildcard: true) }
+                .prefix(Self.extraNamesMax))
     }
 
     package var configMap: JSON {
-        var data = [Self.furtherMember: further.joined(separator: ",")]
-        if let endpoint { data[Self.endpointMember] = endpoint }
+        var data = [Self.extraNamesKey: extraNames.joined(separator: ",")]
+        if let endpoint { data[Self.endpointKey] = endpoint }
         return [
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": ["name": .string(Self.object), "namespace": "kube-system"], "data": JSON(data)
@@ -48,11 +48,11 @@ package struct ControlPlaneNames: Hashable, Sendable {
     package mutating func use(endpoint text: String) throws(ControlPlaneNameError) {
         guard !text.isEmpty else { return (endpoint, endpointHost) = (nil, nil) }
         let (host, port) = Self.split(text)
-        guard let number = port.isEmpty ? Self.usualPort : Int(port), (1...65_535).contains(number) else {
+        guard let number = port.isEmpty ? Self.defaultPort : Int(port), (1...65_535).contains(number) else {
             throw ControlPlaneNameError(
                 description: "\(text): port \(port) must be a valid number between 1 and 65535, inclusive")
         }
-        guard Self.isName(host, mayBeWildcard: false) else {
+        guard Self.isValidName(host, mayBeWildcard: false) else {
             throw ControlPlaneNameError(
                 description: "\(text): host '\(host)' must be a valid IP address or a valid RFC-1123 DNS subdomain")
         }
@@ -60,32 +60,32 @@ package struct ControlPlaneNames: Hashable, Sendable {
     }
 
     /// Replaces the additional names. Each text may contain several names, separated by commas.
-    package mutating func use(further texts: [String]) throws(ControlPlaneNameError) {
-        let names = Self.parts(texts)
-        if let wrong = names.first(where: { !Self.isName($0, mayBeWildcard: true) }) {
+    package mutating func use(extraNames texts: [String]) throws(ControlPlaneNameError) {
+        let names = Self.splitList(texts)
+        if let invalid = names.first(where: { !Self.isValidName($0, mayBeWildcard: true) }) {
             throw ControlPlaneNameError(
                 description:
-                    "'\(wrong)' must be a valid IP address, a valid RFC-1123 DNS subdomain, or a wildcard of one")
+                    "'\(invalid)' must be a valid IP address, a valid RFC-1123 DNS subdomain, or a wildcard of one")
         }
-        guard names.count <= Self.furtherMax else {
+        guard names.count <= Self.extraNamesMax else {
             throw ControlPlaneNameError(
-                description: "\(names.count) names: a certificate has at most \(Self.furtherMax) of them")
+                description: "\(names.count) names: a certificate has at most \(Self.extraNamesMax) of them")
         }
-        further = names
+        extraNames = names
     }
 
-    private var all: [String] { (endpointHost.map { [$0] } ?? []) + further }
+    private var all: [String] { (endpointHost.map { [$0] } ?? []) + extraNames }
     /// The names that are not IP addresses, for a certificate's DNS names.
     package var dnsNames: [String] { all.filter { IPAddress($0) == nil } }
     package var addresses: [String] { all.compactMap { IPAddress($0)?.description } }
 
     // MARK: - Rules
 
-    private static func parts(_ texts: [String]) -> [String] {
+    private static func splitList(_ texts: [String]) -> [String] {
         texts.flatMap { $0.split(separator: ",") }.map { $0.filter { !$0.isWhitespace } }.filter { !$0.isEmpty }
     }
 
-    private static func isName(_ text: String, mayBeWildcard: Bool) -> Bool {
+    private static func isValidName(_ text: String, mayBeWildcard: Bool) -> Bool {
         if IPAddress(text) != nil { return true }
         let name = mayBeWildcard && text.hasPrefix("*.") ? String(text.dropFirst(2)) : text
         return Names.dnsSubdomain(name).isEmpty

@@ -24,9 +24,9 @@ package struct DashboardGate: Sendable {
         package init(target: String) { self.target = target }
     }
 
-    private static let names: Set<String> = ["127.0.0.1", "localhost", "[::1]"]
-    private static let files: Set<String> = ["/version", "/readyz"]
-    private static let lists: Set<String> = [
+    private static let localHosts: Set<String> = ["127.0.0.1", "localhost", "[::1]"]
+    private static let statusPaths: Set<String> = ["/version", "/readyz"]
+    private static let listPaths: Set<String> = [
         "/api/v1/pods", "/api/v1/nodes", "/api/v1/events", "/apis/apps/v1/deployments", "/apis/apps/v1/statefulsets",
         "/apis/apps/v1/daemonsets", "/apis/batch/v1/jobs", "/apis/metrics.k8s.io/v1beta1/nodes"
     ]
@@ -43,36 +43,39 @@ package struct DashboardGate: Sendable {
     /// The cookie that is set when a request presents the key. Browsers do not send it with requests from other sites.
     package var cookie: String { "\(cookieName)=\(key); Path=/; HttpOnly; SameSite=Strict" }
 
-    package func judge(_ request: Request) -> Verdict {
-        guard let host = request.host, Self.names.contains(Self.name(host)) else {
+    package func evaluate(_ request: Request) -> Verdict {
+        guard let host = request.host, Self.localHosts.contains(Self.hostWithoutPort(host)) else {
             return .refused(status: 403, "this port answers to localhost only")
         }
         guard request.method == "GET", !request.isUpgrade else {
             return .refused(status: 405, "the dashboard only reads")
         }
         let path = String(request.target.prefix { $0 != "?" })
-        if path == "/", let given = request.key {
-            return given == key ? .enter : .refused(status: 403, "the key is wrong: use the URL that was printed last")
+        if path == "/", let presentedKey = request.key {
+            return presentedKey == key ? .enter : .refused(status: 403, "the key is wrong: use the URL that was printed last")
         }
         let cookies = (request.cookie ?? "").split(separator: ";").map { $0.drop { $0 == " " } }
         guard cookies.contains(where: { $0 == "\(cookieName)=\(key)" }) else {
             return .refused(status: 403, "open the URL that 'tern dashboard' printed: it contains the key")
         }
-        return Self.isRead(path) ? .forward : .refused(status: 404, "the dashboard does not read this")
+        return Self.isAllowedPath(path) ? .forward : .refused(status: 404, "the dashboard does not read this")
     }
 
-    private static func name(_ host: String) -> String {
+    private static func hostWithoutPort(_ host: String) -> String {
         if host.hasPrefix("[") { return String(host.prefix { $0 != "]" }) + "]" }
         return String(host.prefix { $0 != ":" }).lowercased()
     }
 
     /// Whether the dashboard needs to read this path. Paths with percent-encoding are rejected, because the dashboard
     /// uses none.
-    private static func isRead(_ path: String) -> Bool {
+    private static func isAllowedPath(_ path: String) -> Bool {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
         if path.contains("%") || parts.contains(".") || parts.contains("..") { return false }
-        if files.contains(path) || lists.contains(path) || parts.first == "dashboard" { return true }
+        if statusPaths.contains(path) || listPaths.contains(path) || parts.first == "dashboard" { return true }
         guard path.hasPrefix("/api/v1/namespaces/"), parts.count > 4 else { return false }
-        return parts[4] == "events" && parts.count == 5 || parts[4] == "pods" && parts.count == 7 && parts[6] == "log"
+        // The parts are api/v1/namespaces/NAMESPACE/events or api/v1/namespaces/NAMESPACE/pods/NAME/log.
+        let isEventList = parts[4] == "events" && parts.count == 5
+        let isPodLog = parts[4] == "pods" && parts.count == 7 && parts[6] == "log"
+        return isEventList || isPodLog
     }
 }

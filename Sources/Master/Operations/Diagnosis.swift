@@ -39,7 +39,7 @@ package struct MasterFacts: Sendable {
     }
 
     /// Whether this master has a connection to the member with this ID.
-    package func hears(_ member: UInt64) -> Bool {
+    package func isConnectedTo(_ member: UInt64) -> Bool {
         (metrics?.samples["etcd_network_active_peers"] ?? []).contains {
             $0.labels["Remote"] == String(member, radix: 16) && $0.value == 1
         }
@@ -47,14 +47,14 @@ package struct MasterFacts: Sendable {
 }
 
 /// How the cluster's programs are run, which decides the commands that a remedy suggests.
-package enum ServicePlace: Sendable {
+package enum RunEnvironment: Sendable {
     /// As systemd services, each on its own machine.
     case machines
     /// As hosts of the development cluster.
     case development
 
     /// The command that starts a program again.
-    func restart(_ role: ServiceFlags.Role, name: String, address: String) -> String {
+    func restartCommand(_ role: ServiceFlags.Role, name: String, address: String) -> String {
         let unit = "tern-\(role.rawValue)"
         return switch self {
         case .machines: "on \(address): systemctl restart \(unit); its log: journalctl -u \(unit)"
@@ -65,21 +65,24 @@ package enum ServicePlace: Sendable {
 
 package enum Diagnosis {
     /// The uptime in days after which a master is reported as needing a restart to renew its certificates.
-    static let masterDaysMax = masterCertificateDays - 35
+    static let masterUptimeDaysMax = masterCertificateDays - 35
     /// The lifetime of the certificates that a master issues for itself at its start.
     static let masterCertificateDays = 3650.0
+    /// A CA is reported once it has fewer days than this left.
     static let authorityDaysMin = 180.0
-    static let namesMax = 5
-    private static let day = 86_400.0
+    /// The number of pods or ranges that a report names; the others are only counted.
+    static let listedItemsMax = 5
+    private static let secondsPerDay = 86_400.0
+    private static let mebibyte = 1_048_576.0
 
     // MARK: - Masters
 
     package static func masters(
-        _ masters: [MasterFacts], now: Double, at place: ServicePlace = .machines
+        _ masters: [MasterFacts], now: Double, at environment: RunEnvironment = .machines
     ) -> [Finding] {
-        var findings = masters.flatMap { master($0, now: now, at: place) }
-        let known = masters.compactMap(\.metrics)
-        guard !known.isEmpty else { return findings }
+        var findings = masters.flatMap { master($0, now: now, at: environment) }
+        let reportedMetrics = masters.compactMap(\.metrics)
+        guard !reportedMetrics.isEmpty else { return findings }
         let voters = masters.count
         if voters == 2 {
             var finding = Finding(
@@ -88,7 +91,7 @@ package enum Diagnosis {
             finding.allowsUpgrade = true
             findings.append(finding)
         }
-        if !known.contains(where: { $0["etcd_server_has_leader"] == 1 }) {
+        if !reportedMetrics.contains(where: { $0["etcd_server_has_leader"] == 1 }) {
             let down = masters.filter { $0.metrics == nil }.map(\.name).joined(separator: ", ")
             findings.append(
                 Finding(
@@ -100,72 +103,72 @@ package enum Diagnosis {
     }
 
     /// Extracts the failed checks from a `/readyz` response.
-    package static func failing(_ answer: String) -> String {
-        let lines = answer.split(whereSeparator: \.isNewline)
-        let failed = lines.filter { $0.hasPrefix("[-]") }.map { String($0.dropFirst(3)) }
+    package static func failedChecks(_ response: String) -> String {
+        let lines = response.split(whereSeparator: \.isNewline)
+        let failed = lines.filter { $0.hasPrefix("[-]") }.map { String($0.dropFirst("[-]".count)) }
         return failed.isEmpty ? String(lines.first ?? "") : failed.joined(separator: "; ")
     }
 
-    private static func master(_ master: MasterFacts, now: Double, at place: ServicePlace) -> [Finding] {
+    private static func master(_ master: MasterFacts, now: Double, at environment: RunEnvironment) -> [Finding] {
         let subject = "master \(master.name)"
-        let restart = place.restart(.master, name: master.name, address: master.host)
+        let restartCommand = environment.restartCommand(.master, name: master.name, address: master.host)
         guard let metrics = master.metrics else {
-            let replace = place == .machines ? "; a master that lost its machine: tern join --replace ..." : ""
-            return [Finding(subject, "\(master.host) does not answer", remedy: restart + replace)]
+            let replace = environment == .machines ? "; a master that lost its machine: tern join --replace ..." : ""
+            return [Finding(subject, "\(master.host) does not answer", remedy: restartCommand + replace)]
         }
-        var found: [Finding] = []
+        var findings: [Finding] = []
         if let clock = master.clock?.trouble {
-            found.append(Finding(subject, clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)"))
+            findings.append(Finding(subject, clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)"))
         }
-        let stored = store(subject, metrics)
+        let storeFindings = store(subject, metrics)
         // Report a failed readiness check only if the store's metrics show no problem, because their findings have a
         // more specific cause and remedy.
-        if let unready = master.unready, stored.isEmpty {
-            found.append(Finding(subject, "it is not ready: \(failing(unready))", remedy: restart))
+        if let unready = master.unready, storeFindings.isEmpty {
+            findings.append(Finding(subject, "it is not ready: \(failedChecks(unready))", remedy: restartCommand))
         }
-        found += stored
-        if let started = metrics["process_start_time_seconds"], now - started > masterDaysMax * day {
-            let left = Int(masterCertificateDays - (now - started) / day)
+        findings += storeFindings
+        if let started = metrics["process_start_time_seconds"], now - started > masterUptimeDaysMax * secondsPerDay {
+            let daysLeft = Int(masterCertificateDays - (now - started) / secondsPerDay)
             var finding = Finding(
-                subject, "its certificates end ten years after its start, in \(left) days", remedy: restart)
+                subject, "its certificates expire ten years after its start, in \(daysLeft) days", remedy: restartCommand)
             finding.allowsUpgrade = true
-            found.append(finding)
+            findings.append(finding)
         }
-        return found.isEmpty ? [Finding(subject)] : found
+        return findings.isEmpty ? [Finding(subject)] : findings
     }
 
     private static func store(_ subject: String, _ metrics: MetricsText) -> [Finding] {
-        var found: [Finding] = []
+        var findings: [Finding] = []
         let size = metrics["etcd_mvcc_db_total_size_in_bytes"] ?? 0
         let quota = metrics["etcd_server_quota_backend_bytes"] ?? 0
         if metrics["tern_store_disk_low"] == 1 {
-            let free = Int((metrics["tern_store_disk_free_bytes"] ?? 0) / 1_048_576)
-            found.append(
+            let free = Int((metrics["tern_store_disk_free_bytes"] ?? 0) / mebibyte)
+            findings.append(
                 Finding(
                     subject, "its disk is nearly full: \(free) MiB are free", remedy: "df -h /var/lib/tern; free space")
             )
         } else if metrics["tern_store_growth_refused"] == 1 || (quota > 0 && size > 0.9 * quota) {
-            found.append(
+            findings.append(
                 Finding(
-                    subject, "the store is nearly full: \(Int(size / 1_048_576)) of \(Int(quota / 1_048_576)) MiB",
+                    subject, "the store is nearly full: \(Int(size / mebibyte)) of \(Int(quota / mebibyte)) MiB",
                     remedy: "delete objects that are not needed (kubectl get events,secrets,configmaps -A | wc -l)"))
         }
         if metrics["tern_store_state_undecided"] == 1 {
-            found.append(
+            findings.append(
                 Finding(
                     subject, "no majority agrees on the store's state",
                     remedy: "stop all masters, then tern restore BACKUP on one of them"))
-        } else if let wrong = metrics["tern_store_states_wrong"], wrong > 0 {
-            found.append(
+        } else if let damagedCount = metrics["tern_store_states_wrong"], damagedCount > 0 {
+            findings.append(
                 Finding(
-                    subject, "\(Int(wrong)) members have a damaged state and fetch the leader's",
-                    remedy: "nothing: this ends by itself"))
+                    subject, "\(Int(damagedCount)) members have a damaged state and fetch the leader's",
+                    remedy: "none needed: this resolves itself"))
         }
         if metrics["etcd_server_is_learner"] == 1 {
-            found.append(
-                Finding(subject, "it learns and does not vote yet", remedy: "wait; it votes once it has caught up"))
+            findings.append(
+                Finding(subject, "it is a learner and does not vote yet", remedy: "wait; it votes once it has caught up"))
         }
-        return found
+        return findings
     }
 
     /// Returns the findings for the masters in a worker's settings, given whether each of them answers the worker.
@@ -192,14 +195,14 @@ package enum Diagnosis {
 
     /// Checks the expiry of a certificate. `end` is in seconds since 1970.
     package static func certificate(_ subject: String, end: Double, now: Double, isAuthority: Bool) -> Finding {
-        let days = Int((end - now) / day)
+        let days = Int((end - now) / secondsPerDay)
         if isAuthority {
             guard Double(days) < authorityDaysMin else { return Finding(subject) }
-            return Finding(subject, "it ends in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
+            return Finding(subject, "it expires in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
         }
         guard days < 0 else { return Finding(subject) }
         return Finding(
-            subject, "it ended \(-days) days ago: this worker was off for too long",
+            subject, "it expired \(-days) days ago: this worker was off for too long",
             remedy: "tern join ..., with a new command: 'tern token create --join worker' on a master prints it")
     }
 
@@ -212,16 +215,16 @@ package enum Diagnosis {
         }
     }
 
-    package static func nodes(_ nodes: [JSON], at place: ServicePlace = .machines) -> [Finding] {
+    package static func nodes(_ nodes: [JSON], at environment: RunEnvironment = .machines) -> [Finding] {
         nodes.map { node in
             let conditions = node["status", "conditions"]?.elements ?? []
             let ready = conditions.first { $0["type"]?.string == "Ready" }
             let subject = "node \(node.name)"
             guard ready?["status"]?.string == "True" else {
-                let why = ready?["message"]?.string ?? "it has not reported yet"
+                let reason = ready?["message"]?.string ?? "it has not reported yet"
                 return Finding(
-                    subject, "it is not ready: \(why)",
-                    remedy: place.restart(.worker, name: node.name, address: "that machine"))
+                    subject, "it is not ready: \(reason)",
+                    remedy: environment.restartCommand(.worker, name: node.name, address: "that machine"))
             }
             let pressure = conditions.filter {
                 $0["status"]?.string == "True" && ($0["type"]?.string ?? "").hasSuffix("Pressure")
@@ -239,7 +242,7 @@ package enum Diagnosis {
     }
 
     /// Finds two machines that act as one node, from the events that report them.
-    package static func twins(_ events: [JSON]) -> [Finding] {
+    package static func duplicateNodes(_ events: [JSON]) -> [Finding] {
         events.map { event in
             let node = event["involvedObject", "name"]?.string ?? ""
             return Finding(
@@ -253,10 +256,10 @@ package enum Diagnosis {
     package static func pods(_ pods: [JSON], now: Double) -> [Finding] {
         let troubled = pods.compactMap { pod($0, now: now) }
         guard !troubled.isEmpty else { return [Finding("pods")] }
-        let rest = troubled.count - namesMax
-        return Array(troubled.prefix(namesMax))
-            + (rest > 0
-                ? [Finding("pods", "\(rest) more are in trouble", remedy: "kubectl get pods -A, or tern dashboard")]
+        let omittedCount = troubled.count - listedItemsMax
+        return Array(troubled.prefix(listedItemsMax))
+            + (omittedCount > 0
+                ? [Finding("pods", "\(omittedCount) more are in trouble", remedy: "kubectl get pods -A, or tern dashboard")]
                 : [])
     }
 

@@ -16,8 +16,8 @@ package struct JoinSecrets: Sendable, Hashable {
         token: String?, tokenFile: String?, identityKey: String?, identityKeyFile: String?,
         read: (_ file: String, _ words: Int) throws -> [String]
     ) throws {
-        if token != nil && tokenFile != nil { throw Self.twice("--token") }
-        if identityKey != nil && identityKeyFile != nil { throw Self.twice("--identity-key") }
+        if token != nil && tokenFile != nil { throw Self.conflictError("--token") }
+        if identityKey != nil && identityKeyFile != nil { throw Self.conflictError("--identity-key") }
         self.token = token
         self.identityKey = identityKey
         if let tokenFile, tokenFile == identityKeyFile {
@@ -28,18 +28,18 @@ package struct JoinSecrets: Sendable, Hashable {
             (self.token, self.identityKey) = (words[0], words[1])
             return
         }
-        if let tokenFile { self.token = try Self.only(read(tokenFile, 1), tokenFile, "token") }
+        if let tokenFile { self.token = try Self.firstWord(read(tokenFile, 1), tokenFile, "token") }
         if let identityKeyFile {
-            self.identityKey = try Self.only(read(identityKeyFile, 1), identityKeyFile, "identity key")
+            self.identityKey = try Self.firstWord(read(identityKeyFile, 1), identityKeyFile, "identity key")
         }
     }
 
-    private static func twice(_ flag: String) -> JoinSecretError {
+    private static func conflictError(_ flag: String) -> JoinSecretError {
         JoinSecretError(description: "\(flag) and \(flag)-file exclude each other")
     }
 
-    private static func only(_ words: [String], _ file: String, _ what: String) throws(JoinSecretError) -> String {
-        guard let word = words.first else { throw JoinSecretError(description: "\(file) has no \(what)") }
+    private static func firstWord(_ words: [String], _ file: String, _ secretName: String) throws(JoinSecretError) -> String {
+        guard let word = words.first else { throw JoinSecretError(description: "\(file) has no \(secretName)") }
         return word
     }
 }

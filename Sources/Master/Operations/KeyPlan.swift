@@ -30,18 +30,18 @@ package struct KeyPlan: Sendable {
     }
 
     /// The steps that the operator must take before `tern keys finish`; empty if no rotation is in progress.
-    package var left: [String] {
+    package var remainingSteps: [String] {
         guard wanted.stage == .signing else { return [] }
-        let work =
+        let steps =
             switch key {
             case .cluster:
                 [
-                    "Client certificates of the old authority end with the next step, those in kubeconfigs too. The "
+                    "Client certificates of the old authority expire at the next step, those in kubeconfigs too. The "
                         + "files on this machine are new. Elsewhere: 'tern kubeconfig' prints a new one.",
-                    "Commands 'tern join' from before end as well: 'tern token create --join worker' prints a new one."
+                    "Commands 'tern join' from before expire too: 'tern token create --join worker' prints a new one."
                 ]
             case .store:
-                ["Certificates for port 2379 end with the next step: 'tern member certificate' makes new ones."]
+                ["Certificates for port 2379 expire at the next step: 'tern member certificate' makes new ones."]
             case .frontProxy:
                 [
                     "Servers behind APIServices read the new authority from the ConfigMap "
@@ -49,11 +49,11 @@ package struct KeyPlan: Sendable {
                 ]
             case .serviceAccounts:
                 [
-                    "Tokens outside pods end with the next step: those of 'kubectl create token', and copies from "
+                    "Tokens outside pods expire at the next step: those of 'kubectl create token', and copies from "
                         + "Secrets, which then get new ones.",
                     "Services that check tokens themselves must have read the new key from /openid/v1/jwks."
                 ]
             }
-        return work + ["Then: tern keys finish \(key.rawValue)"]
+        return steps + ["Then: tern keys finish \(key.rawValue)"]
     }
 }

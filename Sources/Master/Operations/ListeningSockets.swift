@@ -2,21 +2,22 @@
 
 package enum ListeningSockets {
     /// The kernel's number for the state LISTEN.
-    private static let listening = "0A"
+    private static let listenState = "0A"
 
     /// The inodes of the sockets that listen at this port, whatever their address.
     package static func inodes(port: Int, in table: String) -> [String] {
         table.split(whereSeparator: \.isNewline).dropFirst().compactMap { line in
             let fields = line.split(whereSeparator: \.isWhitespace)
-            guard fields.count > 9, fields[3] == listening, let colon = fields[1].lastIndex(of: ":"),
+            // Fields 1, 3 and 9 are the local address (`ADDRESS:PORT` in hexadecimal), the state and the inode.
+            guard fields.count > 9, fields[3] == listenState, let colon = fields[1].lastIndex(of: ":"),
                 Int(fields[1][fields[1].index(after: colon)...], radix: 16) == port
             else { return nil }
             return String(fields[9])
         }
     }
 
-    /// The systemd service of a process. `groups` is the content of `/proc/PID/cgroup`.
-    package static func service(_ groups: String) -> String? {
-        groups.split(whereSeparator: { $0.isNewline || $0 == "/" }).last { $0.hasSuffix(".service") }.map(String.init)
+    /// The systemd service of a process. `cgroups` is the content of `/proc/PID/cgroup`.
+    package static func service(_ cgroups: String) -> String? {
+        cgroups.split(whereSeparator: { $0.isNewline || $0 == "/" }).last { $0.hasSuffix(".service") }.map(String.init)
     }
 }

@@ -14,13 +14,15 @@ package struct MachinePorts: Hashable, Sendable {
     /// The ports without which a service with these settings does not work.
     package init(of settings: ServiceFlags) {
         guard settings.role == .master else {
-            ports = ["10250/tcp"] + ((settings["--overlay"] ?? "vxlan") == "vxlan" ? [Self.tunnel] : [])
+            // A worker needs the kubelet's port, and the tunnel's port if the overlay is VXLAN.
+            ports = ["10250/tcp"] + ((settings["--overlay"] ?? "vxlan") == "vxlan" ? [Self.vxlanPort] : [])
             return
         }
+        // A master needs the ports of the API, of the store's clients and of the store's peers.
         ports = ["\(settings["--secure-port"] ?? "6443")/tcp", "2379/tcp", "2380/tcp"]
     }
 
-    private static let tunnel = "8472/udp"
+    private static let vxlanPort = "8472/udp"
 
     /// The ports that do not appear in a firewall's rule list. A broader rule may still allow them.
     package func unnamed(in rules: String) -> MachinePorts {
@@ -29,7 +31,7 @@ package struct MachinePorts: Hashable, Sendable {
     }
 
     /// The command that opens the ports permanently. For an unknown firewall, the result is an instruction in words.
-    package func opening(_ firewall: Firewall?) -> String {
+    package func openCommand(_ firewall: Firewall?) -> String {
         switch firewall {
         case .ufw: return ports.map { "ufw allow \($0)" }.joined(separator: "; ")
         case .firewalld:
@@ -57,16 +59,16 @@ package struct MachinePorts: Hashable, Sendable {
     package static func unreached(node: String, port: Int, firewall: Firewall?) -> Finding {
         Finding(
             "node \(node)", "this master does not reach its port \(port): logs, exec and port-forward fail",
-            remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).opening(firewall))
+            remedy: "on \(node): " + MachinePorts(["\(port)/tcp"]).openCommand(firewall))
     }
 
     /// The finding about the overlay. `silent` has the pod ranges of the workers that do not answer through the tunnel.
     package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
         guard !silent.isEmpty else { return Finding("overlay") }
-        let names = silent.prefix(Diagnosis.namesMax).map(\.description).joined(separator: ", ")
-        let rest = silent.count > Diagnosis.namesMax ? " and \(silent.count - Diagnosis.namesMax) more" : ""
+        let names = silent.prefix(Diagnosis.listedItemsMax).map(\.description).joined(separator: ", ")
+        let overflowText = silent.count > Diagnosis.listedItemsMax ? " and \(silent.count - Diagnosis.listedItemsMax) more" : ""
         return Finding(
-            "overlay", "pods of \(names)\(rest) are not reached: their worker is off, or a firewall drops the tunnel",
-            remedy: "on every worker: " + MachinePorts([tunnel]).opening(firewall))
+            "overlay", "pods of \(names)\(overflowText) are not reached: their worker is off, or a firewall drops the tunnel",
+            remedy: "on every worker: " + MachinePorts([vxlanPort]).openCommand(firewall))
     }
 }

@@ -5,6 +5,7 @@ import API
 package enum MasterTicket {
     /// The default time in which a master must join, in seconds.
     package static let secondsDefault: Int64 = 2 * 3600
+    /// The key in the Secret's `data` that holds the encrypted identity.
     package static let member = "identity"
 
     /// Returns the reason why a token for masters may not have this lifetime, or nil if it may. A lifetime of 0 means
@@ -12,7 +13,7 @@ package enum MasterTicket {
     package static func problem(seconds: Int64) -> String? {
         seconds > 0
             ? nil
-            : "a token for masters must end, since the API has the cluster's identity as long as it is good: --ttl 2h"
+            : "a token for masters must expire, as the API holds the cluster's identity while it is valid: --ttl 2h"
     }
 
     /// The name of the Secret with the encrypted identity for the token `id`.

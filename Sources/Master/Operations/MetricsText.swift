@@ -17,22 +17,22 @@ package struct MetricsText: Sendable {
             guard let space = line.lastIndex(of: " "), let value = Double(line[line.index(after: space)...]) else {
                 continue
             }
-            let head = line[..<space]
-            let name = head.prefix { $0 != "{" }
+            let series = line[..<space]
+            let name = series.prefix { $0 != "{" }
             samples[String(name), default: []].append(
-                Sample(labels: Self.labels(head.dropFirst(name.count)), value: value))
+                Sample(labels: Self.labels(series.dropFirst(name.count)), value: value))
         }
     }
 
     /// Parses `{a="b",c="d"}`. The labels that are needed here have no quotes in their values.
     private static func labels(_ text: Substring) -> [String: String] {
-        var found: [String: String] = [:]
+        var result: [String: String] = [:]
         for part in text.drop(while: { $0 == "{" }).split(separator: "\",") {
             guard let equals = part.firstIndex(of: "=") else { continue }
             let value = part[part.index(after: equals)...].filter { $0 != "\"" && $0 != "}" }
-            found[String(part[..<equals])] = value
+            result[String(part[..<equals])] = value
         }
-        return found
+        return result
     }
 
     /// The value of a metric without labels, or of its first sample.

@@ -5,9 +5,11 @@ import API
 
 package struct PodTrace: Sendable {
     package struct Step: Sendable, Hashable {
+        /// The component that took the step, such as `scheduler`.
         package var part: String
         /// The time of the step in seconds since 1970.
         package var at: Double
+        /// The duration of the step; nil if it is unknown.
         package var seconds: Double?
         package var text: String
         package var isFailure = false
@@ -30,6 +32,7 @@ package struct PodTrace: Sendable {
     private static let eventsMax = 20
 
     package private(set) var steps: [Step] = []
+    /// The reason why the pod is not running or not ready; nil if there is no problem.
     package let trouble: Finding?
     private let pod: JSON
 
@@ -49,13 +52,13 @@ package struct PodTrace: Sendable {
     /// steps that precede it in the input, and such a warning is placed at the end of its second.
     private static func ordered(_ steps: [Step]) -> [Step] {
         var latest = 0.0
-        let placed = steps.enumerated().map { index, step -> (place: Double, index: Int, step: Step) in
-            var place = step.at
-            if step.isRounded { place = step.isFailure ? step.at + 1 : min(max(step.at, latest), step.at + 1) }
-            latest = max(latest, place)
-            return (place, index, step)
+        let keyed = steps.enumerated().map { index, step -> (sortTime: Double, index: Int, step: Step) in
+            var sortTime = step.at
+            if step.isRounded { sortTime = step.isFailure ? step.at + 1 : min(max(step.at, latest), step.at + 1) }
+            latest = max(latest, sortTime)
+            return (sortTime, index, step)
         }
-        return placed.sorted { ($0.place, $0.index) < ($1.place, $1.index) }.map(\.step)
+        return keyed.sorted { ($0.sortTime, $0.index) < ($1.sortTime, $1.index) }.map(\.step)
     }
 
     private var created: Double? { pod["metadata", "creationTimestamp"]?.string.flatMap { Timestamp.parse($0) } }
@@ -65,9 +68,9 @@ package struct PodTrace: Sendable {
     private mutating func addCreation(_ write: JSON?) {
         guard let write, let began = write["began"]?.double else {
             let owner = pod["metadata", "managedFields"]?[0]?["manager"]?.string
-            let by = owner.map { "created by \($0)" } ?? "created"
+            let text = owner.map { "created by \($0)" } ?? "created"
             steps.append(
-                Step(part: "API server", at: created ?? 0, seconds: nil, text: by, isRounded: true))
+                Step(part: "API server", at: created ?? 0, seconds: nil, text: text, isRounded: true))
             return
         }
         let master = write["master"]?.string ?? ""
@@ -82,11 +85,11 @@ package struct PodTrace: Sendable {
         addCommit(write, "pod stored")
     }
 
-    private mutating func addCommit(_ write: JSON, _ what: String) {
+    private mutating func addCommit(_ write: JSON, _ action: String) {
         guard let proposed = write["proposed"]?.double, let committed = write["committed"]?.double else { return }
         let revision = write["revision"]?.int.map { ", revision \($0)" } ?? ""
         steps.append(
-            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(what) by a majority\(revision)"))
+            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(action) by a majority\(revision)"))
     }
 
     private mutating func addBinding(_ write: JSON?) {
@@ -110,21 +113,22 @@ package struct PodTrace: Sendable {
 
     // MARK: Kubelet
 
+    /// Adds the steps of the kubelet's record. If it has none, they are reconstructed from the kubelet's events.
     private mutating func addKubelet(_ record: JSON?, _ events: [JSON]) {
-        let known = record?["steps"]?.elements ?? []
-        for step in known {
+        let recordedSteps = record?["steps"]?.elements ?? []
+        for step in recordedSteps {
             guard let at = step["at"]?.double else { continue }
             steps.append(
                 Step(
                     part: step["part"]?.string ?? "", at: at, seconds: step["seconds"]?.double,
                     text: step["text"]?.string ?? "", isFailure: step["failed"]?.bool ?? false))
         }
-        guard known.isEmpty else { return }
+        guard recordedSteps.isEmpty else { return }
         for event in events where event["source", "component"]?.string == "kubelet" {
             guard event["type"]?.string == "Normal", let message = event["message"]?.string else { continue }
             let part = ["Pulling": "image", "Pulled": "image"][event["reason"]?.string ?? ""] ?? "container"
             steps.append(
-                Step(part: part, at: PodTrouble.time(event), seconds: nil, text: message, isRounded: true))
+                Step(part: part, at: PodTrouble.lastSeen(event), seconds: nil, text: message, isRounded: true))
         }
         if let ready = time(ofCondition: "Ready") {
             steps.append(Step(part: "status", at: ready, seconds: nil, text: "ready", isRounded: true))
@@ -134,17 +138,17 @@ package struct PodTrace: Sendable {
     /// Adds the latest warning events, each with its repeat count.
     private mutating func addWarnings(_ events: [JSON]) {
         let warnings = events.filter { $0["type"]?.string == "Warning" }.sorted {
-            PodTrouble.time($0) < PodTrouble.time($1)
+            PodTrouble.lastSeen($0) < PodTrouble.lastSeen($1)
         }
         for event in warnings.suffix(Self.eventsMax) {
             let count = event["count"]?.int ?? event["series", "count"]?.int ?? 1
-            let times = count > 1 ? " (\(count) times)" : ""
+            let repeatSuffix = count > 1 ? " (\(count) times)" : ""
             let reporter = event["source", "component"]?.string ?? event["reportingComponent"]?.string ?? ""
             steps.append(
                 Step(
                     part: reporter == "default-scheduler" ? "scheduler" : reporter.isEmpty ? "event" : reporter,
-                    at: PodTrouble.time(event), seconds: nil,
-                    text: "\(event["reason"]?.string ?? ""): \(event["message"]?.string ?? "")\(times)",
+                    at: PodTrouble.lastSeen(event), seconds: nil,
+                    text: "\(event["reason"]?.string ?? ""): \(event["message"]?.string ?? "")\(repeatSuffix)",
                     isFailure: true, isRounded: true))
         }
     }
@@ -153,9 +157,9 @@ package struct PodTrace: Sendable {
 
     /// The time from the client's request until the pod was ready; nil if it is not ready or the times are rounded.
     package var readySeconds: Double? {
-        guard
-            pod["status", "conditions"]?.elements.contains(where: { $0["type"] == "Ready" && $0["status"] == "True" })
-                == true, let first = steps.first, !first.isRounded,
+        let conditions = pod["status", "conditions"]?.elements ?? []
+        let isReady = conditions.contains { $0["type"] == "Ready" && $0["status"] == "True" }
+        guard isReady, let first = steps.first, !first.isRounded,
             let ready = steps.first(where: { $0.part == "status" && !$0.isRounded && $0.text.contains("ready") })
         else { return nil }
         return ready.at + (ready.seconds ?? 0) - first.at
@@ -192,11 +196,11 @@ package struct PodTrace: Sendable {
 
     /// Adapts the remedy in a trace from a master to the development cluster. Masters always suggest systemd commands,
     /// because they do not know how the workers are run.
-    package static func adapted(_ tree: JSON, to place: ServicePlace) -> JSON {
+    package static func adapted(_ tree: JSON, to environment: RunEnvironment) -> JSON {
         let node = tree["node"]?.string ?? ""
-        guard place == .development, tree["remedy"]?.string == PodTrouble.restart(node) else { return tree }
+        guard environment == .development, tree["remedy"]?.string == PodTrouble.restartCommand(node) else { return tree }
         var adapted = tree
-        adapted["remedy"] = .string(place.restart(.worker, name: node, address: node))
+        adapted["remedy"] = .string(environment.restartCommand(.worker, name: node, address: node))
         return adapted
     }
 }

@@ -7,14 +7,14 @@ package enum PodTraceTable {
     /// Formats the output of `PodTrace.tree`, which may come from a newer or older master.
     package static func lines(_ tree: JSON) -> [String] {
         let steps = tree["steps"]?.elements ?? []
-        let begin = steps.first?["at"]?.double ?? 0
+        let startTime = steps.first?["at"]?.double ?? 0
         var rows = [columns]
         for step in steps {
-            let after = (step["at"]?.double ?? begin) - begin
+            let elapsed = (step["at"]?.double ?? startTime) - startTime
             let isRounded = step["isRounded"]?.bool ?? false
             rows.append([
-                step["part"]?.string ?? "", isRounded ? "~\(Int(max(0, after).rounded())) s" : time(after),
-                step["seconds"]?.double.map(time) ?? "", clean(step["text"]?.string ?? "")
+                step["part"]?.string ?? "", isRounded ? "~\(Int(max(0, elapsed).rounded())) s" : time(elapsed),
+                step["seconds"]?.double.map(time) ?? "", sanitized(step["text"]?.string ?? "")
             ])
         }
         let widths = columns.indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
@@ -22,25 +22,25 @@ package enum PodTraceTable {
             row.indices.dropLast().map { row[$0] + String(repeating: " ", count: widths[$0] - row[$0].count + 2) }
                 .joined() + row[columns.count - 1]
         }
-        return [head(tree)] + table + end(tree)
+        return [heading(tree)] + table + troubleLines(tree)
     }
 
-    private static func head(_ tree: JSON) -> String {
+    private static func heading(_ tree: JSON) -> String {
         let node = tree["node"]?.string ?? ""
-        let place = node.isEmpty ? "on no node" : "on \(node)"
+        let location = node.isEmpty ? "on no node" : "on \(node)"
         let ready = tree["readySeconds"]?.double.map { ", ready after \(time($0))" } ?? ""
-        return "pod \(tree["namespace"]?.string ?? "")/\(tree["name"]?.string ?? "") \(place): "
+        return "pod \(tree["namespace"]?.string ?? "")/\(tree["name"]?.string ?? "") \(location): "
             + "\(tree["phase"]?.string ?? "")\(ready)"
     }
 
-    private static func end(_ tree: JSON) -> [String] {
+    private static func troubleLines(_ tree: JSON) -> [String] {
         guard let trouble = tree["trouble"]?.string else { return [] }
         let remedy = tree["remedy"]?.string ?? ""
-        return ["", "trouble: \(clean(trouble))"] + (remedy.isEmpty ? [] : ["      -> \(clean(remedy))"])
+        return ["", "trouble: \(sanitized(trouble))"] + (remedy.isEmpty ? [] : ["      -> \(sanitized(remedy))"])
     }
 
     /// Removes control characters from user-supplied text before it reaches a terminal.
-    private static func clean(_ text: String) -> String {
+    private static func sanitized(_ text: String) -> String {
         String(
             String.UnicodeScalarView(text.unicodeScalars.map { $0.properties.generalCategory == .control ? " " : $0 }))
     }

@@ -4,10 +4,10 @@ import API
 
 package struct PodTrouble: Sendable {
     /// The time that a step may take before the pod counts as stuck.
-    static let patienceSeconds = 15.0
+    static let stuckAfterSeconds = 15.0
     /// The time that volumes and sandbox together may take. It is longer because it may include pulling the sandbox
     /// image.
-    private static let sandboxPatienceSeconds = 60.0
+    private static let sandboxStuckAfterSeconds = 60.0
 
     private let pod: JSON
     /// Warnings about the pod, the latest last.
@@ -20,11 +20,11 @@ package struct PodTrouble: Sendable {
         self.pod = pod
         self.node = node
         self.now = now
-        warnings = events.filter { $0["type"]?.string == "Warning" }.sorted { Self.time($0) < Self.time($1) }
+        warnings = events.filter { $0["type"]?.string == "Warning" }.sorted { Self.lastSeen($0) < Self.lastSeen($1) }
     }
 
     /// Seconds since 1970 at which an event was last seen.
-    static func time(_ event: JSON) -> Double {
+    static func lastSeen(_ event: JSON) -> Double {
         let texts = [
             event["series", "lastObservedTime"], event["lastTimestamp"], event["eventTime"],
             event["metadata", "creationTimestamp"]
@@ -34,23 +34,23 @@ package struct PodTrouble: Sendable {
 
     private var subject: String { "pod \(pod.namespace)/\(pod.name)" }
 
-    private func found(_ trouble: String, _ remedy: String) -> Finding { Finding(subject, trouble, remedy: remedy) }
+    private func makeFinding(_ trouble: String, _ remedy: String) -> Finding { Finding(subject, trouble, remedy: remedy) }
 
     private func kubectl(_ words: String) -> String { "kubectl -n \(pod.namespace) \(words)" }
 
-    private var describe: String { kubectl("describe pod \(pod.name)") }
+    private var describeCommand: String { kubectl("describe pod \(pod.name)") }
 
     /// The pod's problem; nil if it runs, has ended normally or is still starting.
     package var finding: Finding? {
-        if pod.isBeingDeleted { return ending }
+        if pod.isBeingDeleted { return terminationProblem }
         let phase = pod["status", "phase"]?.string ?? "Pending"
         if phase == "Succeeded" { return nil }
-        if phase == "Failed" { return failed }
-        if (pod["spec", "nodeName"]?.string ?? "").isEmpty { return unassigned }
-        return silentNode ?? containers ?? preparation ?? missingSandbox ?? unready
+        if phase == "Failed" { return podFailure }
+        if (pod["spec", "nodeName"]?.string ?? "").isEmpty { return schedulingProblem }
+        return nodeProblem ?? containerProblem ?? setupProblem ?? sandboxProblem ?? readinessProblem
     }
 
-    // MARK: Before a node has it
+    // MARK: Scheduling
 
     private func condition(_ type: String) -> JSON? {
         pod["status", "conditions"]?.elements.first { $0["type"]?.string == type }
@@ -60,27 +60,28 @@ package struct PodTrouble: Sendable {
         now - (pod["metadata", "creationTimestamp"]?.string.flatMap { Timestamp.parse($0) } ?? now)
     }
 
-    private var unassigned: Finding? {
+    private var schedulingProblem: Finding? {
         let gates = (pod["spec", "schedulingGates"]?.elements ?? []).compactMap { $0["name"]?.string }
         if !gates.isEmpty {
-            return found(
+            return makeFinding(
                 "it waits until its scheduling gates are removed: \(gates.joined(separator: ", "))",
                 kubectl("edit pod \(pod.name)") + "   # remove spec.schedulingGates, or let their owner do it")
         }
         if let scheduled = condition("PodScheduled"), scheduled["status"]?.string == "False" {
             let message = scheduled["message"]?.string ?? "no node takes it"
-            return found(message, Self.remedy(ofRefusal: message, kubectl) ?? describe)
+            return makeFinding(message, Self.remedy(forSchedulerMessage: message, kubectl) ?? describeCommand)
         }
-        guard age > Self.patienceSeconds else { return nil }
+        guard age > Self.stuckAfterSeconds else { return nil }
         let scheduler = pod["spec", "schedulerName"]?.string ?? "default-scheduler"
         if scheduler != "default-scheduler" {
-            return found(
+            return makeFinding(
                 "its scheduler, \(scheduler), has not assigned it", "kubectl get pods -A | grep \(scheduler)")
         }
-        return found("the scheduler has not looked at it", "tern doctor   # on a master")
+        return makeFinding("the scheduler has not looked at it", "tern doctor   # on a master")
     }
 
-    private static let refusals: [(words: String, command: String)] = [
+    /// Phrases in the scheduler's message, each with the command to suggest.
+    private static let schedulingRemedies: [(words: String, command: String)] = [
         (
             "no nodes available",
             "tern token create --join worker   # on a master: prints the command that adds a worker"
@@ -95,42 +96,43 @@ package struct PodTrouble: Sendable {
         ("Too many pods", "tern token create --join worker   # on a master: prints the command that adds a worker")
     ]
 
-    private static func remedy(ofRefusal message: String, _ kubectl: (String) -> String) -> String? {
+    private static func remedy(forSchedulerMessage message: String, _ kubectl: (String) -> String) -> String? {
+        // The first letter is left out to match both "PersistentVolumeClaim" and "persistentvolumeclaim".
         if message.contains("ersistent") { return kubectl("get pvc") }
-        return refusals.first { message.contains($0.words) }?.command
+        return schedulingRemedies.first { message.contains($0.words) }?.command
     }
 
-    // MARK: On its node
+    // MARK: Startup on the node
 
-    private var silentNode: Finding? {
+    private var nodeProblem: Finding? {
         guard let node else { return nil }
         let ready = node["status", "conditions"]?.elements.first { $0["type"]?.string == "Ready" }
         guard ready?["status"]?.string != "True" else { return nil }
-        return found(
+        return makeFinding(
             "its node \(node.name) is not ready: \(ready?["message"]?.string ?? "it has not reported yet")",
-            Self.restart(node.name))
+            Self.restartCommand(node.name))
     }
 
-    /// The remedy for a machine whose worker is silent.
-    static func restart(_ node: String) -> String {
+    /// The remedy for a machine whose worker does not report.
+    static func restartCommand(_ node: String) -> String {
         "systemctl restart tern-worker   # on \(node); its log: journalctl -u tern-worker"
     }
 
-    private var statuses: [JSON] {
+    private var containerStatuses: [JSON] {
         ["initContainerStatuses", "containerStatuses"].flatMap { pod["status", $0]?.elements ?? [] }
     }
 
-    private var containers: Finding? {
-        for status in statuses {
+    private var containerProblem: Finding? {
+        for status in containerStatuses {
             guard let waiting = status["state", "waiting"], let reason = waiting["reason"]?.string,
                 !["ContainerCreating", "PodInitializing"].contains(reason)
             else { continue }
             let name = status["name"]?.string ?? ""
             let message = waiting["message"]?.string ?? ""
-            let isImage = reason.contains("Image") && reason != "ImageInspectError"
-            return found(
+            let isPullError = reason.contains("Image") && reason != "ImageInspectError"
+            return makeFinding(
                 "\(reason): \(message)",
-                isImage ? remedy(ofPull: message, container: name) : remedy(of: reason, container: name))
+                isPullError ? remedy(forPullError: message, container: name) : remedy(of: reason, container: name))
         }
         return nil
     }
@@ -138,16 +140,17 @@ package struct PodTrouble: Sendable {
     private func remedy(of reason: String, container: String) -> String {
         switch reason {
         case "CrashLoopBackOff", "RunContainerError":
-            let several = statuses.count > 1 ? " -c \(container)" : ""
-            return kubectl("logs \(pod.name)\(several) --previous")
+            let containerFlag = containerStatuses.count > 1 ? " -c \(container)" : ""
+            return kubectl("logs \(pod.name)\(containerFlag) --previous")
         case "CreateContainerConfigError": return kubectl("get configmaps,secrets")
-        default: return describe
+        default: return describeCommand
         }
     }
 
     /// If the registry denies access, the pod needs credentials. Otherwise the image name is wrong, and must be fixed
     /// in the pod's owner.
-    private func remedy(ofPull message: String, container: String) -> String {
+    private func remedy(forPullError message: String, container: String) -> String {
+        // "nauthorized" matches both "Unauthorized" and "unauthorized".
         let words = ["denied", "nauthorized", "authentication", "forbidden"]
         if words.contains(where: message.contains) {
             return kubectl("create secret docker-registry pull --docker-server=... --docker-username=...")
@@ -169,57 +172,57 @@ package struct PodTrouble: Sendable {
     }
 
     /// The finding for a pending pod whose volumes, sandbox or network have failed, based on its latest warning event.
-    private var preparation: Finding? {
+    private var setupProblem: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let last = warnings.last else { return nil }
         let reason = last["reason"]?.string ?? ""
         let message = last["message"]?.string ?? ""
-        let claims = reason.contains("Mount") || reason.contains("Volume")
-        return found("\(reason): \(message)", claims ? kubectl("get pvc,configmaps,secrets") : describe)
+        let isAboutVolumes = reason.contains("Mount") || reason.contains("Volume")
+        return makeFinding("\(reason): \(message)", isAboutVolumes ? kubectl("get pvc,configmaps,secrets") : describeCommand)
     }
 
-    /// Like `preparation`, but based only on the pod's status, because `tern doctor` does not read pod events.
-    private var missingSandbox: Finding? {
+    /// Like `setupProblem`, but based only on the pod's status, because `tern doctor` does not read pod events.
+    private var sandboxProblem: Finding? {
         guard pod["status", "phase"]?.string == "Pending", let sandbox = condition("PodReadyToStartContainers"),
             sandbox["status"]?.string == "False", let text = sandbox["lastTransitionTime"]?.string,
-            let since = Timestamp.parse(text), now - since > Self.sandboxPatienceSeconds
+            let since = Timestamp.parse(text), now - since > Self.sandboxStuckAfterSeconds
         else { return nil }
-        return found("it has waited \(Int(now - since)) s for its volumes, sandbox or network", describe)
+        return makeFinding("it has waited \(Int(now - since)) s for its volumes, sandbox or network", describeCommand)
     }
 
-    private var unready: Finding? {
+    private var readinessProblem: Finding? {
         guard pod["status", "phase"]?.string == "Running", let ready = condition("Ready"),
             ready["status"]?.string == "False",
-            now - (ready["lastTransitionTime"]?.string.flatMap { Timestamp.parse($0) } ?? now) > Self.patienceSeconds
+            now - (ready["lastTransitionTime"]?.string.flatMap { Timestamp.parse($0) } ?? now) > Self.stuckAfterSeconds
         else { return nil }
         let probe = warnings.last { $0["reason"]?.string == "Unhealthy" }?["message"]?.string
-        return found(
+        return makeFinding(
             "it runs and is not ready: \(probe ?? ready["message"]?.string ?? "")", kubectl("logs \(pod.name)"))
     }
 
-    // MARK: At its end
+    // MARK: Termination
 
-    private var failed: Finding {
+    private var podFailure: Finding {
         if let reason = pod["status", "reason"]?.string {
-            return found("\(reason): \(pod["status", "message"]?.string ?? "")", describe)
+            return makeFinding("\(reason): \(pod["status", "message"]?.string ?? "")", describeCommand)
         }
-        let ended = statuses.first { ($0["state", "terminated", "exitCode"]?.int ?? 0) != 0 }
+        let ended = containerStatuses.first { ($0["state", "terminated", "exitCode"]?.int ?? 0) != 0 }
         let code = ended?["state", "terminated", "exitCode"]?.int
         let name = ended?["name"]?.string ?? ""
-        return found(
+        return makeFinding(
             code.map { "its container \(name) ended with exit code \($0)" } ?? "it failed",
-            kubectl("logs \(pod.name)\(statuses.count > 1 ? " -c \(name)" : "")"))
+            kubectl("logs \(pod.name)\(containerStatuses.count > 1 ? " -c \(name)" : "")"))
     }
 
-    private var ending: Finding? {
-        let end = pod["metadata", "deletionTimestamp"]?.string.flatMap { Timestamp.parse($0) } ?? now
-        guard now - end > Self.patienceSeconds else { return nil }
+    private var terminationProblem: Finding? {
+        let deadline = pod["metadata", "deletionTimestamp"]?.string.flatMap { Timestamp.parse($0) } ?? now
+        guard now - deadline > Self.stuckAfterSeconds else { return nil }
         let finalizers = (pod["metadata", "finalizers"]?.elements ?? []).compactMap(\.string)
         if !finalizers.isEmpty {
-            return found(
+            return makeFinding(
                 "it is deleted when its finalizers are removed: \(finalizers.joined(separator: ", "))",
                 kubectl("edit pod \(pod.name)") + "   # if the program that removes them is gone")
         }
-        return silentNode
-            ?? found("it should have ended \(Int(now - end)) s ago", describe)
+        return nodeProblem
+            ?? makeFinding("it should have ended \(Int(now - deadline)) s ago", describeCommand)
     }
 }

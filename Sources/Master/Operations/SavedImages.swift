@@ -4,13 +4,13 @@ import API
 package enum SavedImages {
     /// Detects an archive's compression from its first bytes. Returns the command that decompresses it and the Debian
     /// package (`source`) that provides the command, or nil if the archive is not compressed.
-    package static func unpacker(_ begin: [UInt8]) -> (command: [String], source: String)? {
-        let known: [(magic: [UInt8], command: [String], source: String)] = [
+    package static func unpacker(_ firstBytes: [UInt8]) -> (command: [String], source: String)? {
+        let formats: [(magic: [UInt8], command: [String], source: String)] = [
             ([0x1f, 0x8b], ["gzip", "-dc"], "gzip"), ([0x28, 0xb5, 0x2f, 0xfd], ["zstd", "-qdc"], "zstd"),
             ([0xfd, 0x37, 0x7a, 0x58, 0x5a, 0], ["xz", "-dc"], "xz-utils"),
             (Array("BZh".utf8), ["bzip2", "-dc"], "bzip2")
         ]
-        return known.first { begin.starts(with: $0.magic) }.map { ($0.command, $0.source) }
+        return formats.first { firstBytes.starts(with: $0.magic) }.map { ($0.command, $0.source) }
     }
 
     /// The names that the runtime will give to the images. `index` is the index.json of an OCI layout, and takes
@@ -20,17 +20,17 @@ package enum SavedImages {
             return (manifest?.elements ?? []).flatMap { $0["RepoTags"]?.elements ?? [] }.compactMap(\.string)
         }
         return (index["manifests"]?.elements ?? []).compactMap { image in
-            let notes = image["annotations"]?.stringMap ?? [:]
-            if let name = notes["io.containerd.image.name"], !name.isEmpty { return name }
-            let name = notes["org.opencontainers.image.ref.name"] ?? ""
+            let annotations = image["annotations"]?.stringMap ?? [:]
+            if let name = annotations["io.containerd.image.name"], !name.isEmpty { return name }
+            let name = annotations["org.opencontainers.image.ref.name"] ?? ""
             return name.contains { "/:@".contains($0) } ? name : nil
         }
     }
 
     /// Returns the fully qualified name of an image, with registry and tag, or nil if `name` is not a valid reference.
-    package static func full(_ name: String) -> String? {
-        guard let known = ImageReference(name) else { return nil }
-        let tag = known.effectiveTag
-        return known.repository + (tag.isEmpty ? "" : ":\(tag)") + (known.digest.isEmpty ? "" : "@\(known.digest)")
+    package static func qualifiedName(_ name: String) -> String? {
+        guard let reference = ImageReference(name) else { return nil }
+        let tag = reference.effectiveTag
+        return reference.repository + (tag.isEmpty ? "" : ":\(tag)") + (reference.digest.isEmpty ? "" : "@\(reference.digest)")
     }
 }

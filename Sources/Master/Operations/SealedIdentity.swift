@@ -17,11 +17,12 @@ package enum SealedIdentity {
     /// The file with the encryption keys of stored values. Clusters that were created before encryption have none.
     package static let keyFile = "encryption.yaml"
     /// The files that only some clusters have: `keyFile`, and those of current or past key rotations.
-    package static let furtherFiles = [
+    package static let optionalFiles = [
         keyFile, "ca-bridge.crt", "sa.pub", "ca.next.key", "store-ca.next.key", "front-proxy-ca.next.key", "sa.next.key"
     ]
     package static let keyBytes = 32
-    private static let form = "tern identity 1/"
+    /// The start of the additional authenticated data. It names the format's version; the token's ID follows it.
+    private static let contextPrefix = "tern identity 1/"
 
     /// A new random key in hexadecimal.
     package static func makeKey() -> String {
@@ -33,9 +34,9 @@ package enum SealedIdentity {
     /// Encrypts with AES-256-GCM. `ticket`, the token's ID, is authenticated, so that the result can be decrypted only
     /// with the same ID.
     package static func seal(_ contents: [String: String], key: String, ticket: String) throws(SealError) -> [UInt8] {
-        let text = JSON(contents.filter { (files + furtherFiles).contains($0.key) }).serialized()
+        let plaintext = JSON(contents.filter { (files + optionalFiles).contains($0.key) }).serialized()
         do {
-            let box = try AES.GCM.seal(text, using: try symmetric(key), authenticating: Array((form + ticket).utf8))
+            let box = try AES.GCM.seal(plaintext, using: try parseKey(key), authenticating: Array((contextPrefix + ticket).utf8))
             guard let combined = box.combined else { throw SealError(description: "the identity cannot be encrypted") }
             return Array(combined)
         } catch let error as SealError { throw error } catch {
@@ -45,24 +46,24 @@ package enum SealedIdentity {
 
     /// Returns the files by name; throws if one is missing.
     package static func open(_ bytes: [UInt8], key: String, ticket: String) throws(SealError) -> [String: String] {
-        let secret = try symmetric(key)
-        let text: [UInt8]
+        let secret = try parseKey(key)
+        let plaintext: [UInt8]
         do {
             let box = try AES.GCM.SealedBox(combined: bytes)
-            text = Array(try AES.GCM.open(box, using: secret, authenticating: Array((form + ticket).utf8)))
+            plaintext = Array(try AES.GCM.open(box, using: secret, authenticating: Array((contextPrefix + ticket).utf8)))
         } catch { throw SealError(description: "the key does not open the identity: it belongs to another token") }
         let contents: [String: String]
-        do { contents = try JSON.parse(text).stringMap } catch {
+        do { contents = try JSON.parse(plaintext).stringMap } catch {
             throw SealError(description: "the identity is malformed: \(error)")
         }
         let missing = files.filter { contents[$0] == nil }
         guard missing.isEmpty else {
             throw SealError(description: "the identity lacks \(missing.joined(separator: ", "))")
         }
-        return contents.filter { (files + furtherFiles).contains($0.key) }
+        return contents.filter { (files + optionalFiles).contains($0.key) }
     }
 
-    private static func symmetric(_ key: String) throws(SealError) -> SymmetricKey {
+    private static func parseKey(_ key: String) throws(SealError) -> SymmetricKey {
         let digits = Array(key.utf8)
         var bytes: [UInt8] = []
         for start in stride(from: 0, to: digits.count - 1, by: 2) {

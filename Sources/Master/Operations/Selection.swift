@@ -8,26 +8,27 @@ package struct SelectionError: Error, Sendable, Hashable, CustomStringConvertibl
 }
 
 package struct Selection: Sendable {
-    private struct Part: Hashable, Sendable {
+    private struct Target: Hashable, Sendable {
         var resource: ResourceSchema
         /// The object's name; nil for all objects.
         var name: String?
     }
 
-    private var parts: [Part] = []
+    private var targets: [Target] = []
     /// Namespaces that are selected with all their objects.
     package private(set) var namespaces: Set<String> = []
     private let namespace: String
 
+    /// Parses the command-line arguments. `namespace` applies to the namespaced objects that they name.
     package init(_ words: [String], namespace: String, schema: SchemaTable) throws(SelectionError) {
         self.namespace = namespace
         guard let first = words.first else { throw SelectionError(description: "name the objects to bring back") }
-        let slashes = words.filter { $0.contains("/") }.count
-        guard slashes == 0 || slashes == words.count else {
+        let wordsWithSlash = words.filter { $0.contains("/") }.count
+        guard wordsWithSlash == 0 || wordsWithSlash == words.count else {
             throw SelectionError(description: "write TYPE/NAME for each object, or TYPE NAME NAME ...")
         }
         var pairs: [(String, String?)] = []
-        if slashes > 0 {
+        if wordsWithSlash > 0 {
             for word in words {
                 let pair = word.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
                 guard pair.count == 2, !pair[0].isEmpty, !pair[1].isEmpty else {
@@ -43,7 +44,7 @@ package struct Selection: Sendable {
             guard let resource = Self.resource(type.lowercased(), schema) else {
                 throw SelectionError(description: "there is no type '\(type)'")
             }
-            parts.append(Part(resource: resource, name: name))
+            targets.append(Target(resource: resource, name: name))
             if resource.resource == .namespaces {
                 guard let name else { throw SelectionError(description: "name the namespace: namespace/NAME") }
                 namespaces.insert(name)
@@ -58,11 +59,12 @@ package struct Selection: Sendable {
             ?? served.first { $0.resource.groupResource == type || "\($0.singular).\($0.group)" == type }
     }
 
+    /// Whether the user selected this object, by itself or through its namespace.
     package func contains(_ resource: GroupVersionResource, namespace: String, name: String) -> Bool {
         if namespaces.contains(resource == .namespaces ? name : namespace) { return true }
-        return parts.contains { part in
-            part.resource.resource == resource && (part.name ?? name) == name
-                && (!part.resource.isNamespaced || namespace == self.namespace)
+        return targets.contains { target in
+            target.resource.resource == resource && (target.name ?? name) == name
+                && (!target.resource.isNamespaced || namespace == self.namespace)
         }
     }
 }

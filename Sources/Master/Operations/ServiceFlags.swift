@@ -12,12 +12,12 @@ package struct ServiceFlags: Hashable, Sendable {
     package var role: Role
     package var flags: [String]
     /// All other lines of the file.
-    private var rest: [String]
+    private var otherLines: [String]
 
     package init(_ role: Role, flags: [String]) {
         self.role = role
         self.flags = flags
-        rest = ["# More flags, which replace the ones above.", "TERN_\(role.rawValue.uppercased())_OPTIONS=\"\""]
+        otherLines = ["# More flags, which replace the ones above.", "TERN_\(role.rawValue.uppercased())_OPTIONS=\"\""]
     }
 
     private static func variable(_ role: Role) -> String { "TERN_\(role.rawValue.uppercased())_FLAGS" }
@@ -25,11 +25,11 @@ package struct ServiceFlags: Hashable, Sendable {
     /// Parses a service's settings file; nil if it has no line with flags.
     package init?(_ role: Role, file: String) {
         let settings = SettingsFile(file)
-        guard let own = settings[Self.variable(role)] else { return nil }
+        guard let flagsText = settings[Self.variable(role)] else { return nil }
         self.role = role
-        flags = Self.words(own)
-        rest = settings.lines(without: Self.variable(role)).filter { !Self.heading(role).contains($0) }
-        while rest.last?.isEmpty == true { rest.removeLast() }
+        flags = Self.words(flagsText)
+        otherLines = settings.lines(without: Self.variable(role)).filter { !Self.heading(role).contains($0) }
+        while otherLines.last?.isEmpty == true { otherLines.removeLast() }
     }
 
     /// Splits a variable's value into command-line arguments. Quotes within the value are removed, as systemd also
@@ -45,17 +45,18 @@ package struct ServiceFlags: Hashable, Sendable {
         ]
     }
 
+    /// The content of the file. Throws if a flag contains a character that would need quoting.
     package func text() throws(ServiceFlagError) -> String {
-        for flag in flags where flag.isEmpty || !flag.utf8.allSatisfy(Self.isPlain) {
+        for flag in flags where flag.isEmpty || !flag.utf8.allSatisfy(Self.isSafeCharacter) {
             throw ServiceFlagError(
                 description: "'\(flag)' cannot stand in the service's settings: letters, digits and -_./:=,@%+<>[] only"
             )
         }
-        let own = "\(Self.variable(role))=\"\(flags.joined(separator: " "))\""
-        return (Self.heading(role) + [own] + rest).joined(separator: "\n") + "\n"
+        let flagsText = "\(Self.variable(role))=\"\(flags.joined(separator: " "))\""
+        return (Self.heading(role) + [flagsText] + otherLines).joined(separator: "\n") + "\n"
     }
 
-    private static func isPlain(_ byte: UInt8) -> Bool {
+    private static func isSafeCharacter(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
             UInt8(ascii: "0")...UInt8(ascii: "9"):
@@ -67,7 +68,7 @@ package struct ServiceFlags: Hashable, Sendable {
     /// The operator's own flags, which the service passes after the generated ones. `--name=value` is split into two
     /// arguments.
     private var options: [String] {
-        let settings = SettingsFile(rest.joined(separator: "\n"))
+        let settings = SettingsFile(otherLines.joined(separator: "\n"))
         return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "").flatMap { word in
             word.hasPrefix("--") ? word.split(separator: "=", maxSplits: 1).map(String.init) : [word]
         }

@@ -6,7 +6,7 @@ struct SettingsFile: Hashable, Sendable {
         var name: String
         var value: String
         /// The byte range of the assignment's lines in the file.
-        var place: Range<Int>
+        var range: Range<Int>
     }
 
     private let bytes: [UInt8]
@@ -23,7 +23,7 @@ struct SettingsFile: Hashable, Sendable {
             let name = readName(&position)
             guard let name else { continue }
             let value = readValue(&position)
-            assignments.append(Assignment(name: name, value: value, place: start..<min(position + 1, bytes.count)))
+            assignments.append(Assignment(name: name, value: value, range: start..<min(position + 1, bytes.count)))
         }
     }
 
@@ -34,8 +34,8 @@ struct SettingsFile: Hashable, Sendable {
     func lines(without name: String) -> [String] {
         var rest: [UInt8] = [], position = 0
         for assignment in assignments where assignment.name == name {
-            rest += bytes[position..<max(position, assignment.place.lowerBound)]
-            position = assignment.place.upperBound
+            rest += bytes[position..<max(position, assignment.range.lowerBound)]
+            position = assignment.range.upperBound
         }
         rest += bytes[position...]
         return rest.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map {
@@ -73,42 +73,44 @@ struct SettingsFile: Hashable, Sendable {
         return String(decoding: part[part.startIndex..<end], as: UTF8.self)
     }
 
-    private enum Part { case begin, plain, quoted(by: UInt8) }
+    /// The parser's position within a value: before a part, in unquoted text, or between quotes.
+    private enum State { case begin, plain, quoted(by: UInt8) }
 
     /// Reads a value and leaves `position` at the end of its last line. A quote is special only at the start of the
     /// value or after another quoted part.
     private func readValue(_ position: inout Int) -> String {
         var value: [UInt8] = []
         /// The length of `value` without trailing unquoted blanks, which are dropped at the end.
-        var kept = 0
-        var part = Part.begin
+        var trimmedLength = 0
+        var state = State.begin
         while position < bytes.count {
             let byte = bytes[position]
-            switch part {
-            case .quoted(byte): part = .begin
+            switch state {
+            // The closing quote: the same byte that opened this part.
+            case .quoted(byte): state = .begin
             case .quoted(UInt8(ascii: "\"")) where byte == UInt8(ascii: "\\"):
                 position += 1
                 value += escapedInQuotes(position)
             case .quoted: value.append(byte)
-            case _ where Self.isLineEnd(byte): return String(decoding: value[..<kept], as: UTF8.self)
+            case _ where Self.isLineEnd(byte): return String(decoding: value[..<trimmedLength], as: UTF8.self)
             case .begin where Self.isBlank(byte): break
-            case .begin where byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "'"): part = .quoted(by: byte)
+            case .begin where byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "'"): state = .quoted(by: byte)
             case _ where byte == UInt8(ascii: "\\"):
-                part = .plain
+                state = .plain
                 position += 1
                 if position < bytes.count, !Self.isLineEnd(bytes[position]) { value.append(bytes[position]) }
             case _:
-                part = .plain
+                state = .plain
                 value.append(byte)
                 if Self.isBlank(byte) {
                     position += 1
                     continue
                 }
             }
-            kept = value.count
+            trimmedLength = value.count
             position += 1
         }
-        return String(decoding: value[..<kept], as: UTF8.self)
+        return String(decoding: value[..<trimmedLength], as: UTF8.self)
     }
 
     /// Returns the bytes that a backslash escape within double quotes stands for. `position` is the byte after the

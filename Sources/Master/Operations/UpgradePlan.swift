@@ -79,12 +79,12 @@ package struct UpgradePlan: Sendable {
 
     /// Sets the findings, with commands that fit the way in which the members are started.
     package mutating func diagnose(masters: [MasterFacts], nodes: [JSON], now: Double) {
-        let place: ServicePlace = home == .services ? .machines : .development
-        findings = Diagnosis.masters(masters, now: now, at: place) + Diagnosis.nodes(nodes, at: place)
+        let environment: RunEnvironment = home == .services ? .machines : .development
+        findings = Diagnosis.masters(masters, now: now, at: environment) + Diagnosis.nodes(nodes, at: environment)
     }
 
     /// Members that last reported the target version and did not answer now.
-    private var silent: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
+    private var unreachableMembers: [String] { members.filter { $0.isSilent && runsTarget($0) }.map(\.name) }
 
     /// Whether a member runs the target version and commit. For a member that could not be asked for its commit, the
     /// version alone decides.
@@ -109,20 +109,21 @@ package struct UpgradePlan: Sendable {
 
     /// The problems that must be solved before the next member is restarted.
     package var problems: [Finding] {
-        var found = findings.filter { $0.trouble != nil && !$0.allowsUpgrade }
+        var result = findings.filter { $0.trouble != nil && !$0.allowsUpgrade }
         for member in members {
             guard let version = member.version, isNewer(member) else { continue }
             let newer = Self.name(version, member.build)
-            found.append(
+            result.append(
                 Finding(
                     "\(member.role.rawValue) \(member.name)",
                     "it runs \(newer), which is newer than \(Self.name(target, targetBuild))",
                     remedy: "install \(newer) on this machine"))
         }
-        guard !steps.isEmpty, backupAge.map({ $0 > Self.backupHoursMax * 3600 }) ?? true else { return found }
+        let needsBackup = backupAge.map { $0 > Self.backupHoursMax * 3600 } ?? true
+        guard !steps.isEmpty, needsBackup else { return result }
         let trouble = backupAge.map { "the last one is \(Int($0 / 3600)) hours old" } ?? "there is none on this machine"
-        found.append(Finding("backup", trouble, remedy: backupCommand))
-        return found
+        result.append(Finding("backup", trouble, remedy: backupCommand))
+        return result
     }
 
     // MARK: - Text
@@ -132,9 +133,11 @@ package struct UpgradePlan: Sendable {
     }
 
     /// A warning if members that count as done may run another program anyway.
-    private var uncertainty: String? {
+    private var uncertaintyWarning: String? {
         guard members.contains(where: runsTarget) else { return nil }
-        if !silent.isEmpty { return "No answer from \(silent.joined(separator: ", ")): the commit may be another one." }
+        if !unreachableMembers.isEmpty {
+            return "No answer from \(unreachableMembers.joined(separator: ", ")): the commit may be another one."
+        }
         guard let targetBuild else { return "This program reports no commit: builds of one version look the same." }
         guard targetBuild.treeState == .dirty else { return nil }
         return "This program has uncommitted changes: such builds of one commit look the same."
@@ -143,7 +146,7 @@ package struct UpgradePlan: Sendable {
     package var text: String {
         var lines = ["Upgrade to \(Self.name(target, targetBuild)), the version of this program", ""]
         lines += table
-        if let uncertainty { lines += ["", uncertainty] }
+        if let uncertaintyWarning { lines += ["", uncertaintyWarning] }
         let problems = problems
         if !problems.isEmpty {
             lines += ["", "Not now. Solve this first:"]
@@ -154,7 +157,7 @@ package struct UpgradePlan: Sendable {
         }
         guard !steps.isEmpty else {
             let end =
-                silent.isEmpty
+                unreachableMembers.isEmpty
                 ? "Every member runs this version: nothing is left to do."
                 : "It is unknown whether the upgrade is complete: run 'tern upgrade plan' again when all answer."
             return (lines + ["", end]).joined(separator: "\n")
@@ -165,7 +168,7 @@ package struct UpgradePlan: Sendable {
                 + ", one step after the other. 'tern upgrade plan' shows at any time what is left."
         ]
         for (number, step) in steps.enumerated() { lines += describe(step, number + 1) }
-        return (lines + ["", "What changes for good:"] + changes.map { "  - \($0)" }).joined(separator: "\n")
+        return (lines + ["", "What changes for good:"] + irreversibleChanges.map { "  - \($0)" }).joined(separator: "\n")
     }
 
     private var table: [String] {
@@ -186,13 +189,13 @@ package struct UpgradePlan: Sendable {
     }
 
     private func describe(_ step: MemberVersion, _ number: Int) -> [String] {
-        let why =
+        let explanation =
             switch (step.role, step.isLeader) {
             case (.master, false): "waits until every other master is ready"
             case (.master, true): "waits for the other masters; it leads and hands leadership over"
             case (.worker, _): "waits for all masters; its containers keep running"
             }
-        return ["", "  \(number). \(step.role.rawValue) \(step.name): \(why)"] + commands(step).map { "       \($0)" }
+        return ["", "  \(number). \(step.role.rawValue) \(step.name): \(explanation)"] + commands(step).map { "       \($0)" }
     }
 
     /// The commands of one step. The last one returns when the member is ready.
@@ -209,7 +212,7 @@ package struct UpgradePlan: Sendable {
         ]
     }
 
-    private var changes: [String] {
+    private var irreversibleChanges: [String] {
         let format =
             formats.newest > formats.now
             ? "Once every master runs \(target), log entries get format \(formats.newest) instead of \(formats.now). "

@@ -37,30 +37,30 @@ package struct UserContext: Sendable {
     /// Reads the context `name`, or the current one, from kubeconfigs. Relative paths in each file are resolved against
     /// its `folder`.
     package init(files: [(folder: String, content: JSON)], context name: String? = nil) throws(UserContextError) {
-        let chosen = name ?? files.lazy.compactMap { $0.content["current-context"]?.string }.first { !$0.isEmpty }
-        guard let chosen else {
+        let contextName = name ?? files.lazy.compactMap { $0.content["current-context"]?.string }.first { !$0.isEmpty }
+        guard let contextName else {
             throw UserContextError(description: "no context is chosen: kubectl config use-context")
         }
         func entry(_ list: String, _ member: String, _ name: String) throws(UserContextError) -> (JSON, String) {
             for (folder, content) in files {
-                let found = content[list]?.elements.first { $0["name"]?.string == name }
-                if let found { return (found[member] ?? [:], folder) }
+                let match = content[list]?.elements.first { $0["name"]?.string == name }
+                if let match { return (match[member] ?? [:], folder) }
             }
             throw UserContextError(description: "the kubeconfig has no \(member) \(name)")
         }
-        let context = try entry("contexts", "context", chosen).0
-        if let wanted = context["namespace"]?.string, !wanted.isEmpty { namespace = wanted }
+        let context = try entry("contexts", "context", contextName).0
+        if let contextNamespace = context["namespace"]?.string, !contextNamespace.isEmpty { namespace = contextNamespace }
         let (cluster, clusterFolder) = try entry("clusters", "cluster", context["cluster"]?.string ?? "")
         server = cluster["server"]?.string ?? ""
-        if server.isEmpty { throw UserContextError(description: "the context \(chosen) has no server") }
+        if server.isEmpty { throw UserContextError(description: "the context \(contextName) has no server") }
         authority = try Self.source(cluster, "certificate-authority", clusterFolder)
         serverName = cluster["tls-server-name"]?.string
         skipsVerification = cluster["insecure-skip-tls-verify"]?.bool ?? false
-        unread = Self.present(["proxy-url"], in: cluster)
+        unread = Self.presentFields(["proxy-url"], in: cluster)
         // A context without a user connects without credentials.
         guard let name = context["user"]?.string, !name.isEmpty else { return }
         let (user, folder) = try entry("users", "user", name)
-        unread += Self.present(["username", "password", "auth-provider", "as", "as-groups"], in: user)
+        unread += Self.presentFields(["username", "password", "auth-provider", "as", "as-groups"], in: user)
         certificate = try Self.source(user, "client-certificate", folder)
         key = try Self.source(user, "client-key", folder)
         token =
@@ -69,7 +69,7 @@ package struct UserContext: Sendable {
         program = user["exec"].flatMap { Self.program($0, folder) }
     }
 
-    private static func present(_ names: [String], in entry: JSON) -> [String] {
+    private static func presentFields(_ names: [String], in entry: JSON) -> [String] {
         names.filter { name in entry[name].map { !$0.isNull && $0 != "" } ?? false }
     }
 
@@ -78,7 +78,7 @@ package struct UserContext: Sendable {
     ) throws(UserContextError) -> Source? {
         if let text = entry["\(name)-data"]?.string, !text.isEmpty {
             do { return .inline(try Base64.decode(text)) } catch {
-                throw UserContextError(description: "\(name)-data in the kubeconfig is no base64")
+                throw UserContextError(description: "\(name)-data in the kubeconfig is not valid base64")
             }
         }
         return entry[name]?.string.flatMap { $0.isEmpty ? nil : .file(path($0, folder)) }

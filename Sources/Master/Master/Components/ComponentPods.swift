@@ -19,7 +19,7 @@ package struct ComponentHost: Hashable, Sendable {
     /// The time at which the host's process started, in RFC 3339; nil if it does not report it.
     package var startedAt: String?
     /// The host's failed health checks; nil if it does not answer.
-    package var failed: Set<String>?
+    package var failedChecks: Set<String>?
 
     package init(role: Role, name: String, address: String) {
         self.role = role
@@ -35,7 +35,7 @@ package struct ComponentPods: Sendable {
     package enum Change: Hashable, Sendable {
         case create(JSON)
         /// A pod with its new status.
-        case report(JSON)
+        case updateStatus(JSON)
         /// Completes a deletion that would otherwise wait for a kubelet. The pod is then recreated.
         case remove(name: String, uid: String)
     }
@@ -52,8 +52,10 @@ package struct ComponentPods: Sendable {
         for host in hosts {
             for component in host.role.components {
                 let (name, isReady) = ("\(component)-\(host.name)", isReady(component, host))
+                // Skip a pod that already shows the host's readiness, address and start time, if the host reports one.
                 if let pod = pod(name), !pod.isBeingDeleted, pod.isReady == isReady, pod.isProgramReady == isReady,
-                    pod.addresses.first == host.address, let start = pod.programStart, start == host.startedAt ?? start
+                    pod.addresses.first == host.address, let start = pod.programStart,
+                    start == (host.startedAt ?? start)
                 {
                     continue
                 }
@@ -76,10 +78,10 @@ package struct ComponentPods: Sendable {
                 guard ComponentPod.isComponent(pod) else { return nil }
                 if pod.isBeingDeleted { return .remove(name: name, uid: pod.uid) }
                 let status = self.status(component, host, pod["status"])
-                guard Self.facts(status) != Self.facts(pod["status"] ?? [:]) else { return nil }
+                guard Self.significantFields(status) != Self.significantFields(pod["status"] ?? [:]) else { return nil }
                 var changed = pod
                 changed["status"] = status
-                return .report(changed)
+                return .updateStatus(changed)
             }
         }
     }
@@ -105,26 +107,27 @@ package struct ComponentPods: Sendable {
     // MARK: - Status
 
     private func isReady(_ component: String, _ host: ComponentHost) -> Bool {
-        guard let failed = host.failed else { return false }
+        guard let failedChecks = host.failedChecks else { return false }
         return switch component {
-        case "kube-apiserver", "kube-proxy": failed.isEmpty
-        case "etcd": failed.isDisjoint(with: Self.storeChecks)
+        case "kube-apiserver", "kube-proxy": failedChecks.isEmpty
+        case "etcd": failedChecks.isDisjoint(with: Self.storeChecks)
         default: true
         }
     }
 
-    private func status(_ component: String, _ host: ComponentHost, _ before: JSON?) -> JSON {
+    private func status(_ component: String, _ host: ComponentHost, _ previous: JSON?) -> JSON {
         let isReady = isReady(component, host)
-        let old = before?["containerStatuses"]?.elements.first
-        let oldStart = old?["state", "running", "startedAt"]?.string
+        let oldContainer = previous?["containerStatuses"]?.elements.first
+        let oldStart = oldContainer?["state", "running", "startedAt"]?.string
         let start = host.startedAt ?? oldStart ?? now
-        let restarts = (old?["restartCount"]?.int ?? 0) + (oldStart == nil || oldStart == start ? 0 : 1)
-        let began = before?["startTime"]?.string ?? start
+        let hasRestarted = oldStart != nil && oldStart != start
+        let restarts = (oldContainer?["restartCount"]?.int ?? 0) + (hasRestarted ? 1 : 0)
+        let podStartTime = previous?["startTime"]?.string ?? start
         return [
             "phase": "Running", "hostIP": .string(host.address), "hostIPs": [["ip": .string(host.address)]],
             "podIP": .string(host.address), "podIPs": [["ip": .string(host.address)]],
-            "startTime": .string(began), "qosClass": "BestEffort",
-            "conditions": .array(conditions(isReady, host, before?["conditions"]?.elements ?? [])),
+            "startTime": .string(podStartTime), "qosClass": "BestEffort",
+            "conditions": .array(conditions(isReady, host, previous?["conditions"]?.elements ?? [])),
             "containerStatuses": [
                 [
                     "name": .string(component), "image": "tern", "imageID": "", "ready": .bool(isReady),
@@ -135,26 +138,26 @@ package struct ComponentPods: Sendable {
         ]
     }
 
-    private func conditions(_ isReady: Bool, _ host: ComponentHost, _ before: [JSON]) -> [JSON] {
-        let why = host.failed == nil ? "the host does not answer" : "its checks fail"
+    private func conditions(_ isReady: Bool, _ host: ComponentHost, _ previous: [JSON]) -> [JSON] {
+        let message = host.failedChecks == nil ? "the host does not answer" : "its checks fail"
         return ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"].map { type in
-            let holds = isReady || !["Ready", "ContainersReady"].contains(type)
-            let status = holds ? "True" : "False"
-            let known = before.first { $0["type"]?.string == type && $0["status"]?.string == status }
-            let since = known?["lastTransitionTime"]?.string ?? now
+            let isTrue = isReady || !["Ready", "ContainersReady"].contains(type)
+            let status = isTrue ? "True" : "False"
+            let unchanged = previous.first { $0["type"]?.string == type && $0["status"]?.string == status }
+            let since = unchanged?["lastTransitionTime"]?.string ?? now
             var condition: JSON = [
                 "type": .string(type), "status": .string(status), "lastTransitionTime": .string(since)
             ]
-            guard !holds else { return condition }
+            guard !isTrue else { return condition }
             condition["reason"] = "ContainersNotReady"
-            condition["message"] = .string(why)
+            condition["message"] = .string(message)
             return condition
         }
     }
 
     /// Returns the status fields whose change requires a write. The Ready condition is included as well as the
     /// container's `ready`, because the node controller changes only the condition.
-    private static func facts(_ status: JSON) -> [JSON?] {
+    private static func significantFields(_ status: JSON) -> [JSON?] {
         let container = status["containerStatuses"]?.elements.first
         let ready = status["conditions"]?.elements.first { $0["type"] == "Ready" }
         return [

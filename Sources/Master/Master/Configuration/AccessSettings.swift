@@ -22,6 +22,7 @@ package struct AccessSettings: Sendable {
     package var outboundProxy = OutboundProxy()
     /// Whether API Priority and Fairness is enabled.
     package var isFair = true
+    /// `--max-requests-inflight`; `writesMax` is `--max-mutating-requests-inflight`.
     package var readsMax = 4000
     package var writesMax = 2000
 

@@ -5,13 +5,13 @@ package struct EncryptionSettings: Sendable {
     /// The configuration file; nil selects the cluster's default file in `pki`, if it exists.
     package var file: String?
     /// Whether `file` is reloaded when it changes. The cluster's default file is always reloaded.
-    package var isReread = false
+    package var reloadsAutomatically = false
     /// Whether the master serves requests even if it lacks the keys of some stored values.
     package var acceptsUnreadable = false
 
-    package init(file: String? = nil, isReread: Bool = false, acceptsUnreadable: Bool = false) {
+    package init(file: String? = nil, reloadsAutomatically: Bool = false, acceptsUnreadable: Bool = false) {
         self.file = file
-        self.isReread = isReread
+        self.reloadsAutomatically = reloadsAutomatically
         self.acceptsUnreadable = acceptsUnreadable
     }
 }

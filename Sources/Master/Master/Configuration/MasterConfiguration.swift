@@ -61,13 +61,16 @@ package struct MasterConfiguration: Sendable {
     package var controllerManagerPort = 0
     package var schedulerPort = 0
     package var initialCluster: [InitialMember]
+    /// `--initial-cluster-token`, from which the IDs of the cluster and its first members are derived.
     package var clusterToken = "tern"
-    /// The Service CIDR, which contains the two addresses below. A dual-stack cluster has two, separated by a comma,
-    /// the primary one first. The same applies to `dnsAddress` and `podNetwork`.
+    /// The Service CIDR, which contains `serviceAddress` and `dnsAddress`. A dual-stack cluster has two, separated by a
+    /// comma, the primary one first. The same applies to `dnsAddress` and `podNetwork`.
     package var serviceNetwork = "10.96.0.0/16"
     /// Whether this master must join an existing cluster and never bootstrap a new one.
     package var joins = false
+    /// The cluster IP of the `kubernetes` Service.
     package var serviceAddress = "10.96.0.1"
+    /// The cluster IP of the DNS Service.
     package var dnsAddress = "10.96.0.10"
     package var clusterDomain = "cluster.local"
     package var podNetwork = "10.244.0.0/16"
@@ -77,12 +80,13 @@ package struct MasterConfiguration: Sendable {
     /// Passed to joining workers: how pod traffic travels between nodes (`vxlan`, `host-gw` or `none`).
     package var overlay = "vxlan"
     /// Passed to joining workers: whether they enforce NetworkPolicies and run the service proxy.
-    package var hasPolicies = true
+    package var enforcesNetworkPolicies = true
     package var hasProxy = true
     /// Whether containers get the runtime's seccomp profile unless they name one. Passed to workers that join.
     package var hasSeccompDefault = false
     /// The limit on the processes of one pod; -1 for no limit. Passed to workers that join.
     package var podProcessesMax: Int64 = -1
+    /// How often the nodes' heartbeats are checked, and how long they may be missing before a node is not ready.
     package var nodeMonitorPeriodMilliseconds: Int64 = 1000
     package var nodeMonitorGraceMilliseconds: Int64 = 8000
     /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints.
@@ -146,14 +150,14 @@ package struct MasterConfiguration: Sendable {
         default: (settings.nodePrefixV4, settings.nodePrefixV6) = ("\(nodePrefix)", "\(nodePrefixV6)")
         }
         settings.overlay = overlay
-        settings.networkPolicy = "\(hasPolicies)"
+        settings.networkPolicy = "\(enforcesNetworkPolicies)"
         settings.proxy = "\(hasProxy)"
         settings.seccompDefault = "\(hasSeccompDefault)"
         settings.podProcessesMax = "\(podProcessesMax)"
         if let cloudAddresses {
             (settings.cloudProvider, settings.loadBalancerAddresses) = ("static", cloudAddresses.joined(separator: ","))
         }
-        serviceAccounts.tell(&settings)
+        serviceAccounts.export(&settings)
         return settings
     }
 
@@ -165,8 +169,9 @@ package struct MasterConfiguration: Sendable {
     }
 
     /// The cluster ID that is derived from the cluster token. A joining master sends it to identify its cluster.
-    var configuredCluster: UInt64 { fnv64(clusterToken) }
+    var configuredClusterID: UInt64 { fnv64(clusterToken) }
 
+    /// The members of `initialCluster`, with their IDs.
     var peers: [PeerAddress] {
         initialCluster.map { PeerAddress(id: $0.id(token: clusterToken), name: $0.name, host: $0.host, port: $0.port) }
     }

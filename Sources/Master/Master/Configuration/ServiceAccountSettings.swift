@@ -19,28 +19,29 @@ package struct ServiceAccountSettings: Sendable {
     package init() {}
 
     /// The default issuer of service account tokens.
-    package static func usualIssuer(domain: String) -> String { "https://kubernetes.default.svc.\(domain)" }
+    package static func defaultIssuer(domain: String) -> String { "https://kubernetes.default.svc.\(domain)" }
 
     /// The accepted issuers; the first one signs. The default issuer stays accepted, because pods keep using their
     /// tokens for an hour after the operator changes the issuer.
-    package func accepted(domain: String) -> [String] {
-        let usual = Self.usualIssuer(domain: domain)
-        return issuers.contains(usual) ? issuers : issuers + [usual]
+    package func acceptedIssuers(domain: String) -> [String] {
+        let clusterIssuer = Self.defaultIssuer(domain: domain)
+        return issuers.contains(clusterIssuer) ? issuers : issuers + [clusterIssuer]
     }
 
+    /// The API server's policy configuration with the settings for service account tokens filled in.
     func policies(_ identity: ClusterIdentity, domain: String) -> PolicyConfiguration {
-        let accepted = accepted(domain: domain)
+        let acceptedIssuers = acceptedIssuers(domain: domain)
         var policies = PolicyConfiguration(
             serviceAccountKey: identity.serviceAccountKey, verificationKeys: identity.tokenKeys + keys,
-            issuer: accepted[0], audiences: audiences)
-        policies.furtherIssuers = Array(accepted.dropFirst())
+            issuer: acceptedIssuers[0], audiences: audiences)
+        policies.furtherIssuers = Array(acceptedIssuers.dropFirst())
         policies.jwksURI = jwksURI
         policies.extendsTokens = extendsTokens
         return policies
     }
 
     /// Adds these settings to those that joining masters inherit.
-    func tell(_ settings: inout ClusterSettings) {
+    func export(_ settings: inout ClusterSettings) {
         settings.serviceAccountIssuer = issuers.joined(separator: ",")
         settings.apiAudiences = audiences.joined(separator: ",")
         settings.jwksURI = jwksURI ?? ""

@@ -16,20 +16,21 @@ struct Dashboard: MasterPages {
     let replica: Replica
     let peers: MasterPeers
 
+    /// Handles `/dashboard/`, `masters`, `pods/NAMESPACE/NAME` and the static files. Returns nil for any other path.
     func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer? {
         let path = request.path
         switch (path.first, path.count) {
         case (nil, _): return DashboardFiles.answer("index.html")
-        case ("masters", 1): return json(await masters())
-        case ("pods", 3): return json(try await trace(request, namespace: path[1], name: path[2]))
+        case ("masters", 1): return jsonResponse(await masters())
+        case ("pods", 3): return jsonResponse(try await trace(request, namespace: path[1], name: path[2]))
         case (let name?, 1): return DashboardFiles.answer(name)
         default: return nil
         }
     }
 
-    private func json(_ tree: JSON) -> HTTPAnswer {
+    private func jsonResponse(_ json: JSON) -> HTTPAnswer {
         HTTPAnswer(
-            status: 200, headers: [("content-type", "application/json")], body: ByteBuffer(bytes: tree.serialized()))
+            status: 200, headers: [("content-type", "application/json")], body: ByteBuffer(bytes: json.serialized()))
     }
 
     // MARK: Masters
@@ -37,8 +38,8 @@ struct Dashboard: MasterPages {
     /// The masters, each with the status that it reports itself, or null if it does not answer.
     private func masters() async -> JSON {
         let status = replica.status
-        var reports = await peers.ask("/tern/status")
-        reports[status.name] = MasterStatus.tree(status)
+        var reports = await peers.query("/tern/status")
+        reports[status.name] = MasterStatus.json(status)
         let masters: [JSON] = peers.members.sorted { $0.name < $1.name }.map { member in
             [
                 "name": .string(member.name), "address": .string(member.host), "isLeader": .bool(member.isLeader),
@@ -53,6 +54,7 @@ struct Dashboard: MasterPages {
 
     // MARK: Pods
 
+    /// Builds the timeline of a pod's creation from its events, its kubelet and the writes that each master handled.
     private func trace(
         _ request: MasterPageRequest, namespace: String, name: String
     ) async throws(StatusError) -> JSON {
@@ -70,9 +72,9 @@ struct Dashboard: MasterPages {
         if let node = pod["spec", "nodeName"]?.string, !node.isEmpty {
             sources.node = request.objects.get(.nodes, namespace: nil, name: node)
         }
-        async let others = peers.ask("\(Self.writesPath)?pod=\(percentEncode(uid))")
+        async let remoteWrites = peers.query("\(Self.writesPath)?pod=\(percentEncode(uid))")
         if let node = sources.node { sources.kubelet = await request.kubelet(of: node, "/steps/\(percentEncode(uid))") }
-        var writes = await others
+        var writes = await remoteWrites
         writes[replica.configuration.name] = .array(request.writes(ofPod: uid))
         for (master, list) in writes.sorted(by: { $0.key < $1.key }) {
             for var write in list.elements {

@@ -13,17 +13,17 @@ enum DashboardFiles {
         ), ("x-content-type-options", "nosniff"), ("referrer-policy", "no-referrer")
     ]
 
-    private static let all: [String: HTTPAnswer] = {
-        var found: [String: HTTPAnswer] = [:]
+    private static let responsesByName: [String: HTTPAnswer] = {
+        var responses: [String: HTTPAnswer] = [:]
         for index in 0..<tern_dashboard_count() {
             let file = tern_dashboard_file(index).pointee
             let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.length)
-            found[String(cString: file.name)] = HTTPAnswer(
+            responses[String(cString: file.name)] = HTTPAnswer(
                 status: 200, headers: [("content-type", String(cString: file.type))] + headers,
                 body: ByteBuffer(bytes: bytes))
         }
-        return found
+        return responses
     }()
 
-    static func answer(_ name: String) -> HTTPAnswer? { all[name] }
+    static func answer(_ name: String) -> HTTPAnswer? { responsesByName[name] }
 }

@@ -8,7 +8,7 @@ import NetHTTP
 import NetPKI
 
 struct MasterPeers: Sendable {
-    private static let answerTime = TimeAmount.seconds(1)
+    private static let timeout = TimeAmount.seconds(1)
 
     private let replica: Replica
     private let http: HTTPClient
@@ -32,22 +32,22 @@ struct MasterPeers: Sendable {
     var members: [ReplicaMember] { replica.status.members.filter { !$0.isWitness } }
 
     /// Sends a GET for `target` to every other master, and returns the responses by master name.
-    func ask(_ target: String) async -> [String: JSON] {
+    func query(_ target: String) async -> [String: JSON] {
         let others = members.filter { $0.id != replica.configuration.id }
         return await withTaskGroup(of: (String, JSON?).self) { group in
-            for member in others { group.addTask { (member.name, await ask(member, target)) } }
-            var answers: [String: JSON] = [:]
-            for await (name, answer) in group { answers[name] = answer }
-            return answers
+            for member in others { group.addTask { (member.name, await query(member, target)) } }
+            var responses: [String: JSON] = [:]
+            for await (name, response) in group { responses[name] = response }
+            return responses
         }
     }
 
-    private func ask(_ member: ReplicaMember, _ target: String) async -> JSON? {
+    private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
         let endpoint = HTTPEndpoint(host: member.host, port: port, isSecure: true)
         do {
-            let answer = try await http.send(
-                HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: Self.answerTime))
-            return answer.status == 200 ? try JSON.parse(Array(answer.body.readableBytesView)) : nil
+            let response = try await http.send(
+                HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: Self.timeout))
+            return response.status == 200 ? try JSON.parse(Array(response.body.readableBytesView)) : nil
         } catch {
             logger.debug("a master does not answer", metadata: ["name": "\(member.name)", "error": "\(error)"])
             return nil

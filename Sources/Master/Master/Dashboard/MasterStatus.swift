@@ -6,7 +6,7 @@ import KVReplica
 import Raft
 
 enum MasterStatus {
-    static func tree(_ status: ReplicaStatus) -> JSON {
+    static func json(_ status: ReplicaStatus) -> JSON {
         let members: [JSON] = status.members.map {
             [
                 "id": .string(String($0.id.rawValue, radix: 16)), "name": .string($0.name),

@@ -7,37 +7,43 @@ import Objects
 
 struct DataKey: Sendable {
     static let seedBytes = 32
+    /// The length of HKDF's random `info` input, which is stored in front of each ciphertext.
     private static let infoBytes = 32
+    private static let aesKeySizes = [16, 24, 32]
+    /// The secret as the plugin encrypted it.
     let wrapped: WrappedKey
     private let secret: SymmetricKey
 
     /// Throws if the secret that the plugin returned has an invalid length.
     init(_ wrapped: WrappedKey, secret: [UInt8]) throws(EncryptionError) {
-        let sizes = wrapped.use == .seed ? [Self.seedBytes] : [16, 24, 32]
-        guard sizes.contains(secret.count) || (wrapped.use == .seed && secret.count > Self.seedBytes) else {
+        let isValidLength =
+            wrapped.sourceType == .seed ? secret.count >= Self.seedBytes : Self.aesKeySizes.contains(secret.count)
+        guard isValidLength else {
             throw EncryptionError("invalid seed length \(secret.count) used for key generation")
         }
         self.wrapped = wrapped
         self.secret = SymmetricKey(data: secret)
     }
 
-    private func derived(_ info: some Collection<UInt8>) -> ValueCipher {
+    private func derivedCipher(_ info: some Collection<UInt8>) -> ValueCipher {
         .gcm(HKDF<SHA256>.expand(pseudoRandomKey: secret, info: Array(info), outputByteCount: 32))
     }
 
+    /// Encrypts the value of the storage key `key`, and returns it as an encoded `EncryptedObject`.
     func seal(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
         let info = ValueCipher.random(Self.infoBytes)
         return EncryptedObject(
-            data: info + (try derived(info).encrypt(value, context: key.bytes)), key: wrapped
+            data: info + (try derivedCipher(info).encrypt(value, context: key.bytes)), key: wrapped
         ).bytes
     }
 
+    /// Decrypts the `data` of an `EncryptedObject`.
     func open(_ data: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
-        if wrapped.use == .key { return try ValueCipher.gcm(secret).decrypt(data[...], context: key.bytes) }
+        if wrapped.sourceType == .key { return try ValueCipher.gcm(secret).decrypt(data[...], context: key.bytes) }
         guard data.count > Self.infoBytes else {
             throw EncryptionError("the stored data was shorter than the required size")
         }
-        return try derived(data.prefix(Self.infoBytes))
+        return try derivedCipher(data.prefix(Self.infoBytes))
             .decrypt(data.dropFirst(Self.infoBytes), context: key.bytes)
     }
 }

@@ -1,4 +1,5 @@
-// The gRPC client of one KMS v2 plugin, over its Unix socket. Each call has the configured timeout.
+// The gRPC client of one KMS v2 plugin, over its Unix socket. Each call has the configured timeout. The field numbers
+// are those of `k8s.io/kms/apis/v2/api.proto`.
 import NIOCore
 import NetGRPC
 import Objects
@@ -27,7 +28,7 @@ struct KMSClient: Sendable {
         } catch { throw EncryptionError("rpc error: code = \(error.code) desc = \(error.message)") }
     }
 
-    private func read(
+    private func forEachField(
         _ reader: ProtobufReader, _ field: (inout ProtobufReader) throws(ProtobufError) -> Void
     ) throws(EncryptionError) {
         var reader = reader
@@ -38,42 +39,43 @@ struct KMSClient: Sendable {
 
     func status() async throws(EncryptionError) -> Status {
         var status = Status()
-        try read(try await call("Status", ProtobufWriter())) { (answer) throws(ProtobufError) in
-            switch answer.field {
-            case 1: status.version = try answer.string()
-            case 2: status.healthz = try answer.string()
-            case 3: status.keyID = try answer.string()
+        try forEachField(try await call("Status", ProtobufWriter())) { (response) throws(ProtobufError) in
+            switch response.field {
+            case 1: status.version = try response.string()
+            case 2: status.healthz = try response.string()
+            case 3: status.keyID = try response.string()
             default: break
             }
         }
         return status
     }
 
+    /// Has the plugin encrypt a new data key. `uid` identifies the request in the plugin's log.
     func encrypt(_ seed: [UInt8], uid: String) async throws(EncryptionError) -> WrappedKey {
         var request = ProtobufWriter(), key = WrappedKey()
         request.byteArray(1, seed)
         request.string(2, uid)
-        try read(try await call("Encrypt", request)) { (answer) throws(ProtobufError) in
-            switch answer.field {
-            case 1: key.source = try answer.byteArray()
-            case 2: key.keyID = try answer.string()
-            case 3: try answer.annotation(into: &key.annotations)
+        try forEachField(try await call("Encrypt", request)) { (response) throws(ProtobufError) in
+            switch response.field {
+            case 1: key.source = try response.byteArray()
+            case 2: key.keyID = try response.string()
+            case 3: try response.readAnnotation(into: &key.annotations)
             default: break
             }
         }
-        try key.check()
+        try key.validate()
         return key
     }
 
     func decrypt(_ key: WrappedKey, uid: String) async throws(EncryptionError) -> [UInt8] {
-        var request = ProtobufWriter(), plain: [UInt8] = []
+        var request = ProtobufWriter(), plaintext: [UInt8] = []
         request.byteArray(1, key.source)
         request.string(2, uid)
         request.string(3, key.keyID)
         request.annotations(4, key.annotations)
-        try read(try await call("Decrypt", request)) { (answer) throws(ProtobufError) in
-            if answer.field == 1 { plain = try answer.byteArray() }
+        try forEachField(try await call("Decrypt", request)) { (response) throws(ProtobufError) in
+            if response.field == 1 { plaintext = try response.byteArray() }
         }
-        return plain
+        return plaintext
     }
 }

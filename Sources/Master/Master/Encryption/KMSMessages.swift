@@ -6,7 +6,7 @@ import Protobuf
 /// A data key as encrypted by the plugin. It is stored with each value.
 struct WrappedKey: Hashable, Sendable {
     /// How the data key encrypts.
-    enum Use: Int, Sendable {
+    enum SourceType: Int, Sendable {
         /// The data key is the AES-GCM key itself.
         case key = 0
         /// The data key is a seed, from which HKDF derives a separate AES-GCM key for each value.
@@ -17,19 +17,19 @@ struct WrappedKey: Hashable, Sendable {
     /// The encrypted data key (`encryptedDEKSource`).
     var source: [UInt8] = []
     var annotations: [String: [UInt8]] = [:]
-    var use = Use.seed
+    var sourceType = SourceType.seed
 
     static let sourceBytesMax = 1 << 10
     static let keyIDBytesMax = 1 << 10
     private static let annotationBytesMax = 32 << 10
 
-    func check() throws(EncryptionError) {
+    func validate() throws(EncryptionError) {
         if source.isEmpty { throw EncryptionError("encrypted DEK source is empty") }
         if source.count > Self.sourceBytesMax {
             throw EncryptionError(
                 "encrypted DEK source is \(source.count) bytes, which exceeds the max size of \(Self.sourceBytesMax)")
         }
-        try Self.check(keyID: keyID)
+        try Self.validate(keyID: keyID)
         let bytes = annotations.reduce(0) { $0 + $1.key.utf8.count + $1.value.count }
         if bytes > Self.annotationBytesMax {
             throw EncryptionError(
@@ -37,7 +37,7 @@ struct WrappedKey: Hashable, Sendable {
         }
     }
 
-    static func check(keyID: String) throws(EncryptionError) {
+    static func validate(keyID: String) throws(EncryptionError) {
         if keyID.isEmpty { throw EncryptionError("keyID is empty") }
         if keyID.utf8.count > keyIDBytesMax {
             throw EncryptionError("keyID is \(keyID.utf8.count) bytes, which exceeds the max size of \(keyIDBytesMax)")
@@ -55,7 +55,7 @@ struct EncryptedObject: Sendable {
     init(_ bytes: ArraySlice<UInt8>) throws(EncryptionError) {
         do throws(ProtobufError) { try read(bytes) } catch { throw EncryptionError("\(error)") }
         if data.isEmpty { throw EncryptionError("encrypted data is empty") }
-        try key.check()
+        try key.validate()
     }
 
     private mutating func read(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) {
@@ -65,13 +65,13 @@ struct EncryptedObject: Sendable {
             case 1: data = try reader.byteArray()
             case 2: key.keyID = try reader.string()
             case 3: key.source = try reader.byteArray()
-            case 4: try reader.annotation(into: &key.annotations)
+            case 4: try reader.readAnnotation(into: &key.annotations)
             case 5:
                 let type = try reader.int()
-                guard let use = WrappedKey.Use(rawValue: type) else {
+                guard let sourceType = WrappedKey.SourceType(rawValue: type) else {
                     throw ProtobufError(message: "unknown encryptedDEKSourceType: \(type)")
                 }
-                key.use = use
+                key.sourceType = sourceType
             default: break
             }
         }
@@ -84,13 +84,14 @@ struct EncryptedObject: Sendable {
         writer.string(2, key.keyID)
         writer.byteArray(3, key.source)
         writer.annotations(4, key.annotations)
-        writer.int(5, key.use.rawValue)
+        writer.int(5, key.sourceType.rawValue)
         return writer.bytes
     }
 }
 
 extension ProtobufReader {
-    mutating func annotation(into map: inout [String: [UInt8]]) throws(ProtobufError) {
+    /// Reads one entry of a protobuf `map<string, bytes>`.
+    mutating func readAnnotation(into map: inout [String: [UInt8]]) throws(ProtobufError) {
         var entry = try message(), name = "", value: [UInt8] = []
         while try entry.next() {
             if entry.field == 1 { name = try entry.string() }
@@ -101,6 +102,7 @@ extension ProtobufReader {
 }
 
 extension ProtobufWriter {
+    /// Writes a protobuf `map<string, bytes>` as the field `number`.
     mutating func annotations(_ number: UInt32, _ map: [String: [UInt8]]) {
         for (name, value) in map.sorted(by: { $0.key < $1.key }) {
             message(number) {

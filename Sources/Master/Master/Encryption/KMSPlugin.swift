@@ -10,22 +10,25 @@ import Objects
 import Synchronization
 
 final class KMSPlugin: ValueSealer {
-    private static let goodSeconds = 60
-    private static let badSeconds = 10
+    private static let healthyPollSeconds = 60
+    private static let unhealthyPollSeconds = 10
     /// The retry interval while there is no data key, as on the first master of a new cluster until the others have
     /// started.
-    private static let firstSeconds = 1
+    private static let startupPollSeconds = 1
     /// How long after the plugin's last good response new values are still encrypted.
-    private static let writesFor = Duration.seconds(180)
+    private static let writeGracePeriod = Duration.seconds(180)
     /// The time that other masters have to decrypt a new data key before it is used.
-    private static let noticeMilliseconds = 1000
+    private static let propagationMilliseconds = 1000
     private static let storePrefix = "/tern/kms/"
 
     private struct State {
+        /// The data keys that the plugin has decrypted.
         var keys: [WrappedKey: DataKey] = [:]
-        var current: (key: DataKey, until: ContinuousClock.Instant)?
+        /// The data key for new values. Each successful poll extends its expiry.
+        var current: (key: DataKey, expiry: ContinuousClock.Instant)?
         var problem: EncryptionError?
-        var asked: Set<WrappedKey> = []
+        /// The data keys that the plugin is decrypting because a read needed them.
+        var pendingUnwraps: Set<WrappedKey> = []
         var task: Task<Void, Never>?
     }
 
@@ -56,31 +59,32 @@ final class KMSPlugin: ValueSealer {
 
     func seal(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
         guard let current = state.withLock({ $0.current }) else {
-            let why = problem?.description ?? "it starts"
-            throw EncryptionError("KMS provider \(settings.name) has no data key: \(why)")
+            let reason = problem?.description ?? "it starts"
+            throw EncryptionError("KMS provider \(settings.name) has no data key: \(reason)")
         }
-        guard .now < current.until else {
-            throw EncryptionError(
-                "the data key of KMS provider \(settings.name) expired: \(problem?.description ?? "it is silent")")
+        guard .now < current.expiry else {
+            let reason = problem?.description ?? "it does not respond"
+            throw EncryptionError("the data key of KMS provider \(settings.name) expired: \(reason)")
         }
         return try current.key.seal(value, at: key)
     }
 
     func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8] {
         let object = try EncryptedObject(sealed)
-        guard let known = state.withLock({ $0.keys[object.key] }) else {
-            ask(for: object.key)
-            throw EncryptionError(
-                "failed to decrypt DEK, error: \(problem?.description ?? "KMS provider \(settings.name) is asked now")")
+        guard let cachedKey = state.withLock({ $0.keys[object.key] }) else {
+            unwrapInBackground(for: object.key)
+            let reason = problem?.description ?? "KMS provider \(settings.name) is still decrypting it"
+            throw EncryptionError("failed to decrypt DEK, error: \(reason)")
         }
-        return try known.open(object.data, at: key)
+        return try cachedKey.open(object.data, at: key)
     }
 
+    /// Whether the value needs no rewriting. It also returns true if that cannot be determined.
     func isCurrent(_ sealed: ArraySlice<UInt8>) -> Bool {
         guard let current = state.withLock({ $0.current }) else { return true }
         do throws(EncryptionError) {
             let key = try EncryptedObject(sealed).key
-            return key.keyID == current.key.wrapped.keyID && key.use == current.key.wrapped.use
+            return key.keyID == current.key.wrapped.keyID && key.sourceType == current.key.wrapped.sourceType
         } catch { return true }
     }
 
@@ -88,21 +92,21 @@ final class KMSPlugin: ValueSealer {
 
     /// Checks the plugin's status once, and then keeps checking it periodically in the background.
     func start() async {
-        await check()
+        await pollStatus()
         state.withLock { state in
             state.task = Task { [weak self] in
                 while !Task.isCancelled {
-                    do { try await Task.sleep(for: .seconds(self?.pauseSeconds ?? 0)) } catch { return }
-                    await self?.check()
+                    do { try await Task.sleep(for: .seconds(self?.pollIntervalSeconds ?? 0)) } catch { return }
+                    await self?.pollStatus()
                 }
             }
         }
     }
 
-    private var pauseSeconds: Int {
+    private var pollIntervalSeconds: Int {
         state.withLock { state in
-            if state.current == nil { return Self.firstSeconds }
-            return state.problem == nil ? Self.goodSeconds : Self.badSeconds
+            if state.current == nil { return Self.startupPollSeconds }
+            return state.problem == nil ? Self.healthyPollSeconds : Self.unhealthyPollSeconds
         }
     }
 
@@ -111,7 +115,8 @@ final class KMSPlugin: ValueSealer {
         await client.close()
     }
 
-    private func check() async {
+    /// Checks the plugin's health and current key ID, and updates the data keys and `problem` accordingly.
+    private func pollStatus() async {
         do throws(EncryptionError) {
             let status = try await client.status()
             guard status.healthz == "ok" else {
@@ -120,9 +125,9 @@ final class KMSPlugin: ValueSealer {
             guard ["v2", "v2beta1"].contains(status.version) else {
                 throw EncryptionError("expected KMSv2 API version v2, got \(status.version)")
             }
-            try WrappedKey.check(keyID: status.keyID)
-            await learn()
-            try await use(status.keyID)
+            try WrappedKey.validate(keyID: status.keyID)
+            await loadRecordedKeys()
+            try await selectDataKey(status.keyID)
             if problem != nil { logger.notice("the KMS provider answers", metadata: ["name": "\(settings.name)"]) }
             state.withLock { $0.problem = nil }
         } catch {
@@ -136,19 +141,19 @@ final class KMSPlugin: ValueSealer {
 
     /// Selects the data key for new values: one that is encrypted with the plugin's key `keyID`. It reuses a data key
     /// that a master has recorded, or else creates one.
-    private func use(_ keyID: String) async throws(EncryptionError) {
-        let until = ContinuousClock.now + Self.writesFor
-        let known = state.withLock { state -> DataKey? in
+    private func selectDataKey(_ keyID: String) async throws(EncryptionError) {
+        let expiry = ContinuousClock.now + Self.writeGracePeriod
+        let cachedKey = state.withLock { state -> DataKey? in
             if let current = state.current?.key, current.wrapped.keyID == keyID { return current }
-            return state.keys.values.filter { $0.wrapped.keyID == keyID && $0.wrapped.use == .seed }
+            return state.keys.values.filter { $0.wrapped.keyID == keyID && $0.wrapped.sourceType == .seed }
                 .min { $0.wrapped.source.lexicographicallyPrecedes($1.wrapped.source) }
         }
         let key: DataKey
-        if let known { key = known } else { key = try await make(keyID) }
-        state.withLock { $0.current = (key, until) }
+        if let cachedKey { key = cachedKey } else { key = try await createDataKey(keyID) }
+        state.withLock { $0.current = (key, expiry) }
     }
 
-    private func make(_ keyID: String) async throws(EncryptionError) -> DataKey {
+    private func createDataKey(_ keyID: String) async throws(EncryptionError) -> DataKey {
         let seed = ValueCipher.random(DataKey.seedBytes)
         let wrapped = try await client.encrypt(seed, uid: Self.uid())
         guard wrapped.keyID == keyID else {
@@ -156,12 +161,13 @@ final class KMSPlugin: ValueSealer {
         }
         let key = try DataKey(wrapped, secret: seed)
         do throws(StatusError) {
+            // Only the key matters. The data is a placeholder, because an `EncryptedObject` may not be empty.
             let record = EncryptedObject(data: [0], key: wrapped).bytes
-            let place = Key("\(Self.storePrefix)\(settings.name)/\(Self.uid())")
-            _ = try await store.propose(Txn(success: [.put(place, record)]), fence: nil)
-        } catch { throw EncryptionError("the new data key is not recorded: \(error.message)") }
+            let recordKey = Key("\(Self.storePrefix)\(settings.name)/\(Self.uid())")
+            _ = try await store.propose(Txn(success: [.put(recordKey, record)]), fence: nil)
+        } catch { throw EncryptionError("failed to store the new data key: \(error.message)") }
         state.withLock { $0.keys[wrapped] = key }
-        do { try await Task.sleep(for: .milliseconds(Self.noticeMilliseconds)) } catch {
+        do { try await Task.sleep(for: .milliseconds(Self.propagationMilliseconds)) } catch {
             throw EncryptionError("this master is shutting down")
         }
         return key
@@ -172,27 +178,27 @@ final class KMSPlugin: ValueSealer {
     // MARK: - Data keys of other masters
 
     /// Asks the plugin to decrypt the recorded data keys that this master does not know yet.
-    func learn() async {
-        var wanted: [WrappedKey] = []
+    func loadRecordedKeys() async {
+        var recorded: [WrappedKey] = []
         store.view().forEach(.prefix(Key("\(Self.storePrefix)\(settings.name)/"))) { record in
-            do throws(EncryptionError) { wanted.append(try EncryptedObject(record.value[...]).key) } catch {
+            do throws(EncryptionError) { recorded.append(try EncryptedObject(record.value[...]).key) } catch {
                 logger.warning("a recorded data key is malformed: \(error)")
             }
             return true
         }
-        let unknown = state.withLock { state in wanted.filter { state.keys[$0] == nil } }
+        let unknown = state.withLock { state in recorded.filter { state.keys[$0] == nil } }
         for key in unknown { await unwrap(key) }
     }
 
-    private func ask(for key: WrappedKey) {
-        guard state.withLock({ $0.asked.count < Self.askedMax && $0.asked.insert(key).inserted }) else { return }
+    private func unwrapInBackground(for key: WrappedKey) {
+        guard state.withLock({ $0.pendingUnwraps.count < Self.pendingUnwrapsMax && $0.pendingUnwraps.insert(key).inserted }) else { return }
         Task {
             await unwrap(key)
-            state.withLock { _ = $0.asked.remove(key) }
+            state.withLock { _ = $0.pendingUnwraps.remove(key) }
         }
     }
 
-    private static let askedMax = 16
+    private static let pendingUnwrapsMax = 16
 
     private func unwrap(_ wrapped: WrappedKey) async {
         do throws(EncryptionError) {

@@ -8,10 +8,10 @@ import Synchronization
 
 final class KeyCheck: Sendable {
     private static let periodMilliseconds = 1000
-    private let found = Mutex<String?>(nil)
+    private let currentProblem = Mutex<String?>(nil)
 
     /// The reason why this master refuses to serve; nil if it has all keys.
-    var problem: String? { found.withLock { $0 } }
+    var problem: String? { currentProblem.withLock { $0 } }
 
     /// Starts checking that this master has the keys of the stored values. With `acceptsUnreadable`, a missing key only
     /// causes a warning.
@@ -20,7 +20,7 @@ final class KeyCheck: Sendable {
     ) throws(MasterError) {
         let check = { @Sendable () throws(MasterError) in
             do throws(MasterError) {
-                try ValueEncryption.check(replica.view(), encryption?.store.keys, encryption?.file)
+                try ValueEncryption.requireKeys(replica.view(), encryption?.store.keys, encryption?.file)
             } catch {
                 guard acceptsUnreadable else { throw error }
                 logger.warning("\(error)")
@@ -29,33 +29,34 @@ final class KeyCheck: Sendable {
         if replica.hasJoined {
             do throws(MasterError) { return try check() } catch {
                 let status = replica.status
-                let hasOthers = status.members.contains { $0.id != status.id && $0.role == .voter && !$0.isWitness }
-                guard hasOthers else { throw error }
-                tell(error, logger)
+                let hasOtherVoters = status.members.contains { $0.id != status.id && $0.role == .voter && !$0.isWitness }
+                guard hasOtherVoters else { throw error }
+                report(error, logger)
             }
         }
+        // Check again periodically, until this master has joined and has all keys.
         Task { [weak self] in
             while let self {
                 if replica.hasJoined {
                     do throws(MasterError) {
                         try check()
                         if problem != nil { logger.notice("this master has the keys of all stored values now") }
-                        return found.withLock { $0 = nil }
-                    } catch { tell(error, logger) }
-                    await Self.handOver(replica, logger)
+                        return currentProblem.withLock { $0 = nil }
+                    } catch { report(error, logger) }
+                    await Self.transferLeadership(replica, logger)
                 }
                 do { try await Task.sleep(for: .milliseconds(Self.periodMilliseconds)) } catch { return }
             }
         }
     }
 
-    private func tell(_ error: MasterError, _ logger: Logger) {
+    private func report(_ error: MasterError, _ logger: Logger) {
         if problem == nil { logger.critical("\(error)") }
-        found.withLock { $0 = "\(error)" }
+        currentProblem.withLock { $0 = "\(error)" }
     }
 
     /// Transfers leadership, because a leader's controllers must be able to read values.
-    private static func handOver(_ replica: Replica, _ logger: Logger) async {
+    private static func transferLeadership(_ replica: Replica, _ logger: Logger) async {
         guard replica.status.role == .leader else { return }
         do { try await replica.transferLeadership(to: nil) } catch {
             logger.debug("leadership was not handed over: \(error)")

@@ -14,26 +14,29 @@ import Synchronization
 final class ValueEncryption: Sendable {
     private static let tickMilliseconds = 500
     /// The number of ticks between reloads of the file, and between searches for values to re-encrypt.
-    private static let fileTicks = 10, searchTicks = 20
-    private static let renewedAtOnce = 200
+    private static let ticksPerReload = 10, ticksPerRewrite = 20
+    private static let rewriteBatchSize = 200
 
     private struct State {
+        /// The content of the configuration file when it was last loaded.
         var text: [UInt8]
         var configuration: EncryptionConfiguration
         var plugins: [KMSPlugin] = []
         /// The fingerprints of this master's keys that other masters lack, by master name.
-        var lacking: [String: Set<String>] = [:]
-        var complaint = ""
+        var missingKeys: [String: Set<String>] = [:]
+        var lastError = ""
+        /// The term in which this master leads; nil if it does not lead.
         var fence: Term?
+        /// The storage keys of values that could not be decrypted, and so are skipped when values are rewritten.
         var unreadable: Set<Key> = []
-        var renewed = 0
+        var rewrittenCount = 0
         var task: Task<Void, Never>?
     }
     let file: String
-    private let isReread: Bool
+    private let reloadsAutomatically: Bool
     /// Whether a flag named the configuration file.
-    private let isGiven: Bool
-    private let master: String
+    private let isFileFromFlag: Bool
+    private let masterName: String
     private let replica: Replica
     private let group: any EventLoopGroup
     private let logger: Logger
@@ -43,8 +46,8 @@ final class ValueEncryption: Sendable {
     /// The path of the master's encryption configuration; nil if it has none.
     static func file(_ configuration: MasterConfiguration) -> String? {
         if let file = configuration.encryption.file { return file }
-        let own = KeyFile.path(configuration.identityDirectory)
-        return PrivateFile.exists(own) ? own : nil
+        let defaultFile = KeyFile.path(configuration.identityDirectory)
+        return PrivateFile.exists(defaultFile) ? defaultFile : nil
     }
 
     /// Returns nil if the master has no encryption configuration.
@@ -53,9 +56,9 @@ final class ValueEncryption: Sendable {
     ) throws(MasterError) {
         guard let file = Self.file(settings) else { return nil }
         self.file = file
-        isReread = settings.encryption.isReread || settings.encryption.file == nil
-        isGiven = settings.encryption.file != nil
-        master = settings.name
+        reloadsAutomatically = settings.encryption.reloadsAutomatically || settings.encryption.file == nil
+        isFileFromFlag = settings.encryption.file != nil
+        masterName = settings.name
         self.replica = replica
         self.group = group
         self.logger = logger
@@ -80,6 +83,7 @@ final class ValueEncryption: Sendable {
         }
     }
 
+    /// Returns a function that finds the running plugin for a provider's settings.
     private static func sealer(
         _ plugins: [KMSPlugin]
     ) -> (EncryptionConfiguration.Plugin) -> any ValueSealer {
@@ -90,43 +94,43 @@ final class ValueEncryption: Sendable {
     private func use(_ configuration: EncryptionConfiguration, _ plugins: [KMSPlugin]) {
         let view = replica.view(), sealer = Self.sealer(plugins)
         let all = KeyRing(configuration, plugin: sealer)
-        let lacking = self.lacking(all.fingerprints, view)
-        let keys = lacking.values.reduce(into: Set<String>()) { $0.formUnion($1) }
+        let missingKeys = self.missingKeys(all.fingerprints, view)
+        let keys = missingKeys.values.reduce(into: Set<String>()) { $0.formUnion($1) }
         store.use(
             keys.isEmpty
                 ? all
                 : KeyRing(
-                    configuration, lacking: keys, isBegun: { StoredKeys.isBegun($0, view) }, plugin: sealer))
+                    configuration, missingKeys: keys, hasEncryptedValues: { StoredKeys.hasEncryptedValues($0, view) }, plugin: sealer))
         let isNew = state.withLock { state in
-            defer { (state.configuration, state.plugins, state.lacking) = (configuration, plugins, lacking) }
-            return state.lacking != lacking
+            defer { (state.configuration, state.plugins, state.missingKeys) = (configuration, plugins, missingKeys) }
+            return state.missingKeys != missingKeys
         }
-        if isNew && !lacking.isEmpty {
-            let names = lacking.keys.sorted().joined(separator: ", ")
+        if isNew && !missingKeys.isEmpty {
+            let names = missingKeys.keys.sorted().joined(separator: ", ")
             logger.warning("these masters lack keys of \(file), which are to encrypt from now on: \(names)")
         }
     }
 
-    private func lacking(_ fingerprints: Set<String>, _ view: KVView) -> [String: Set<String>] {
-        KeyAgreement.lacking(fingerprints, among: others, view)
+    private func missingKeys(_ fingerprints: Set<String>, _ view: KVView) -> [String: Set<String>] {
+        KeyAgreement.missingKeys(fingerprints, among: otherMasters, view)
     }
 
-    private var others: [String] { replica.status.members.filter { !$0.isWitness && $0.name != master }.map(\.name) }
+    private var otherMasters: [String] { replica.status.members.filter { !$0.isWitness && $0.name != masterName }.map(\.name) }
 
     /// The result of the `kms-providers` health check. As in Kubernetes, the check exists only if there are KMS plugins
     /// or the file is reloaded automatically; otherwise this is nil.
     var health: (name: String, problem: String?)? {
         let plugins = state.withLock { $0.plugins }
-        if plugins.isEmpty && !(isReread && isGiven) { return nil }
-        let problems = plugins.enumerated().compactMap { place, plugin in
+        if plugins.isEmpty && !(reloadsAutomatically && isFileFromFlag) { return nil }
+        let problems = plugins.enumerated().compactMap { index, plugin in
             plugin.problem.map { problem in
-                "kms-provider-\(place): kmsv2 Provider \(plugin.settings.name) is not healthy, error: \(problem)"
+                "kms-provider-\(index): kmsv2 Provider \(plugin.settings.name) is not healthy, error: \(problem)"
             }
         }
         return ("kms-providers", problems.isEmpty ? nil : problems.joined(separator: ", "))
     }
 
-    // MARK: - Life
+    // MARK: - Lifecycle
 
     /// Starts the KMS plugins and the periodic checks. Call it once the replica has its state, before requests are
     /// served.
@@ -148,7 +152,7 @@ final class ValueEncryption: Sendable {
 
     /// Throws if the store has values that `keys` cannot decrypt. A KMS value counts as readable if its plugin is
     /// configured, even while the plugin is unreachable.
-    static func check(_ view: KVView, _ keys: KeyRing?, _ file: String?) throws(MasterError) {
+    static func requireKeys(_ view: KVView, _ keys: KeyRing?, _ file: String?) throws(MasterError) {
         let missing = StoredKeys.missing(view) { record in
             guard let keys else { return false }
             if record.value.starts(with: KeyValue.encryptedPrefix + Array("kms:".utf8)) {
@@ -157,15 +161,15 @@ final class ValueEncryption: Sendable {
             return keys.opened(record).isEncrypted == false
         }
         guard !missing.isEmpty else { return }
-        let place = file.map { "\($0) has no such key, or another one of that name" } ?? "this master has no keys"
+        let cause = file.map { "\($0) has no such key, or another one of that name" } ?? "this master has no keys"
         throw MasterError(
-            "the store has values that are encrypted with \(missing.joined(separator: ", ")), and \(place): copy the "
+            "the store has values that are encrypted with \(missing.joined(separator: ", ")), and \(cause): copy the "
                 + "encryption configuration from another master or from the backup"
                 + (file == nil ? ", then restart this master" : ""))
     }
 
     /// Sets the term in which this master leads; nil if it does not lead.
-    func lead(_ fence: Term?) {
+    func setLeaderTerm(_ fence: Term?) {
         state.withLock { state in
             state.fence = fence
             state.unreadable = []
@@ -180,100 +184,103 @@ final class ValueEncryption: Sendable {
         for plugin in plugins { await plugin.stop() }
     }
 
-    // MARK: - Duties
+    // MARK: - Periodic work
 
     private func tick(_ count: Int) async {
-        for plugin in state.withLock({ $0.plugins }) { await plugin.learn() }
-        if isReread && count % Self.fileTicks == Self.fileTicks - 1 { await reread() }
-        await agree()
-        if count % Self.searchTicks == Self.searchTicks - 1 {
-            explainPlainValues()
-            await renew()
+        for plugin in state.withLock({ $0.plugins }) { await plugin.loadRecordedKeys() }
+        if reloadsAutomatically && count % Self.ticksPerReload == Self.ticksPerReload - 1 { await reload() }
+        await exchangeFingerprints()
+        if count % Self.ticksPerRewrite == Self.ticksPerRewrite - 1 {
+            logIfNotEncrypting()
+            await rewriteStaleValues()
         }
     }
 
     /// Logs which masters are still preventing encryption.
-    private func explainPlainValues() {
+    private func logIfNotEncrypting() {
         let status = replica.status, view = replica.view()
         guard status.leader != nil, !status.isBehind, store.keys.encrypts, !view.allowsEncryptedValues else { return }
-        let silent = KeyAgreement.silent(others, view).sorted()
-        complain(
+        let names = KeyAgreement.mastersWithoutRecord(otherMasters, view).sorted()
+        logOnce(
             "no value is encrypted yet: "
-                + (silent.isEmpty
+                + (names.isEmpty
                     ? "a member runs an earlier version, or a master without \(file)"
-                    : "these masters run without \(file), or an earlier version: \(silent.joined(separator: ", "))"))
+                    : "these masters run without \(file), or an earlier version: \(names.joined(separator: ", "))"))
     }
 
     /// Reloads the configuration file if it has changed. A file that is invalid or lacks a needed key is logged and
     /// ignored.
-    private func reread() async {
+    private func reload() async {
         do throws(MasterError) {
             let (text, configuration) = try Self.read(file)
-            let (known, old) = state.withLock { ($0.text, $0.plugins) }
-            if text == known { return }
+            let (loadedText, old) = state.withLock { ($0.text, $0.plugins) }
+            if text == loadedText { return }
             var plugins: [KMSPlugin] = []
             for settings in Self.plugins(of: configuration) {
-                if let same = old.first(where: { $0.settings == settings }) {
-                    plugins.append(same)
+                if let existing = old.first(where: { $0.settings == settings }) {
+                    plugins.append(existing)
                     continue
                 }
-                let made = KMSPlugin(settings, store: replica, group: group, logger: logger)
-                await made.start()
-                plugins.append(made)
+                let created = KMSPlugin(settings, store: replica, group: group, logger: logger)
+                await created.start()
+                plugins.append(created)
             }
             let all = plugins, keys = KeyRing(configuration, plugin: Self.sealer(all))
-            do throws(MasterError) { try Self.check(replica.view(), keys, file) } catch {
+            do throws(MasterError) { try Self.requireKeys(replica.view(), keys, file) } catch {
                 for plugin in all where !old.contains(where: { $0 === plugin }) { await plugin.stop() }
                 throw error
             }
             use(configuration, all)
-            state.withLock { ($0.text, $0.complaint, $0.unreadable) = (text, "", []) }
+            state.withLock { ($0.text, $0.lastError, $0.unreadable) = (text, "", []) }
             for plugin in old where !all.contains(where: { $0 === plugin }) { await plugin.stop() }
             logger.notice("loaded new encryption config content", metadata: ["file": "\(file)"])
-        } catch { complain("error processing encryption config file \(file): \(error)") }
+        } catch { logOnce("error processing encryption config file \(file): \(error)") }
     }
 
-    private func complain(_ text: String) {
+    /// Logs an error unless it is the same as the last one.
+    private func logOnce(_ text: String) {
         let isNew = state.withLock { state in
-            defer { state.complaint = text }
-            return state.complaint != text
+            defer { state.lastError = text }
+            return state.lastError != text
         }
         if isNew { logger.error("\(text)") }
     }
 
     /// Tells the others which keys this master has, and learns which ones they lack.
-    private func agree() async {
+    private func exchangeFingerprints() async {
         let status = replica.status
         guard status.leader != nil, !status.isBehind else { return }
         let fingerprints = store.keys.fingerprints
         do throws(StatusError) {
-            try await KeyAgreement.record(fingerprints, of: master, in: replica)
-        } catch { return complain("this master's keys are not recorded: \(error.message)") }
-        let (before, configuration, plugins) = state.withLock { ($0.lacking, $0.configuration, $0.plugins) }
-        if lacking(fingerprints, replica.view()) != before { use(configuration, plugins) }
+            try await KeyAgreement.record(fingerprints, of: masterName, in: replica)
+        } catch { return logOnce("this master's key fingerprints could not be stored: \(error.message)") }
+        let (before, configuration, plugins) = state.withLock { ($0.missingKeys, $0.configuration, $0.plugins) }
+        if missingKeys(fingerprints, replica.view()) != before { use(configuration, plugins) }
     }
 
     /// Rewrites values that are not stored as the current configuration demands, once it is known which keys all
     /// masters have.
-    private func renew() async {
-        guard KeyAgreement.silent(others, replica.view()).isEmpty else { return }
+    private func rewriteStaleValues() async {
+        guard KeyAgreement.mastersWithoutRecord(otherMasters, replica.view()).isEmpty else { return }
         while let fence = state.withLock({ $0.fence }), !Task.isCancelled {
-            let known = state.withLock { $0.unreadable }
-            let stale = StoredKeys.stale(store.view(), limit: Self.renewedAtOnce, except: known)
+            let unreadable = state.withLock { $0.unreadable }
+            let stale = StoredKeys.stale(store.view(), limit: Self.rewriteBatchSize, except: unreadable)
             if stale.isEmpty { break }
             for key in stale {
                 do throws(StatusError) {
-                    let isReadable = try await StoredKeys.renew(key, in: store, fence: fence)
+                    let isReadable = try await StoredKeys.reencrypt(key, in: store, fence: fence)
                     state.withLock { state in
-                        if isReadable { state.renewed += 1 } else { state.unreadable.insert(key) }
+                        if isReadable { state.rewrittenCount += 1 } else { state.unreadable.insert(key) }
                     }
-                } catch { return complain("values are not written anew: \(error.message)") }
+                } catch { return logOnce("failed to re-encrypt values: \(error.message)") }
             }
         }
-        let renewed = state.withLock { state in
-            defer { state.renewed = 0 }
-            return state.renewed
+        let rewrittenCount = state.withLock { state in
+            defer { state.rewrittenCount = 0 }
+            return state.rewrittenCount
         }
-        if renewed > 0 { logger.notice("\(renewed) values were written anew, as the encryption configuration says") }
+        if rewrittenCount > 0 {
+            logger.notice("\(rewrittenCount) values were rewritten to match the encryption configuration")
+        }
     }
 }

@@ -16,12 +16,12 @@ package struct ClusterIdentity: Sendable {
     private var bridgesPEM = ""
 
     /// The file that is written last, so that its presence marks a complete directory.
-    package static let lastFile = "sa.key"
+    package static let completionMarkerFile = "sa.key"
 
     /// Reads the directory, which must exist, and creates missing files. Several masters may share it and start
     /// together: one of them creates everything, and the others wait.
     package init(directory: String) throws(PKIError) {
-        try IdentityDirectory(path: directory).complete()
+        try IdentityDirectory(path: directory).createMissingFiles()
         func authority(_ name: String) throws(PKIError) -> CertificateAuthority {
             try CertificateAuthority(
                 certificatePEM: try PrivateFile.read("\(directory)/\(name).crt"),
@@ -30,31 +30,31 @@ package struct ClusterIdentity: Sendable {
         clusterCA = try authority("ca")
         storeCA = try authority("store-ca")
         frontProxyCA = try authority("front-proxy-ca")
-        serviceAccountKey = try ServiceAccountKey(pem: try PrivateFile.read("\(directory)/\(Self.lastFile)"))
-        let keys = "\(directory)/\(KeyFiles.tokenKeys)", bridges = "\(directory)/\(KeyFiles.bridges)"
+        serviceAccountKey = try ServiceAccountKey(pem: try PrivateFile.read("\(directory)/\(Self.completionMarkerFile)"))
+        let keys = "\(directory)/\(KeyFiles.tokenKeysFile)", bridgesFile = "\(directory)/\(KeyFiles.bridgesFile)"
         if PrivateFile.exists(keys) { tokenKeys = try ServiceAccountPublicKey.all(pem: try PrivateFile.read(keys)) }
-        if PrivateFile.exists(bridges) { bridgesPEM = try PrivateFile.read(bridges) }
+        if PrivateFile.exists(bridgesFile) { bridgesPEM = try PrivateFile.read(bridgesFile) }
     }
 
     /// The lifetime of a master's own certificates. It is as long as that of a CA, because they are issued at each
     /// start and never renewed while the master runs.
-    private static let ownSeconds: Int64 = 10 * 365 * 86_400
+    private static let masterValiditySeconds: Int64 = 10 * 365 * 86_400
 
-    /// Issues the API server's certificate, with every name by which clients reach this master. `further` holds the
+    /// Issues the API server's certificate, with every name by which clients reach this master. `sharedNames` holds the
     /// names that all masters share.
     package func servingCertificate(
         name: String, addresses: [String], serviceAddress: String, clusterDomain: String,
-        further: ControlPlaneNames = ControlPlaneNames()
+        sharedNames: ControlPlaneNames = ControlPlaneNames()
     ) throws(PKIError) -> IssuedCertificate {
         let service = [
             "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.\(clusterDomain)"
         ]
         var issued = try clusterCA.issue(
             CertificateSpec(
-                commonName: "kube-apiserver", dnsNames: Self.unique(service + ["localhost", name] + further.dnsNames),
-                ipAddresses: Self.unique([serviceAddress, "127.0.0.1"] + addresses + further.addresses),
+                commonName: "kube-apiserver", dnsNames: Self.unique(service + ["localhost", name] + sharedNames.dnsNames),
+                ipAddresses: Self.unique([serviceAddress, "127.0.0.1"] + addresses + sharedNames.addresses),
                 usages: [.server],
-                validitySeconds: Self.ownSeconds))
+                validitySeconds: Self.masterValiditySeconds))
         issued.certificatePEM += bridgesPEM
         return issued
     }
@@ -62,34 +62,34 @@ package struct ClusterIdentity: Sendable {
     /// The client certificate with which a master calls kubelets. Its user has the permissions of
     /// `tern:kubelet-client`.
     package func kubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
-        try ownCertificate(Authenticator.kubeletClientName)
+        try masterClientCertificate(Authenticator.kubeletClientName)
     }
 
-    /// A legacy form of that certificate, with the administrators' group, which old kubelets require for tunnels.
-    /// Masters ignore the group in it (`Authenticator`).
-    package func formerKubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
-        try ownCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
+    /// A legacy form of `kubeletClientCertificate`, with the administrators' group, which old kubelets require for
+    /// tunnels. Masters ignore the group in it (`Authenticator`).
+    package func legacyKubeletClientCertificate() throws(PKIError) -> IssuedCertificate {
+        try masterClientCertificate(Authenticator.kubeletClientName, organizations: ["system:masters"])
     }
 
     /// The client certificate with which the controllers call their own master, to access aggregated APIs.
     package func controllerCertificate() throws(PKIError) -> IssuedCertificate {
-        try ownCertificate("system:kube-controller-manager")
+        try masterClientCertificate("system:kube-controller-manager")
     }
 
     /// The client certificate with which a master queries the status of other masters.
-    package func masterCertificate() throws(PKIError) -> IssuedCertificate { try ownCertificate(Bootstrap.masterName) }
+    package func masterCertificate() throws(PKIError) -> IssuedCertificate { try masterClientCertificate(Bootstrap.masterName) }
 
-    private func ownCertificate(_ name: String, organizations: [String] = []) throws(PKIError) -> IssuedCertificate {
+    private func masterClientCertificate(_ name: String, organizations: [String] = []) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issue(
             CertificateSpec(
-                commonName: name, organizations: organizations, usages: [.client], validitySeconds: Self.ownSeconds))
+                commonName: name, organizations: organizations, usages: [.client], validitySeconds: Self.masterValiditySeconds))
     }
 
     /// The certificate with which a master passes requests on to aggregated servers.
     package func frontProxyCertificate() throws(PKIError) -> IssuedCertificate {
         try frontProxyCA.issue(
             CertificateSpec(
-                commonName: Bootstrap.frontProxyName, usages: [.client], validitySeconds: Self.ownSeconds))
+                commonName: Bootstrap.frontProxyName, usages: [.client], validitySeconds: Self.masterValiditySeconds))
     }
 
     /// The certificate with which a master's store authenticates to its peers and clients.
@@ -97,7 +97,7 @@ package struct ClusterIdentity: Sendable {
         try storeCA.issue(
             CertificateSpec(
                 commonName: name, dnsNames: ["localhost", name], ipAddresses: Self.unique(["127.0.0.1"] + addresses),
-                usages: [.server, .client], validitySeconds: Self.ownSeconds))
+                usages: [.server, .client], validitySeconds: Self.masterValiditySeconds))
     }
 
     /// The certificate of a client of the store, such as etcdctl or `tern member`.

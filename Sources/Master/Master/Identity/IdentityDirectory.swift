@@ -8,65 +8,67 @@ import System
 struct IdentityDirectory {
     var path: String
 
+    /// The base file name and the common name of each CA.
     private static let authorities = [
         ("ca", "tern-ca"), ("store-ca", "tern-store-ca"), ("front-proxy-ca", "tern-front-proxy-ca")
     ]
-    /// The staging directory.
-    private var waiting: String { "\(path)/new" }
-    private var last: String { "\(path)/\(ClusterIdentity.lastFile)" }
+    private var stagingDirectory: String { "\(path)/new" }
+    /// The file whose presence marks a complete directory.
+    private var markerPath: String { "\(path)/\(ClusterIdentity.completionMarkerFile)" }
 
     /// Creates the missing files. An existing `ca.key` is the operator's own CA and is kept.
-    func complete() throws(PKIError) {
-        if PrivateFile.exists(last) { return }
-        let held = lock()
-        defer { if held >= 0 { close(held) } }
-        if PrivateFile.exists(last) { return }
-        if !PrivateFile.exists("\(waiting)/\(ClusterIdentity.lastFile)") {
-            try checkWholeness()
-            try make()
+    func createMissingFiles() throws(PKIError) {
+        if PrivateFile.exists(markerPath) { return }
+        let lockDescriptor = lock()
+        defer { if lockDescriptor >= 0 { close(lockDescriptor) } }
+        // Another master may have finished while this one waited for the lock.
+        if PrivateFile.exists(markerPath) { return }
+        if !PrivateFile.exists("\(stagingDirectory)/\(ClusterIdentity.completionMarkerFile)") {
+            try rejectPartialCopy()
+            try stageFiles()
         }
-        try settle()
+        try moveIntoPlace()
     }
 
     /// Rejects an incomplete copy of the directory. Otherwise this master would create its own key, whose tokens the
     /// others refuse.
-    private func checkWholeness() throws(PKIError) {
-        let made = ["store-ca.key", "front-proxy-ca.key"].filter { PrivateFile.exists("\(path)/\($0)") }
-        guard !made.isEmpty else { return }
+    private func rejectPartialCopy() throws(PKIError) {
+        let existingKeys = ["store-ca.key", "front-proxy-ca.key"].filter { PrivateFile.exists("\(path)/\($0)") }
+        guard !existingKeys.isEmpty else { return }
         throw .malformed(
             """
-            the identity in \(path) is incomplete: \(ClusterIdentity.lastFile) is missing. Copy the whole directory \
-            from a master that runs; on the first master of a new cluster, remove \(made.joined(separator: ", ")) and \
-            start it again
+            the identity in \(path) is incomplete: \(ClusterIdentity.completionMarkerFile) is missing. Copy the whole directory \
+            from a master that runs; on the first master of a new cluster, remove \
+            \(existingKeys.joined(separator: ", ")) and start it again
             """)
     }
 
-    private func make() throws(PKIError) {
-        guard mkdir(waiting, 0o700) == 0 || errno == EEXIST else { throw .file(path: waiting, errno: errno) }
+    private func stageFiles() throws(PKIError) {
+        guard mkdir(stagingDirectory, 0o700) == 0 || errno == EEXIST else { throw .file(path: stagingDirectory, errno: errno) }
         for (name, commonName) in Self.authorities where !PrivateFile.exists("\(path)/\(name).key") {
-            let made = try CertificateAuthority.make(commonName: commonName)
-            try PrivateFile.write(made.certificatePEM, to: "\(waiting)/\(name).crt", mode: 0o644)
-            try PrivateFile.write(made.keyPEM, to: "\(waiting)/\(name).key")
+            let authority = try CertificateAuthority.make(commonName: commonName)
+            try PrivateFile.write(authority.certificatePEM, to: "\(stagingDirectory)/\(name).crt", mode: 0o644)
+            try PrivateFile.write(authority.keyPEM, to: "\(stagingDirectory)/\(name).key")
         }
-        if !PrivateFile.exists(KeyFile.path(path)) { try KeyFile.make(in: waiting) }
-        try PrivateFile.write(try ServiceAccountKey.make().pem, to: "\(waiting)/\(ClusterIdentity.lastFile)")
+        if !PrivateFile.exists(KeyFile.path(path)) { try KeyFile.make(in: stagingDirectory) }
+        try PrivateFile.write(try ServiceAccountKey.make().pem, to: "\(stagingDirectory)/\(ClusterIdentity.completionMarkerFile)")
     }
 
     /// Moves the staged files into place, each certificate before its key. A CA whose key already exists was supplied
     /// by the operator and is kept.
-    private func settle() throws(PKIError) {
+    private func moveIntoPlace() throws(PKIError) {
         for (name, _) in Self.authorities where !PrivateFile.exists("\(path)/\(name).key") {
-            let certificate = "\(waiting)/\(name).crt"
+            let certificate = "\(stagingDirectory)/\(name).crt"
             if PrivateFile.exists(certificate) { try PrivateFile.move(certificate, to: "\(path)/\(name).crt") }
-            try PrivateFile.move("\(waiting)/\(name).key", to: "\(path)/\(name).key")
+            try PrivateFile.move("\(stagingDirectory)/\(name).key", to: "\(path)/\(name).key")
         }
-        if PrivateFile.exists(KeyFile.path(waiting)) && !PrivateFile.exists(KeyFile.path(path)) {
-            try PrivateFile.move(KeyFile.path(waiting), to: KeyFile.path(path))
+        if PrivateFile.exists(KeyFile.path(stagingDirectory)) && !PrivateFile.exists(KeyFile.path(path)) {
+            try PrivateFile.move(KeyFile.path(stagingDirectory), to: KeyFile.path(path))
         }
-        try PrivateFile.move("\(waiting)/\(ClusterIdentity.lastFile)", to: last)
+        try PrivateFile.move("\(stagingDirectory)/\(ClusterIdentity.completionMarkerFile)", to: markerPath)
         // Delete the leftovers, which are partial files from interrupted writes and CAs that were not needed.
-        for name in Files.names(in: waiting) { try PrivateFile.remove("\(waiting)/\(name)") }
-        rmdir(waiting)
+        for name in Files.names(in: stagingDirectory) { try PrivateFile.remove("\(stagingDirectory)/\(name)") }
+        rmdir(stagingDirectory)
     }
 
     /// Locks the directory until the returned descriptor is closed. Returns -1 if there is no lock file, as in a

@@ -5,10 +5,10 @@ import NetPKI
 import Operations
 
 package struct KeyFiles: Sendable, Hashable {
-    /// Public keys whose tokens are accepted.
-    static let tokenKeys = "sa.pub"
+    /// The file with the public keys whose tokens are accepted.
+    static let tokenKeysFile = "sa.pub"
     /// The cross-signed certificates that chain the cluster's CA to earlier CAs; see `CertificateAuthority.bridge`.
-    static let bridges = "ca-bridge.crt"
+    static let bridgesFile = "ca-bridge.crt"
     /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
 
@@ -16,7 +16,7 @@ package struct KeyFiles: Sendable, Hashable {
     package private(set) var contents: [String: String] = [:]
 
     package init(directory: String) throws(PKIError) {
-        for name in SealedIdentity.files + SealedIdentity.furtherFiles where PrivateFile.exists("\(directory)/\(name)")
+        for name in SealedIdentity.files + SealedIdentity.optionalFiles where PrivateFile.exists("\(directory)/\(name)")
         {
             contents[name] = try PrivateFile.read("\(directory)/\(name)")
         }
@@ -24,7 +24,7 @@ package struct KeyFiles: Sendable, Hashable {
 
     /// Takes the known files from `contents`, and ignores other names.
     package init(_ contents: [String: String]) {
-        for name in SealedIdentity.files + SealedIdentity.furtherFiles { self.contents[name] = contents[name] }
+        for name in SealedIdentity.files + SealedIdentity.optionalFiles { self.contents[name] = contents[name] }
     }
 
     private subscript(name: String) -> String {
@@ -35,14 +35,16 @@ package struct KeyFiles: Sendable, Hashable {
     /// The changed files in a safe write order: new keys, certificates, signing keys, and finally deletions. The
     /// directory is valid after each write. The keys for encryption at rest are excluded: `tern encryption` changes
     /// those, and they may differ between masters for a while.
-    package func changes(since present: KeyFiles) -> [String] {
-        let changed = (SealedIdentity.furtherFiles + SealedIdentity.files).filter {
-            $0 != SealedIdentity.keyFile && present[$0] != self[$0]
+    package func changes(since current: KeyFiles) -> [String] {
+        let changed = (SealedIdentity.optionalFiles + SealedIdentity.files).filter {
+            $0 != SealedIdentity.keyFile && current[$0] != self[$0]
         }
         func rank(_ name: String) -> Int {
-            self[name].isEmpty ? 3 : name.hasSuffix(".next.key") ? 0 : name.hasSuffix(".key") ? 2 : 1
+            if self[name].isEmpty { return 3 }  // a deletion
+            if name.hasSuffix(".next.key") { return 0 }  // a new key
+            return name.hasSuffix(".key") ? 2 : 1  // a signing key, or else a certificate or public key
         }
-        return (0...3).flatMap { place in changed.filter { rank($0) == place } }
+        return (0...3).flatMap { phase in changed.filter { rank($0) == phase } }
     }
 
     package func write(_ directory: String) throws(PKIError) {
@@ -57,7 +59,7 @@ package struct KeyFiles: Sendable, Hashable {
         }
     }
 
-    // MARK: - What is there
+    // MARK: - Rotation state
 
     /// Returns the rotation state of each cluster key. Throws if files are missing or do not match each other.
     package func facts() throws(PKIError) -> [ClusterKey: KeyFacts] {
@@ -70,7 +72,7 @@ package struct KeyFiles: Sendable, Hashable {
         var next: String?
         let signer: String, trusted: [String]
         if key == .serviceAccounts {
-            signer = try ServiceAccountKey(pem: self[ClusterIdentity.lastFile]).keyID
+            signer = try ServiceAccountKey(pem: self[ClusterIdentity.completionMarkerFile]).keyID
             trusted = try trustedTokenKeys().map(\.keyID)
             if let pem = nextKey(key) { next = try ServiceAccountKey(pem: pem).keyID }
         } else {
@@ -81,7 +83,7 @@ package struct KeyFiles: Sendable, Hashable {
             }
         }
         // Ignore a next key that an interrupted step left behind: one that already signs or is not trusted.
-        if let found = next, found == signer || !trusted.contains(found) { next = nil }
+        if let candidate = next, candidate == signer || !trusted.contains(candidate) { next = nil }
         return KeyFacts(signer: signer, trusted: trusted, next: next)
     }
 
@@ -94,14 +96,14 @@ package struct KeyFiles: Sendable, Hashable {
 
     /// The fingerprints of all certificates in a PEM text.
     package static func fingerprints(_ pem: String) throws(PKIError) -> [String] {
-        var found: [String] = []
-        for der in try pemCertificates(pem) { found.append(try ClientCertificate(der: der).fingerprintSHA256) }
-        return found
+        var result: [String] = []
+        for der in try pemCertificates(pem) { result.append(try ClientCertificate(der: der).fingerprintSHA256) }
+        return result
     }
 
     private func trustedTokenKeys() throws(PKIError) -> [ServiceAccountPublicKey] {
-        let own = try ServiceAccountKey(pem: self[ClusterIdentity.lastFile]).publicKey
-        let others = self[Self.tokenKeys]
+        let own = try ServiceAccountKey(pem: self[ClusterIdentity.completionMarkerFile]).publicKey
+        let others = self[Self.tokenKeysFile]
         return try [own] + (others.isEmpty ? [] : ServiceAccountPublicKey.all(pem: others).filter { $0 != own })
     }
 
@@ -122,33 +124,33 @@ package struct KeyFiles: Sendable, Hashable {
     }
 
     /// Adds a final newline if it is missing, as it may be in a file that an operator supplied.
-    private static func lines(_ text: String) -> String { text.hasSuffix("\n") ? text : text + "\n" }
+    private static func withFinalNewline(_ text: String) -> String { text.hasSuffix("\n") ? text : text + "\n" }
 
     // MARK: - The three steps
 
     /// Step 1: creates a new key and adds it to the trusted keys. `now` becomes part of the new CA's name.
     package mutating func prepare(_ key: ClusterKey, now: Int64 = wallClockSeconds()) throws(PKIError) {
         guard key != .serviceAccounts else {
-            let made = try ServiceAccountKey.make()
-            self[Self.tokenKeys] = try trustedTokenKeys().map(\.pem).joined() + made.publicKey.pem
-            self["sa.next.key"] = made.pem
+            let created = try ServiceAccountKey.make()
+            self[Self.tokenKeysFile] = try trustedTokenKeys().map(\.pem).joined() + created.publicKey.pem
+            self["sa.next.key"] = created.pem
             return
         }
-        let made = try CertificateAuthority.make(commonName: "tern-\(key.file)@\(now)", now: now)
-        self["\(key.file).crt"] = Self.lines(try authority(key).certificatePEM) + made.certificatePEM
-        self["\(key.file).next.key"] = made.keyPEM
+        let created = try CertificateAuthority.make(commonName: "tern-\(key.file)@\(now)", now: now)
+        self["\(key.file).crt"] = Self.withFinalNewline(try authority(key).certificatePEM) + created.certificatePEM
+        self["\(key.file).next.key"] = created.keyPEM
     }
 
     /// Step 2: makes the new key the signing key. The old key stays trusted.
     package mutating func use(_ key: ClusterKey) throws(PKIError) {
         guard let pem = nextKey(key) else { return }
         if key != .serviceAccounts {
-            let present = try authority(key)
+            let current = try authority(key)
             guard let next = try nextAuthority(key, pem) else { throw CertificateAuthority.foreignKey }
             self["\(key.file).crt"] = next.certificatePEM
             if key == .cluster {
-                let former = PEMBlock.all(in: self[Self.bridges]).prefix(Self.bridgesMax - 1)
-                self[Self.bridges] = try next.bridge(from: present) + former.map(\.text).joined()
+                let earlierBridges = PEMBlock.all(in: self[Self.bridgesFile]).prefix(Self.bridgesMax - 1)
+                self[Self.bridgesFile] = try next.bridge(from: current) + earlierBridges.map(\.text).joined()
             }
         }
         self["\(key.file).key"] = pem
@@ -156,10 +158,10 @@ package struct KeyFiles: Sendable, Hashable {
     }
 
     /// Step 3: removes all keys except the signing key, so that only that key is trusted.
-    package mutating func forgetOthers(_ key: ClusterKey) throws(PKIError) {
+    package mutating func removeOtherKeys(_ key: ClusterKey) throws(PKIError) {
         self["\(key.file).next.key"] = ""
         if key == .serviceAccounts {
-            self[Self.tokenKeys] = ""
+            self[Self.tokenKeysFile] = ""
         } else {
             self["\(key.file).crt"] = try authority(key).ownPEM
         }

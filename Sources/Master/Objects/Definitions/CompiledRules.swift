@@ -5,31 +5,33 @@ import CEL
 
 struct CompiledRules: ValueRules {
     struct Rule: Sendable {
-        let tree: JSON
+        /// The rule's entry in `x-kubernetes-validations`.
+        let json: JSON
         let program: Result<CELProgram, CELCompileError>
+        /// The compiled `messageExpression`; nil if there is none or it does not compile.
         let message: CELProgram?
-        let usesOld: Bool
+        let usesOldSelf: Bool
 
-        var isOldOptional: Bool { tree["optionalOldSelf"] == true }
+        var isOldSelfOptional: Bool { json["optionalOldSelf"] == true }
         /// The name of the rule in messages.
-        var title: String { CompiledRules.trimmed(tree["message"]?.string ?? "", or: tree["rule"]?.string ?? "") }
+        var title: String { CompiledRules.trimmed(json["message"]?.string ?? "", or: json["rule"]?.string ?? "") }
     }
 
     let rules: [Rule]
-    private let shape: CELSchema
+    private let celSchema: CELSchema
     private let type: String
 
     /// Compiles the rules of a schema; nil if CEL has no type for it.
     init?(_ schema: JSON, isRoot: Bool) {
-        guard let shape = CELSchema(openAPI: schema, isResourceRoot: isRoot) else { return nil }
-        self.shape = shape
+        guard let celSchema = CELSchema(openAPI: schema, isResourceRoot: isRoot) else { return nil }
+        self.celSchema = celSchema
         type = schema["type"]?.string ?? ""
-        rules = (schema["x-kubernetes-validations"]?.elements ?? []).map { Self.compile($0, shape) }
+        rules = (schema["x-kubernetes-validations"]?.elements ?? []).map { Self.compile($0, celSchema) }
     }
 
-    private static func compile(_ tree: JSON, _ shape: CELSchema) -> Rule {
-        let old = tree["optionalOldSelf"] == true ? CELSchema.optional(shape) : shape
-        let environment = CELEnvironment.kubernetes.declaring("self", shape).declaring("oldSelf", old)
+    private static func compile(_ json: JSON, _ celSchema: CELSchema) -> Rule {
+        let old = json["optionalOldSelf"] == true ? CELSchema.optional(celSchema) : celSchema
+        let environment = CELEnvironment.kubernetes.declaring("self", celSchema).declaring("oldSelf", old)
             .measuringAll(from: "self")
         func compiled(_ text: String, _ type: CELType) -> Result<CELProgram, CELCompileError> {
             do throws(CELCompileError) {
@@ -38,31 +40,32 @@ struct CompiledRules: ValueRules {
                 return .failure(error)
             }
         }
-        let made = compiled(tree["rule"]?.string ?? "", .bool)
-        var usesOld = false
-        if case .success(let program) = made { usesOld = program.reads("oldSelf") }
+        let compiledRule = compiled(json["rule"]?.string ?? "", .bool)
+        var usesOldSelf = false
+        if case .success(let program) = compiledRule { usesOldSelf = program.reads("oldSelf") }
         var message: CELProgram?
-        if let text = tree["messageExpression"]?.string, case .success(let program) = compiled(text, .string) {
+        if let text = json["messageExpression"]?.string, case .success(let program) = compiled(text, .string) {
             message = program
         }
-        return Rule(tree: tree, program: made, message: message, usesOld: usesOld)
+        return Rule(json: json, program: compiledRule, message: message, usesOldSelf: usesOldSelf)
     }
 
-    /// Returns `text` without surrounding whitespace, or `other` if nothing remains.
-    static func trimmed(_ text: String, or other: String) -> String {
-        let kept = String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
-        return kept.isEmpty && !other.isEmpty ? trimmed(other, or: "") : kept
+    /// Returns `text` without surrounding whitespace, or `alternative` if nothing remains.
+    static func trimmed(_ text: String, or alternative: String) -> String {
+        let stripped = String(text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
+        return stripped.isEmpty && !alternative.isEmpty ? trimmed(alternative, or: "") : stripped
     }
 
+    /// Runs all rules for one value, and subtracts their cost from `budget`. `old` is the value before an update.
     func check(
         _ value: JSON, old: JSON?, isUnchanged: Bool, at path: String, budget: inout UInt64
     ) -> [StatusCause] {
         var causes: [StatusCause] = []
         for rule in rules where budget > 0 {
-            if rule.usesOld && old == nil && !rule.isOldOptional { continue }
+            if rule.usesOldSelf && old == nil && !rule.isOldSelfOptional { continue }
             // Validation ratcheting: an unchanged value may violate a rule, unless the rule uses `oldSelf`.
-            let mayFail = isUnchanged && !rule.usesOld
-            if let cause = check(rule, value, old, mayFail, path, &budget) { causes.append(cause) }
+            let isRatcheted = isUnchanged && !rule.usesOldSelf
+            if let cause = check(rule, value, old, isRatcheted, path, &budget) { causes.append(cause) }
         }
         return causes
     }
@@ -74,18 +77,18 @@ struct CompiledRules: ValueRules {
     }
 
     private func check(
-        _ rule: Rule, _ value: JSON, _ old: JSON?, _ mayFail: Bool, _ path: String, _ budget: inout UInt64
+        _ rule: Rule, _ value: JSON, _ old: JSON?, _ isRatcheted: Bool, _ path: String, _ budget: inout UInt64
     ) -> StatusCause? {
         let program: CELProgram
         switch rule.program {
         case .success(let compiled): program = compiled
         case .failure(let error): return invalid(path, "rule compile error: \(error.detail)")
         }
-        var bindings: [String: CELBinding] = ["self": .data(value, shape)]
-        if rule.isOldOptional {
-            bindings["oldSelf"] = .optional(old, shape)
+        var bindings: [String: CELBinding] = ["self": .data(value, celSchema)]
+        if rule.isOldSelfOptional {
+            bindings["oldSelf"] = .optional(old, celSchema)
         } else if let old {
-            bindings["oldSelf"] = .data(old, shape)
+            bindings["oldSelf"] = .data(old, celSchema)
         }
         let outcome = program.evaluate(bindings)
         guard outcome.cost <= budget else {
@@ -96,11 +99,12 @@ struct CompiledRules: ValueRules {
         budget -= outcome.cost
         switch outcome.result {
         case .success(.bool(true)): return nil
-        case .success: return mayFail ? nil : refusal(rule, value, bindings, path, &budget)
+        case .success: return isRatcheted ? nil : violation(rule, value, bindings, path, &budget)
         case .failure(let failure): return self.failure(failure, rule, path, &budget)
         }
     }
 
+    /// The error for a rule whose evaluation failed.
     private func failure(
         _ failure: CELFailure, _ rule: Rule, _ path: String, _ budget: inout UInt64
     ) -> StatusCause {
@@ -116,32 +120,33 @@ struct CompiledRules: ValueRules {
         return invalid(path, "\(failure.message) evaluating rule: \(rule.title)")
     }
 
-    private func refusal(
+    /// The error for a rule that evaluated to false.
+    private func violation(
         _ rule: Rule, _ value: JSON, _ bindings: [String: CELBinding], _ path: String, _ budget: inout UInt64
     ) -> StatusCause {
-        let given = Self.trimmed(rule.tree["message"]?.string ?? "", or: "")
-        var detail = given.isEmpty ? "failed rule: \(rule.title)" : given
+        let staticMessage = Self.trimmed(rule.json["message"]?.string ?? "", or: "")
+        var detail = staticMessage.isEmpty ? "failed rule: \(rule.title)" : staticMessage
         if let message = rule.message {
             let outcome = message.evaluate(bindings)
             budget -= min(budget, outcome.cost)
             if case .success(.string(let text)) = outcome.result {
-                let short = Self.trimmed(text, or: "")
-                let isGood = !short.isEmpty && !short.contains(where: \.isNewline)
-                if isGood && short.utf8.count <= CELLimits.messageBytesMax { detail = short }
+                let dynamicMessage = Self.trimmed(text, or: "")
+                let isSingleLine = !dynamicMessage.isEmpty && !dynamicMessage.contains(where: \.isNewline)
+                if isSingleLine && dynamicMessage.utf8.count <= CELLimits.messageBytesMax { detail = dynamicMessage }
             }
         }
-        let below = (rule.tree["fieldPath"]?.string ?? "").drop { $0 == "." }
-        let place = path.isEmpty || below.isEmpty ? path + below : "\(path).\(below)"
-        let shown = ["object", "array"].contains(type) ? "" : ": \(value.messageText)"
+        let relativePath = (rule.json["fieldPath"]?.string ?? "").drop { $0 == "." }
+        let fieldPath = (path.isEmpty || relativePath.isEmpty) ? path + relativePath : "\(path).\(relativePath)"
+        let valueSuffix = ["object", "array"].contains(type) ? "" : ": \(value.messageText)"
         func cause(_ reason: String, _ text: String) -> StatusCause {
             StatusCause(
-                reason: "FieldValue\(reason)", message: "\(text): \(detail)", field: place.isEmpty ? "<nil>" : place)
+                reason: "FieldValue\(reason)", message: "\(text): \(detail)", field: fieldPath.isEmpty ? "<nil>" : fieldPath)
         }
-        switch rule.tree["reason"]?.string {
+        switch rule.json["reason"]?.string {
         case "FieldValueForbidden": return cause("Forbidden", "Forbidden")
         case "FieldValueRequired": return cause("Required", "Required value")
-        case "FieldValueDuplicate": return cause("Duplicate", "Duplicate value\(shown)")
-        default: return cause("Invalid", "Invalid value\(shown)")
+        case "FieldValueDuplicate": return cause("Duplicate", "Duplicate value\(valueSuffix)")
+        default: return cause("Invalid", "Invalid value\(valueSuffix)")
         }
     }
 }

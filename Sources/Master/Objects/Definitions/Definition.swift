@@ -10,10 +10,11 @@ package enum Definition {
 
     package static func key(_ name: String) -> Key { StoreKey.object(resource, namespace: nil, name: name) }
 
-    /// Returns one resource for each version of a CRD, or none until the CRD is established.
+    /// Returns one resource for each version of a CRD, or none until the CRD is established. `shelf` caches the
+    /// compiled schemas.
     package static func resources(_ kv: KeyValue, _ shelf: SchemaShelf) -> [ResourceSchema] {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = DefinitionOutline.tree(stored),
-            holds("Established", tree)
+            hasCondition("Established", tree)
         else { return [] }
         let versions = tree["spec", "versions"]?.elements ?? []
         let schemas = versions.map { $0["schema"] ?? .null }
@@ -27,8 +28,8 @@ package enum Definition {
                 hasOneSchema: schemas.allSatisfy { $0 == schemas[0] })
             traits.firstStoredVersion = firstStored ?? storage
             traits.webhook = webhook
-            traits.isTerminating = holds("Terminating", tree) || tree.isBeingDeleted
-            read(version, tree, &traits)
+            traits.isTerminating = hasCondition("Terminating", tree) || tree.isBeingDeleted
+            readTraits(version, tree, &traits)
             let custom = CustomKind(traits, shelf: shelf) { [name = traits.version] in schema(name, in: kv) }
             var resource = resource(version, tree, custom)
             resource.isServed = version["served"] == true
@@ -43,15 +44,16 @@ package enum Definition {
             reviewVersions: strings(conversion["webhook", "conversionReviewVersions"]))
     }
 
-    package static func holds(_ condition: String, _ tree: JSON) -> Bool {
+    /// Whether the CRD's condition of this type has the status `True`.
+    package static func hasCondition(_ condition: String, _ tree: JSON) -> Bool {
         tree["status", "conditions"]?.elements.contains { $0["type"]?.string == condition && $0["status"] == "True" }
             ?? false
     }
 
     private static func schema(_ version: String, in kv: KeyValue) -> JSON {
         let tree = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind)
-        let found = tree?["spec", "versions"]?.elements.first { $0["name"]?.string == version }
-        return found?["schema", "openAPIV3Schema"] ?? ["type": "object", "x-kubernetes-preserve-unknown-fields": true]
+        let entry = tree?["spec", "versions"]?.elements.first { $0["name"]?.string == version }
+        return entry?["schema", "openAPIV3Schema"] ?? ["type": "object", "x-kubernetes-preserve-unknown-fields": true]
     }
 
     private static func resource(_ version: JSON, _ tree: JSON, _ custom: CustomKind) -> ResourceSchema {
@@ -63,6 +65,7 @@ package enum Definition {
         let verbs = ["get", "patch", "update"]
         if custom.traits.hasStatus { subresources.append(.init(name: "status", kind: kind, verbs: verbs)) }
         if custom.traits.scale != nil { subresources.append(.init(name: "scale", kind: Scale.kind, verbs: verbs)) }
+        // The name of an OpenAPI definition begins with the group in reverse order: `com.example.v1.Widget`.
         let reversed = group.split(separator: ".").reversed().joined(separator: ".")
         return ResourceSchema(
             resource: GroupVersionResource(group, name, names["plural"]?.string ?? ""), kind: kind,
@@ -77,7 +80,7 @@ package enum Definition {
 
     private static func strings(_ tree: JSON?) -> [String] { (tree?.elements ?? []).compactMap(\.string) }
 
-    private static func read(_ version: JSON, _ tree: JSON, _ traits: inout CustomKind.Traits) {
+    private static func readTraits(_ version: JSON, _ tree: JSON, _ traits: inout CustomKind.Traits) {
         traits.hasStatus = version["subresources", "status"] != nil
         if let scale = version["subresources", "scale"] {
             func path(_ name: String) -> [String]? {
@@ -93,8 +96,8 @@ package enum Definition {
     }
 
     private static func printerColumns(_ version: JSON) -> [JSON] {
-        let given = version["additionalPrinterColumns"]?.elements ?? []
-        return given.isEmpty ? [["name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"]] : given
+        let declared = version["additionalPrinterColumns"]?.elements ?? []
+        return declared.isEmpty ? [["name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"]] : declared
     }
 
     private static func columns(_ version: JSON) -> [ColumnSchema] {
@@ -113,12 +116,12 @@ package enum Definition {
     private static func deprecation(_ version: String, _ tree: JSON) -> String {
         let group = tree["spec", "group"]?.string ?? ""
         let kind = tree["spec", "names", "kind"]?.string ?? ""
-        let better = (tree["spec", "versions"]?.elements ?? []).filter {
+        let replacement = (tree["spec", "versions"]?.elements ?? []).filter {
             $0["served"] == true && $0["deprecated"] != true
         }
         .compactMap { $0["name"]?.string }.filter { VersionOrder.rank($0) > VersionOrder.rank(version) }
         .max { VersionOrder.rank($0) < VersionOrder.rank($1) }
         let text = "\(group)/\(version) \(kind) is deprecated"
-        return better.map { "\(text); use \(group)/\($0) \(kind)" } ?? text
+        return replacement.map { "\(text); use \(group)/\($0) \(kind)" } ?? text
     }
 }

@@ -5,19 +5,19 @@ import API
 import CEL
 
 struct RuleEstimate {
-    private struct Expense {
+    private struct ExpressionCost {
         var path: String
         var cost: UInt64
     }
     /// Number of expressions that the error names when the total cost is too high.
-    private static let namedMax = 4
+    private static let reportedExpressionsMax = 4
 
     private var causes: [StatusCause] = []
-    private var expenses: [Expense] = []
+    private var costs: [ExpressionCost] = []
 
     static func problems(_ root: JSON, at path: String) -> [StatusCause] {
         var estimate = RuleEstimate()
-        estimate.visit(root, path, occurs: 1, isRoot: true, uncorrelated: nil)
+        estimate.visit(root, path, cardinality: 1, isRoot: true, uncorrelatablePath: nil)
         estimate.checkTotal(path)
         return estimate.causes
     }
@@ -26,73 +26,75 @@ struct RuleEstimate {
         causes.append(StatusCause(reason: "FieldValueForbidden", message: "Forbidden: \(detail)", field: path))
     }
 
-    /// Estimates the cost of the rules in a schema and its children. `occurs` is how often the value may occur in an
-    /// object, or nil for no limit. `uncorrelated` is the outermost path below which the old and new values of an
-    /// update cannot be matched.
+    /// Estimates the cost of the rules in a schema and its children. `cardinality` is how often the value may occur in
+    /// an object, or nil for no limit. `uncorrelatablePath` is the outermost path below which the old and new values of
+    /// an update cannot be matched.
     private mutating func visit(
-        _ tree: JSON, _ path: String, occurs: UInt64?, isRoot: Bool = false, uncorrelated: String?
+        _ json: JSON, _ path: String, cardinality: UInt64?, isRoot: Bool = false, uncorrelatablePath: String?
     ) {
-        if !(tree["x-kubernetes-validations"]?.elements ?? []).isEmpty {
-            rules(tree, path, occurs, isRoot, uncorrelated)
+        if !(json["x-kubernetes-validations"]?.elements ?? []).isEmpty {
+            checkRules(json, path, cardinality, isRoot, uncorrelatablePath)
         }
-        let properties = (tree["properties"]?.object?.members ?? []).sorted { $0.key < $1.key }
-        let isAtomic = tree["x-kubernetes-map-type"] == "atomic"
+        let properties = (json["properties"]?.object?.members ?? []).sorted { $0.key < $1.key }
+        let isAtomic = json["x-kubernetes-map-type"] == "atomic"
         for property in properties {
             visit(
-                property.value, "\(path).properties[\(property.key)]", occurs: occurs,
-                uncorrelated: uncorrelated ?? (isAtomic ? path : nil))
+                property.value, "\(path).properties[\(property.key)]", cardinality: cardinality,
+                uncorrelatablePath: uncorrelatablePath ?? (isAtomic ? path : nil))
         }
-        if let extra = tree["additionalProperties"], case .object = extra {
-            let most = tree["maxProperties"]?.int.flatMap { UInt64(exactly: $0) }
+        if let additionalProperties = json["additionalProperties"], case .object = additionalProperties {
+            let countMax = json["maxProperties"]?.int.flatMap { UInt64(exactly: $0) }
             visit(
-                extra, "\(path).additionalProperties", occurs: Self.product(occurs, most), uncorrelated: uncorrelated)
+                additionalProperties, "\(path).additionalProperties", cardinality: Self.product(cardinality, countMax), uncorrelatablePath: uncorrelatablePath)
         }
-        if let items = tree["items"], case .object = items {
-            let most = tree["maxItems"]?.int.flatMap { UInt64(exactly: $0) }
-            let isKeyed = tree["x-kubernetes-list-type"] == "map"
+        if let items = json["items"], case .object = items {
+            let countMax = json["maxItems"]?.int.flatMap { UInt64(exactly: $0) }
+            let isKeyed = json["x-kubernetes-list-type"] == "map"
             visit(
-                items, "\(path).items", occurs: Self.product(occurs, most),
-                uncorrelated: uncorrelated ?? (isKeyed ? nil : path))
+                items, "\(path).items", cardinality: Self.product(cardinality, countMax),
+                uncorrelatablePath: uncorrelatablePath ?? (isKeyed ? nil : path))
         }
     }
 
+    /// Multiplies two limits, saturating on overflow. Nil means unlimited.
     private static func product(_ left: UInt64?, _ right: UInt64?) -> UInt64? {
         guard let left, let right else { return nil }
         let (product, isTooLarge) = left.multipliedReportingOverflow(by: right)
         return isTooLarge ? .max : product
     }
 
-    private mutating func rules(
-        _ tree: JSON, _ path: String, _ occurs: UInt64?, _ isRoot: Bool, _ uncorrelated: String?
+    private mutating func checkRules(
+        _ json: JSON, _ path: String, _ cardinality: UInt64?, _ isRoot: Bool, _ uncorrelatablePath: String?
     ) {
-        guard let shape = CELSchema(openAPI: tree, isResourceRoot: isRoot),
-            let compiled = CompiledRules(tree, isRoot: isRoot)
+        guard let celSchema = CELSchema(openAPI: json, isResourceRoot: isRoot),
+            let compiled = CompiledRules(json, isRoot: isRoot)
         else { return }
-        let times = occurs ?? shape.cardinalityMax
+        let occurrences = cardinality ?? celSchema.cardinalityMax
         for (index, rule) in compiled.rules.enumerated() {
             let path = "\(path).x-kubernetes-validations[\(index)]"
             switch rule.program {
             case .failure(let error): invalid("\(path).rule", rule, error.detail)
             case .success(let program):
-                charge("\(path).rule", "estimated rule cost", Self.product(program.cost.max, times) ?? 0)
-                if rule.usesOld, let uncorrelated {
+                recordCost("\(path).rule", "estimated rule cost", Self.product(program.cost.max, occurrences) ?? 0)
+                if rule.usesOldSelf, let uncorrelatablePath {
                     let text = "oldSelf cannot be used on the uncorrelatable portion of the schema within"
-                    let shown = Go.quote(rule.tree["rule"]?.string ?? "")
-                    let message = "Invalid value: \(shown): \(text) \(uncorrelated)"
+                    let displayed = Go.quote(rule.json["rule"]?.string ?? "")
+                    let message = "Invalid value: \(displayed): \(text) \(uncorrelatablePath)"
                     causes.append(StatusCause(reason: "FieldValueInvalid", message: message, field: "\(path).rule"))
                 }
             }
-            guard let text = rule.tree["messageExpression"]?.string, !text.isEmpty else { continue }
+            guard let text = rule.json["messageExpression"]?.string, !text.isEmpty else { continue }
             if let message = rule.message {
-                charge("\(path).messageExpression", "estimated messageExpression cost", message.cost.max)
+                recordCost("\(path).messageExpression", "estimated messageExpression cost", message.cost.max)
             } else {
-                invalid("\(path).messageExpression", rule, Self.flaw(text, shape))
+                invalid("\(path).messageExpression", rule, Self.messageExpressionError(text, celSchema))
             }
         }
     }
 
-    private static func flaw(_ text: String, _ shape: CELSchema) -> String {
-        let environment = CELEnvironment.kubernetes.declaring("self", shape).declaring("oldSelf", shape)
+    /// Compiles a `messageExpression` that is known to be invalid again, to get its error message.
+    private static func messageExpressionError(_ text: String, _ celSchema: CELSchema) -> String {
+        let environment = CELEnvironment.kubernetes.declaring("self", celSchema).declaring("oldSelf", celSchema)
         do throws(CELCompileError) {
             _ = try environment.compile(text, returning: [.string])
             return "messageExpression must evaluate to a string"
@@ -102,42 +104,43 @@ struct RuleEstimate {
     }
 
     private mutating func invalid(_ path: String, _ rule: CompiledRules.Rule, _ detail: String) {
-        let tree = rule.tree
-        let shown: JSON = [
-            "Rule": tree["rule"] ?? "", "Message": tree["message"] ?? "",
-            "MessageExpression": tree["messageExpression"] ?? "", "Reason": tree["reason"] ?? .null,
-            "FieldPath": tree["fieldPath"] ?? "", "OptionalOldSelf": tree["optionalOldSelf"] ?? .null
+        let json = rule.json
+        let displayed: JSON = [
+            "Rule": json["rule"] ?? "", "Message": json["message"] ?? "",
+            "MessageExpression": json["messageExpression"] ?? "", "Reason": json["reason"] ?? .null,
+            "FieldPath": json["fieldPath"] ?? "", "OptionalOldSelf": json["optionalOldSelf"] ?? .null
         ]
         causes.append(
-            StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(shown.text): \(detail)", field: path))
+            StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(displayed.text): \(detail)", field: path))
     }
 
-    private mutating func charge(_ path: String, _ what: String, _ cost: UInt64) {
-        expenses.append(Expense(path: path, cost: cost))
-        if cost > CELLimits.ruleEstimateMax { forbid(path, Self.excess(what, cost, CELLimits.ruleEstimateMax)) }
+    private mutating func recordCost(_ path: String, _ label: String, _ cost: UInt64) {
+        costs.append(ExpressionCost(path: path, cost: cost))
+        if cost > CELLimits.ruleEstimateMax { forbid(path, Self.excessMessage(label, cost, CELLimits.ruleEstimateMax)) }
     }
 
     private mutating func checkTotal(_ path: String) {
-        let total = expenses.reduce(UInt64(0)) { sum, one in
-            let (next, isTooLarge) = sum.addingReportingOverflow(one.cost)
+        let total = costs.reduce(UInt64(0)) { sum, expression in
+            let (next, isTooLarge) = sum.addingReportingOverflow(expression.cost)
             return isTooLarge ? .max : next
         }
         guard total > CELLimits.definitionEstimateMax else { return }
-        let expensive = expenses.filter { $0.cost >= CELLimits.definitionEstimateMax / 100 }
-        for one in expensive.sorted(by: { $0.cost > $1.cost }).prefix(Self.namedMax) {
+        // Name only the expressions that use at least 1% of the limit.
+        let expensive = costs.filter { $0.cost >= CELLimits.definitionEstimateMax / 100 }
+        for expression in expensive.sorted(by: { $0.cost > $1.cost }).prefix(Self.reportedExpressionsMax) {
             forbid(
-                one.path,
+                expression.path,
                 "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema")
         }
-        let what = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
-        forbid(path, Self.excess(what, total, CELLimits.definitionEstimateMax))
+        let label = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
+        forbid(path, Self.excessMessage(label, total, CELLimits.definitionEstimateMax))
     }
 
-    private static func excess(_ what: String, _ cost: UInt64, _ limit: UInt64) -> String {
+    private static func excessMessage(_ label: String, _ cost: UInt64, _ limit: UInt64) -> String {
         let factor = Double(cost) / Double(limit)
         let tenths = (factor * 10).rounded() / 10
-        let shown = factor > 100 ? "more than 100x" : factor < 1.5 ? "\(factor)x" : "\(tenths)x"
-        return "\(what) exceeds budget by factor of \(shown) (try simplifying the rule, or adding maxItems, "
+        let displayed = factor > 100 ? "more than 100x" : factor < 1.5 ? "\(factor)x" : "\(tenths)x"
+        return "\(label) exceeds budget by factor of \(displayed) (try simplifying the rule, or adding maxItems, "
             + "maxProperties, and maxLength where arrays, maps, and strings are declared)"
     }
 }

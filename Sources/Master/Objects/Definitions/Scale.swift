@@ -12,8 +12,9 @@ package enum Scale {
         for key in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
             metadata[key] = object["metadata", key]
         }
-        let running = object.value(at: paths?.statusReplicas ?? ["status", "replicas"])
-        var status: JSON = ["replicas": .int(running?.int ?? 0)]
+        let currentReplicas = object.value(at: paths?.statusReplicas ?? ["status", "replicas"])
+        var status: JSON = ["replicas": .int(currentReplicas?.int ?? 0)]
+        // A built-in kind has a label selector; a custom resource has it as a string, at the path that its CRD names.
         let selector =
             resource.custom == nil ? selector(object) : paths?.selector.flatMap { object.value(at: $0)?.string } ?? ""
         if !selector.isEmpty { status["selector"] = .string(selector) }
@@ -28,10 +29,10 @@ package enum Scale {
     }
 
     private static func selector(_ object: JSON) -> String {
-        guard let given = object["spec", "selector"] else { return "" }
+        guard let specSelector = object["spec", "selector"] else { return "" }
         if object.kind == "ReplicationController" {
-            return given.stringMap.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
+            return specSelector.stringMap.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
         }
-        do { return try LabelSelector(object: given).text } catch { return "" }
+        do { return try LabelSelector(object: specSelector).text } catch { return "" }
     }
 }

@@ -8,14 +8,14 @@ package struct SchemaExpressions: SchemaLanguage {
 
     /// The CEL environment in which patterns are matched. CEL's matcher is used because it runs in linear time and has
     /// a cost limit.
-    private static let texts = CELEnvironment.kubernetes.declaring("self", .string)
+    private static let patternEnvironment = CELEnvironment.kubernetes.declaring("self", .string)
 
     private static func program(_ pattern: String) throws(CELCompileError) -> CELProgram {
-        try texts.compile("self.matches(\(Go.quote(pattern)))", returning: [.bool])
+        try patternEnvironment.compile("self.matches(\(Go.quote(pattern)))", returning: [.bool])
     }
 
     package func pattern(_ text: String) -> (any TextPattern)? {
-        do throws(CELCompileError) { return SearchedPattern(program: try Self.program(text)) } catch { return nil }
+        do throws(CELCompileError) { return CELPattern(program: try Self.program(text)) } catch { return nil }
     }
 
     package func problem(ofPattern text: String) -> String? {
@@ -36,7 +36,7 @@ package struct SchemaExpressions: SchemaLanguage {
     }
 }
 
-private struct SearchedPattern: TextPattern {
+private struct CELPattern: TextPattern {
     /// The cost limit of one match, about 100 million steps. A text that exceeds the limit counts as not matching.
     static let costMax: UInt64 = 2_500_000
 

@@ -20,7 +20,7 @@ enum EncryptedResources {
         var text: String { group.isEmpty && resource != "*" ? resource : "\(resource).\(group)" }
     }
 
-    static func check(_ names: [String], at path: FieldPath, _ issues: inout Issues) {
+    static func validate(_ names: [String], at path: FieldPath, _ issues: inout Issues) {
         if names.isEmpty { issues.required(path, "at least one \(path.text) is required") }
         let list = JSON.array(names.map { .string($0) })
         let parsed = names.map { Name($0) }, distinct = Set(parsed)
@@ -33,11 +33,12 @@ enum EncryptedResources {
                 "using overlapping resources such as 'secrets' and '*.' in the same resource list is not allowed as "
                     + "they will be masked")
         }
-        for (place, name) in names.enumerated() {
-            if let problem = problem(name) { issues.invalid(path[place], .string(name), problem) }
+        for (index, name) in names.enumerated() {
+            if let problem = problem(name) { issues.invalid(path[index], .string(name), problem) }
         }
     }
 
+    /// Whether the wildcard also matches another one of `names`.
     private static func covers(_ wildcard: Name, another names: Set<Name>) -> Bool {
         names.contains { $0 != wildcard && (wildcard.isEverything || $0.group == wildcard.group) }
     }
@@ -76,7 +77,7 @@ extension EncryptionConfiguration {
 
     /// Returns an error for the first resource that an earlier wildcard already covers, or nil if there is no such
     /// resource.
-    static func masked(_ entries: [Entry]) -> Problem? {
+    static func maskingProblem(_ entries: [Entry]) -> Problem? {
         var seen: Set<EncryptedResources.Name> = []
         for name in entries.flatMap(\.resources).map({ EncryptedResources.Name($0) }) {
             for rule in [EncryptedResources.Name("*.\(name.group)"), EncryptedResources.Name("*.*")]

@@ -41,6 +41,7 @@ package final class EncryptedStore: ReplicatedStore {
 
     // MARK: - Writes
 
+    /// Returns the transaction with the values of its puts encrypted. Callers do this before `propose`.
     package func sealed(_ txn: Txn) async throws(StatusError) -> Txn {
         let keys = keys
         guard txn.success.contains(where: { Self.key(of: $0).flatMap { keys.writer(for: $0) } != nil }) else {
@@ -48,10 +49,10 @@ package final class EncryptedStore: ReplicatedStore {
         }
         await waitForAgreement()
         var sealed = txn
-        for (place, op) in txn.success.enumerated() {
+        for (index, op) in txn.success.enumerated() {
             guard case .put(var request) = op else { continue }
             request.value = try self.sealed(request.value, at: request.key)
-            sealed.success[place] = .put(request)
+            sealed.success[index] = .put(request)
         }
         return sealed
     }
@@ -69,14 +70,14 @@ package final class EncryptedStore: ReplicatedStore {
 
     private func waitForAgreement() async {
         if hasWaited.load(ordering: .relaxed) { return }
-        let end = ContinuousClock.now + .seconds(Self.agreementSecondsMax)
-        while !store.view().allowsEncryptedValues, .now < end {
+        let deadline = ContinuousClock.now + .seconds(Self.agreementSecondsMax)
+        while !store.view().allowsEncryptedValues, .now < deadline {
             do { try await Task.sleep(for: .milliseconds(10)) } catch { return }
         }
         hasWaited.store(true, ordering: .relaxed)
     }
 
-    // MARK: - As they are
+    // MARK: - Forwarded unchanged
 
     package func propose(
         _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void

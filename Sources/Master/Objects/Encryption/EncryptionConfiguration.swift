@@ -45,18 +45,18 @@ package struct EncryptionConfiguration: Sendable {
         guard text.count <= Self.bytesMax else {
             throw Problem(description: "encryption provider configuration file \(Go.quote(file)) is too large")
         }
-        let tree: JSON
-        do { tree = try YAML.parse(text) } catch { throw Self.undecodable(file, "\(error)") }
-        try Self.checkShape(tree, file)
+        let json: JSON
+        do { json = try YAML.parse(text) } catch { throw Self.decodingProblem(file, "\(error)") }
+        try Self.checkShape(json, file)
         var issues = Issues()
-        read(tree, &issues)
+        read(json, &issues)
         if !issues.isEmpty { throw Problem(description: Self.joined(issues.list.map { "\($0.field): \($0.message)" })) }
         // Reject a resource that has no effect because an earlier wildcard covers it.
-        if let masked = Self.masked(entries) { throw masked }
+        if let maskingProblem = Self.maskingProblem(entries) { throw maskingProblem }
     }
 
-    private static func undecodable(_ file: String, _ why: String) -> Problem {
-        Problem(description: "error decoding encryption provider configuration file \(Go.quote(file)): \(why)")
+    private static func decodingProblem(_ file: String, _ reason: String) -> Problem {
+        Problem(description: "error decoding encryption provider configuration file \(Go.quote(file)): \(reason)")
     }
 
     /// Joins several error messages as Go does.
@@ -78,73 +78,73 @@ package struct EncryptionConfiguration: Sendable {
         return .fields(["kind": .text, "apiVersion": .text, "resources": .list(entry)])
     }()
 
-    private static func checkShape(_ tree: JSON, _ file: String) throws(Problem) {
-        guard tree.kind == "EncryptionConfiguration", tree.apiVersion == "apiserver.config.k8s.io/v1" else {
-            let (version, kind) = (Go.quote(tree.apiVersion), Go.quote(tree.kind))
-            throw undecodable(file, "no kind \(kind) is registered for version \(version)")
+    private static func checkShape(_ json: JSON, _ file: String) throws(Problem) {
+        guard json.kind == "EncryptionConfiguration", json.apiVersion == "apiserver.config.k8s.io/v1" else {
+            let (version, kind) = (Go.quote(json.apiVersion), Go.quote(json.kind))
+            throw decodingProblem(file, "no kind \(kind) is registered for version \(version)")
         }
         var issues = Issues()
-        shape.check(tree, at: .root, refusesUnknown: true, &issues)
+        shape.check(json, at: .root, refusesUnknown: true, &issues)
         if issues.isEmpty { return }
         // Drop the invalid value from each message, because that value may be a secret key.
         let messages = issues.list.map { issue in
             let detail = issue.message.split(separator: ": ").last.map(String.init) ?? ""
             return detail == "unknown field" ? "unknown field \(Go.quote(issue.field))" : "\(issue.field) \(detail)"
         }
-        throw undecodable(file, "strict decoding error: \(messages.joined(separator: ", "))")
+        throw decodingProblem(file, "strict decoding error: \(messages.joined(separator: ", "))")
     }
 
     // MARK: - Content
 
-    private mutating func read(_ tree: JSON, _ issues: inout Issues) {
+    private mutating func read(_ json: JSON, _ issues: inout Issues) {
         let root = FieldPath("resources")
-        let list = tree[list: "resources"]
+        let list = json[list: "resources"]
         if list.isEmpty { return issues.required(root, "at least one resources is required") }
         var plugins: Set<String> = []
-        for (place, entry) in list.enumerated() {
-            let path = root[place]
+        for (index, entry) in list.enumerated() {
+            let path = root[index]
             let resources = entry[list: "resources"].map { $0.string ?? "" }
-            EncryptedResources.check(resources, at: path["resources"], &issues)
+            EncryptedResources.validate(resources, at: path["resources"], &issues)
             let providers = entry[list: "providers"]
             if providers.isEmpty {
                 issues.required(path["providers"], "at least one \(path["providers"].text) is required")
             }
-            var found: [Provider] = []
-            for (place, provider) in providers.enumerated() {
-                guard let made = Self.provider(provider, at: path["providers"][place], &plugins, &issues) else {
+            var parsedProviders: [Provider] = []
+            for (index, provider) in providers.enumerated() {
+                guard let parsed = Self.provider(provider, at: path["providers"][index], &plugins, &issues) else {
                     continue
                 }
-                found.append(made)
+                parsedProviders.append(parsed)
             }
-            entries.append(Entry(resources: resources, providers: found))
+            entries.append(Entry(resources: resources, providers: parsedProviders))
         }
     }
 
     private static func provider(
-        _ tree: JSON, at path: FieldPath, _ plugins: inout Set<String>, _ issues: inout Issues
+        _ json: JSON, at path: FieldPath, _ plugins: inout Set<String>, _ issues: inout Issues
     ) -> Provider? {
-        let given = (tree.object?.members ?? []).filter { !$0.value.isNull }
-        guard given.count == 1, let member = given.first else {
-            let why =
-                given.isEmpty
+        let members = (json.object?.members ?? []).filter { !$0.value.isNull }
+        guard members.count == 1, let member = members.first else {
+            let reason =
+                members.isEmpty
                 ? "provider does not contain any of the expected providers: KMS, AESGCM, AESCBC, Secretbox, Identity"
                 : "more than one provider specified in a single element, should split into different list elements"
-            issues.invalid(path, given.isEmpty ? [:] : "REDACTED", why)
+            issues.invalid(path, members.isEmpty ? [:] : "REDACTED", reason)
             return nil
         }
-        let here = path[member.key]
+        let providerPath = path[member.key]
         if member.key == "identity" { return .identity }
-        if member.key == "kms" { return plugin(member.value, at: here, &plugins, &issues).map { .plugin($0) } }
+        if member.key == "kms" { return plugin(member.value, at: providerPath, &plugins, &issues).map { .plugin($0) } }
         guard let kind = NamedKey.Provider(rawValue: member.key) else { return nil }
         let keys = member.value[list: "keys"]
-        if keys.isEmpty { issues.required(here["keys"], "at least one keys is required") }
-        return .keys(keys.enumerated().compactMap { key(kind, $1, at: here["keys"][$0], &issues) })
+        if keys.isEmpty { issues.required(providerPath["keys"], "at least one keys is required") }
+        return .keys(keys.enumerated().compactMap { key(kind, $1, at: providerPath["keys"][$0], &issues) })
     }
 
     private static func key(
-        _ provider: NamedKey.Provider, _ tree: JSON, at path: FieldPath, _ issues: inout Issues
+        _ provider: NamedKey.Provider, _ json: JSON, at path: FieldPath, _ issues: inout Issues
     ) -> NamedKey? {
-        let name = tree[text: "name"], secret = tree[text: "secret"]
+        let name = json[text: "name"], secret = json[text: "secret"]
         if name.isEmpty { issues.required(path["name"], "name is a mandatory field for a key") }
         guard !secret.isEmpty else {
             issues.required(path["secret"], "secret is a mandatory field for a key")
@@ -165,9 +165,9 @@ package struct EncryptionConfiguration: Sendable {
     }
 
     private static func plugin(
-        _ tree: JSON, at path: FieldPath, _ names: inout Set<String>, _ issues: inout Issues
+        _ json: JSON, at path: FieldPath, _ names: inout Set<String>, _ issues: inout Issues
     ) -> Plugin? {
-        let name = tree[text: "name"], before = issues.list.count
+        let name = json[text: "name"], issueCountBefore = issues.list.count
         if name.isEmpty { issues.required(path["name"], "name is a mandatory field for a provider") }
         if name.contains(":") {
             issues.invalid(path["name"], .string(name), "invalid KMS provider name \(name), must not contain ':'")
@@ -175,20 +175,20 @@ package struct EncryptionConfiguration: Sendable {
         if !names.insert(name).inserted {
             issues.invalid(path["name"], .string(name), "duplicate KMS provider name \(name), names must be unique")
         }
-        let timeout = GoDuration.milliseconds(tree["timeout"]?.string ?? "3s") ?? 0
-        if timeout <= 0 { issues.invalid(path["timeout"], tree["timeout"], "timeout should be a positive value") }
-        let socket = socket(tree[text: "endpoint"], at: path["endpoint"], &issues)
-        let version = tree["apiVersion"]?.string ?? "v1"
+        let timeout = GoDuration.milliseconds(json["timeout"]?.string ?? "3s") ?? 0
+        if timeout <= 0 { issues.invalid(path["timeout"], json["timeout"], "timeout should be a positive value") }
+        let socket = socket(json[text: "endpoint"], at: path["endpoint"], &issues)
+        let version = json["apiVersion"]?.string ?? "v1"
         if version != "v2" {
-            let why =
+            let reason =
                 version == "v1"
                 ? "KMSv1 is deprecated and not supported. Use KMSv2 instead"
                 : "unsupported apiVersion apiVersion for KMS provider, only v1 and v2 are supported"
-            issues.invalid(path["apiVersion"], .string(version), why)
-        } else if let size = tree["cachesize"], !size.isNull {
+            issues.invalid(path["apiVersion"], .string(version), reason)
+        } else if let size = json["cachesize"], !size.isNull {
             issues.invalid(path["cachesize"], size, "cachesize is not supported in v2")
         }
-        guard issues.list.count == before else { return nil }
+        guard issues.list.count == issueCountBefore else { return nil }
         return Plugin(name: name, socket: socket, timeoutMilliseconds: timeout)
     }
 
@@ -200,8 +200,8 @@ package struct EncryptionConfiguration: Sendable {
         let parts = endpoint.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         let scheme = parts.count == 2 ? parts[0] : ""
         guard scheme == "unix" else {
-            let why = "unsupported scheme \(Go.quote(scheme)) for KMS provider, only unix is supported"
-            issues.invalid(path, .string(endpoint), why)
+            let reason = "unsupported scheme \(Go.quote(scheme)) for KMS provider, only unix is supported"
+            issues.invalid(path, .string(endpoint), reason)
             return ""
         }
         let socket = parts[1].hasPrefix("//") ? String(parts[1].dropFirst(2)) : parts[1]

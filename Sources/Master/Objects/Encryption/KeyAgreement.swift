@@ -21,24 +21,24 @@ package enum KeyAgreement {
     }
 
     /// The masters among `masters` that have not recorded their keys.
-    package static func silent(_ masters: [String], _ view: KVView) -> [String] {
+    package static func mastersWithoutRecord(_ masters: [String], _ view: KVView) -> [String] {
         masters.filter { view.get(key($0)) == nil }
     }
 
     /// Returns, by master name, those of `fingerprints` that are missing from the master's record. Masters without a
     /// readable record are left out.
-    package static func lacking(
+    package static func missingKeys(
         _ fingerprints: Set<String>, among masters: [String], _ view: KVView
     ) -> [String: Set<String>] {
-        var lacking: [String: Set<String>] = [:]
+        var missingKeys: [String: Set<String>] = [:]
         for master in masters {
             guard let value = view.get(key(master))?.value, value.count <= recordBytesMax else { continue }
             do {
-                let known = try JSON.parse(value).elements.compactMap(\.string)
-                let missing = fingerprints.subtracting(known)
-                if !missing.isEmpty { lacking[master] = missing }
+                let recorded = try JSON.parse(value).elements.compactMap(\.string)
+                let missing = fingerprints.subtracting(recorded)
+                if !missing.isEmpty { missingKeys[master] = missing }
             } catch { continue }
         }
-        return lacking
+        return missingKeys
     }
 }

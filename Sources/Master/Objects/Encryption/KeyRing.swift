@@ -15,12 +15,12 @@ package final class KeyRing: ValueOpener {
     private let rules: [Rule]
     private let readers: [any ValueSealer]
 
-    /// Builds the ring from a configuration. `lacking` holds the fingerprints of the keys that some master does not
-    /// have. Such a key encrypts only as a last resort: if no other key is available and `isBegun` says that the prefix
-    /// already has encrypted values. `plugin` creates the sealer for a KMS provider.
+    /// Builds the ring from a configuration. `missingKeys` holds the fingerprints of the keys that some master does not
+    /// have. Such a key encrypts only as a last resort: if no other key is available and `hasEncryptedValues` says that
+    /// the prefix already has encrypted values. `plugin` creates the sealer for a KMS provider.
     package init(
-        _ configuration: EncryptionConfiguration, lacking: Set<String> = [],
-        isBegun: (_ prefix: [UInt8]) -> Bool = { _ in true },
+        _ configuration: EncryptionConfiguration, missingKeys: Set<String> = [],
+        hasEncryptedValues: (_ prefix: [UInt8]) -> Bool = { _ in true },
         plugin: (EncryptionConfiguration.Plugin) -> any ValueSealer = { UnreachablePlugin($0) }
     ) {
         var rules: [Rule] = []
@@ -39,8 +39,8 @@ package final class KeyRing: ValueOpener {
                 // If several entries name a resource, the first entry decides how it is encrypted, as in Kubernetes.
                 if rules.contains(where: { $0.prefix == prefix }) { continue }
                 let writers = Self.writers(providers)
-                var writer = writers.first { !lacking.contains($0.fingerprint) }
-                if writer == nil, isBegun(prefix) { writer = writers.first }
+                var writer = writers.first { !missingKeys.contains($0.fingerprint) }
+                if writer == nil, hasEncryptedValues(prefix) { writer = writers.first }
                 rules.append(Rule(prefix: prefix, writer: writer))
             }
         }
@@ -123,10 +123,10 @@ package struct UnreachablePlugin: ValueSealer {
     package init(_ plugin: EncryptionConfiguration.Plugin) { prefix = plugin.prefix }
 
     package func seal(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
-        throw EncryptionError("the KMS plugin is not reached from here")
+        throw EncryptionError("the KMS plugin is not available to this command")
     }
 
     package func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8] {
-        throw EncryptionError("the KMS plugin is not reached from here")
+        throw EncryptionError("the KMS plugin is not available to this command")
     }
 }

@@ -12,7 +12,7 @@ package enum KeyRotation {
     /// Generates a new key as the first key of each entry's first provider. Returns the edited file and the new key's
     /// name.
     package static func withNewKey(_ file: JSON) throws(Problem) -> (file: JSON, name: String) {
-        let name = "key\(number(file) + 1)"
+        let name = "key\(highestKeyNumber(file) + 1)"
         let entries = try file[list: "resources"].map { (entry) throws(Problem) in
             var entry = entry
             var providers = entry[list: "providers"]
@@ -35,13 +35,13 @@ package enum KeyRotation {
     }
 
     /// The highest number of a key named `key<number>`.
-    private static func number(_ file: JSON) -> Int {
+    private static func highestKeyNumber(_ file: JSON) -> Int {
         var highest = 0
         for provider in file[list: "resources"].flatMap({ $0[list: "providers"] }) {
             for member in provider.object ?? [:] {
                 for key in member.value[list: "keys"] {
                     let name = key[text: "name"]
-                    if name.hasPrefix("key"), let number = Int(name.dropFirst(3)) { highest = max(highest, number) }
+                    if name.hasPrefix("key"), let number = Int(name.dropFirst("key".count)) { highest = max(highest, number) }
                 }
             }
         }
@@ -57,11 +57,11 @@ package enum KeyRotation {
             let providers = entry[list: "providers"].map { provider -> JSON in
                 var provider = provider
                 for member in provider.object ?? [:] where NamedKey.Provider(rawValue: member.key) != nil {
-                    let keys = member.value[list: "keys"].enumerated().filter { place, key in
+                    let keys = member.value[list: "keys"].enumerated().filter { index, key in
                         let name = "\(member.key):v1:\(key[text: "name"])"
-                        let stays = place == 0 || used.contains(Go.quote(name))
-                        if !stays { removed.append(name) }
-                        return stays
+                        let isKept = index == 0 || used.contains(Go.quote(name))
+                        if !isKept { removed.append(name) }
+                        return isKept
                     }
                     provider[member.key, "keys"] = .array(keys.map(\.element))
                 }

@@ -44,28 +44,30 @@ package struct NamedKey: ValueSealer {
             case .aescbc: .cbc(SymmetricKey(data: secret))
             case .secretbox: .secretbox(secret)
             }
-        let mark = HMAC<SHA256>.authenticationCode(for: prefix, using: SymmetricKey(data: secret))
-        fingerprint = Base64.encode(Array(mark.prefix(12)))
+        let mac = HMAC<SHA256>.authenticationCode(for: prefix, using: SymmetricKey(data: secret))
+        fingerprint = Base64.encode(Array(mac.prefix(12)))
     }
 
     /// The first byte of a plaintext that begins with its storage key. No stored object format uses this number.
-    private static let placed: UInt8 = 0x70
+    private static let keyBoundFormat: UInt8 = 0x70
 
-    private static func head(_ key: Key) -> [UInt8] {
+    /// The bytes that bind a plaintext to its storage key: the format, the key's length (2 bytes, little-endian), and
+    /// the key.
+    private static func header(_ key: Key) -> [UInt8] {
         let count = key.bytes.count
-        return [placed, UInt8(truncatingIfNeeded: count), UInt8(truncatingIfNeeded: count >> 8)] + key.bytes
+        return [keyBoundFormat, UInt8(truncatingIfNeeded: count), UInt8(truncatingIfNeeded: count >> 8)] + key.bytes
     }
 
     package func seal(_ value: [UInt8], at key: Key) throws(EncryptionError) -> [UInt8] {
-        if cipher.takesContext { return try cipher.encrypt(value, context: key.bytes) }
-        return try cipher.encrypt(Self.head(key) + value, context: [])
+        if cipher.authenticatesContext { return try cipher.encrypt(value, context: key.bytes) }
+        return try cipher.encrypt(Self.header(key) + value, context: [])
     }
 
     package func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8] {
-        if cipher.takesContext { return try cipher.decrypt(sealed, context: key.bytes) }
-        let text = try cipher.decrypt(sealed, context: [])
-        let head = Self.head(key)
-        guard text.starts(with: head) else { throw EncryptionError("the value belongs to another object") }
-        return Array(text.dropFirst(head.count))
+        if cipher.authenticatesContext { return try cipher.decrypt(sealed, context: key.bytes) }
+        let plaintext = try cipher.decrypt(sealed, context: [])
+        let header = Self.header(key)
+        guard plaintext.starts(with: header) else { throw EncryptionError("the value belongs to another object") }
+        return Array(plaintext.dropFirst(header.count))
     }
 }

@@ -7,25 +7,25 @@ import Raft
 package enum StoredKeys {
     private static let range = KeyRange.prefix(Key("/registry/"))
     /// A key counts as missing if none of this many values can be decrypted; a single value may just be corrupt.
-    private static let triesMax = 32
+    private static let failuresMax = 32
 
-    /// Returns the names of the keys that stored values use but that this master cannot decrypt with. `open` returns
-    /// whether a record can be decrypted.
-    package static func missing(_ view: KVView, _ open: (KeyValue) -> Bool) -> [String] {
-        var tries: [String: Int] = [:]
-        var found: Set<String> = []
+    /// Returns the names of the keys that stored values use but that this master cannot decrypt with. `canDecrypt`
+    /// returns whether a record can be decrypted.
+    package static func missing(_ view: KVView, _ canDecrypt: (KeyValue) -> Bool) -> [String] {
+        var failures: [String: Int] = [:]
+        var readable: Set<String> = []
         view.forEachStored(range) { record in
             guard record.isEncrypted else { return true }
             let name = KeyRing.name(of: record.value)
-            if found.contains(name) || tries[name, default: 0] >= triesMax { return true }
-            if open(record) { found.insert(name) } else { tries[name, default: 0] += 1 }
+            if readable.contains(name) || failures[name, default: 0] >= failuresMax { return true }
+            if canDecrypt(record) { readable.insert(name) } else { failures[name, default: 0] += 1 }
             return true
         }
-        return Set(tries.keys).subtracting(found).sorted()
+        return Set(failures.keys).subtracting(readable).sorted()
     }
 
     /// Whether any value under the prefix is encrypted.
-    package static func isBegun(_ prefix: [UInt8], _ view: KVView) -> Bool {
+    package static func hasEncryptedValues(_ prefix: [UInt8], _ view: KVView) -> Bool {
         var isFound = false
         view.forEachStored(.prefix(Key(prefix))) { record in
             isFound = record.isEncrypted
@@ -35,11 +35,11 @@ package enum StoredKeys {
     }
 
     /// Returns the storage keys of up to `limit` values that are not encrypted as the current configuration demands.
-    package static func stale(_ view: KVView, limit: Int, except known: Set<Key> = []) -> [Key] {
+    package static func stale(_ view: KVView, limit: Int, except skipped: Set<Key> = []) -> [Key] {
         guard view.allowsEncryptedValues, let opener = view.opener else { return [] }
         var keys: [Key] = []
         view.forEachStored(range) { record in
-            if opener.isStale(record), !known.contains(record.key) { keys.append(record.key) }
+            if opener.isStale(record), !skipped.contains(record.key) { keys.append(record.key) }
             return keys.count < limit
         }
         return keys
@@ -47,7 +47,7 @@ package enum StoredKeys {
 
     /// Rewrites one value with the current key. Returns false if it cannot be decrypted. A conflict is harmless,
     /// because the other write also used the current key.
-    package static func renew(
+    package static func reencrypt(
         _ key: Key, in store: any ReplicatedStore, fence: Term?
     ) async throws(StatusError) -> Bool {
         guard let record = store.view().get(key) else { return true }

@@ -22,48 +22,52 @@ package enum ValueCipher: Sendable {
 
     /// Whether the cipher authenticates `context` as additional data, so that decryption with a different context
     /// fails.
-    var takesContext: Bool {
+    var authenticatesContext: Bool {
         if case .gcm = self { true } else { false }
     }
 
-    package func encrypt(_ text: [UInt8], context: [UInt8]) throws(EncryptionError) -> [UInt8] {
+    package func encrypt(_ plaintext: [UInt8], context: [UInt8]) throws(EncryptionError) -> [UInt8] {
         do {
             switch self {
             case .gcm(let key):
-                let box = try AES.GCM.seal(text, using: key, authenticating: context)
+                let box = try AES.GCM.seal(plaintext, using: key, authenticating: context)
                 return Array(box.nonce) + Array(box.ciphertext) + Array(box.tag)
             case .cbc(let key):
-                let start = Self.random(16)
-                return start + Array(try AES._CBC.encrypt(text, using: key, iv: try AES._CBC.IV(ivBytes: start)))
+                let iv = Self.random(nonceBytes)
+                return iv + Array(try AES._CBC.encrypt(plaintext, using: key, iv: try AES._CBC.IV(ivBytes: iv)))
             case .secretbox(let key):
                 let nonce = Self.random(TERN_BOX_NONCE)
-                var sealed = [UInt8](repeating: 0, count: text.count + TERN_BOX_TAG)
-                tern_box_seal(&sealed, text, text.count, nonce, key)
+                var sealed = [UInt8](repeating: 0, count: plaintext.count + TERN_BOX_TAG)
+                tern_box_seal(&sealed, plaintext, plaintext.count, nonce, key)
                 return nonce + sealed
             }
         } catch { throw EncryptionError("encryption failed: \(error)") }
     }
 
     package func decrypt(_ bytes: ArraySlice<UInt8>, context: [UInt8]) throws(EncryptionError) -> [UInt8] {
-        let head = headBytes
-        guard bytes.count >= head + tailBytesMin else {
+        let nonceLength = nonceBytes
+        guard bytes.count >= nonceLength + tailBytesMin else {
             throw EncryptionError("the stored data was shorter than the required size")
         }
-        let start = Array(bytes.prefix(head)), rest = bytes.dropFirst(head)
+        let nonce = Array(bytes.prefix(nonceLength)), rest = bytes.dropFirst(nonceLength)
         do {
             switch self {
             case .gcm(let key):
                 let box = try AES.GCM.SealedBox(
-                    nonce: try AES.GCM.Nonce(data: start), ciphertext: rest.dropLast(16), tag: rest.suffix(16))
+                    nonce: try AES.GCM.Nonce(data: nonce), ciphertext: rest.dropLast(Self.gcmTagBytes),
+                    tag: rest.suffix(Self.gcmTagBytes))
                 return Array(try AES.GCM.open(box, using: key, authenticating: context))
             case .cbc(let key):
-                return Array(try AES._CBC.decrypt(rest, using: key, iv: try AES._CBC.IV(ivBytes: start)))
-            case .secretbox(let key): return try Self.opened(Array(rest), nonce: start, key)
+                return Array(try AES._CBC.decrypt(rest, using: key, iv: try AES._CBC.IV(ivBytes: nonce)))
+            case .secretbox(let key): return try Self.openSecretbox(Array(rest), nonce: nonce, key)
             }
-        } catch { throw EncryptionError("the key does not fit, or the value was changed") }
+        } catch { throw EncryptionError("wrong key, or the value was modified") }
     }
 
-    private var headBytes: Int {
+    private static let gcmTagBytes = 16
+
+    /// The size of the nonce or initialization vector with which an encrypted value begins.
+    private var nonceBytes: Int {
         switch self {
         case .gcm: 12
         case .cbc: 16
@@ -74,10 +78,10 @@ package enum ValueCipher: Sendable {
     /// The minimum size after the nonce: one authentication tag or one padded block.
     private var tailBytesMin: Int { 16 }
 
-    private static func opened(_ sealed: [UInt8], nonce: [UInt8], _ key: [UInt8]) throws -> [UInt8] {
-        var text = [UInt8](repeating: 0, count: sealed.count - TERN_BOX_TAG)
-        guard tern_box_open(&text, sealed, text.count, nonce, key) == 0 else { throw EncryptionError("") }
-        return text
+    private static func openSecretbox(_ sealed: [UInt8], nonce: [UInt8], _ key: [UInt8]) throws -> [UInt8] {
+        var plaintext = [UInt8](repeating: 0, count: sealed.count - TERN_BOX_TAG)
+        guard tern_box_open(&plaintext, sealed, plaintext.count, nonce, key) == 0 else { throw EncryptionError("") }
+        return plaintext
     }
 
     /// Random bytes from the system's generator.

@@ -7,6 +7,7 @@ import Synchronization
 
 package final class ChangeStamp: Sendable {
     private let prefix: String
+    /// The revision of the last change; -1 while the watch is not running.
     private let revision = Atomic<Int64>(-1)
 
     package init(prefix: String) { self.prefix = prefix }
@@ -17,6 +18,7 @@ package final class ChangeStamp: Sendable {
         return value < 0 ? nil : value
     }
 
+    /// Starts watching the prefix.
     package func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
         StoreFollower(store, prefix: prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }

@@ -40,13 +40,13 @@ package final class PodIndex: Sendable {
         /// The index; nil until it is built.
         var entries: Entries?
         /// Increases whenever the index is reset, so that the result of an outdated build is discarded.
-        var age = 0
+        var generation = 0
         var store: (any ReplicatedStore)?
     }
 
     private struct Changed {
         var keys: Set<Key> = []
-        var areTooMany = false
+        var hasOverflowed = false
     }
 
     private let state = Mutex(State())
@@ -59,62 +59,63 @@ package final class PodIndex: Sendable {
     /// Keeps the index in step with the store from now on. It is built in the background: until it is ready, callers
     /// search the pods themselves.
     package func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
-        StoreFollower(store, prefix: Self.prefix, on: eventLoop) { [weak self] news in
+        StoreFollower(store, prefix: Self.prefix, on: eventLoop) { [weak self] update in
             guard let self else { return }
-            switch news {
-            case .began: begin(store)
-            case .changed(_, let events): note(events)
+            switch update {
+            case .began: rebuild(store)
+            case .changed(_, let events): markChanged(events)
             case .reached: break
-            case .lost: state.withLock { $0 = State(age: $0.age + 1) }
+            case .lost: state.withLock { $0 = State(generation: $0.generation + 1) }
             }
         }.start()
     }
 
-    private func note(_ events: [KVEvent]) {
+    private func markChanged(_ events: [KVEvent]) {
         changed.withLock { changed in
-            guard !changed.areTooMany else { return }
+            guard !changed.hasOverflowed else { return }
             for event in events { changed.keys.insert(event.current.key) }
-            if changed.keys.count > Self.changedMax { changed = Changed(areTooMany: true) }
+            if changed.keys.count > Self.changedMax { changed = Changed(hasOverflowed: true) }
         }
     }
 
     /// Rebuilds the index from all pods in a background task. Pods that change meanwhile are reread at the next query.
-    private func begin(_ store: any ReplicatedStore) {
-        let age = state.withLock { state in
-            state = State(age: state.age + 1, store: store)
-            return state.age
+    private func rebuild(_ store: any ReplicatedStore) {
+        let generation = state.withLock { state in
+            state = State(generation: state.generation + 1, store: store)
+            return state.generation
         }
         changed.withLock { $0 = Changed() }
         let view = store.view()
         Task {
             var built = Entries()
             view.forEach(.prefix(Key(Self.prefix))) { kv in
-                if let entry = Self.entry(kv, known: nil) { built.set(kv.key, entry) }
+                if let entry = Self.entry(kv, previous: nil) { built.set(kv.key, entry) }
                 return true
             }
-            state.withLock { if $0.age == age { $0.entries = built } }
+            state.withLock { if $0.generation == generation { $0.entries = built } }
         }
     }
 
-    /// The references of the pods on a node; nil while the index is not ready.
+    /// The references of the pods on a node; nil while the index is not ready. It first rereads the changed pods, or
+    /// starts a rebuild if too many have changed.
     func uses(on node: String) -> [Use]? {
-        let (answer, outgrown) = state.withLock { state -> ([Use]?, (any ReplicatedStore)?) in
+        let (result, storeToReindex) = state.withLock { state -> ([Use]?, (any ReplicatedStore)?) in
             guard let store = state.store, state.entries != nil else { return (nil, nil) }
-            let news = changed.withLock { changed in
-                let news = changed
-                if !news.areTooMany { changed = Changed() }
-                return news
+            let update = changed.withLock { changed in
+                let update = changed
+                if !update.hasOverflowed { changed = Changed() }
+                return update
             }
-            if news.areTooMany {
+            if update.hasOverflowed {
                 state.entries = nil
                 return (nil, store)
             }
-            if !news.keys.isEmpty {
+            if !update.keys.isEmpty {
                 // Take the view after the changed keys. A change reaches the view before its event arrives, so the view
                 // contains all these changes.
                 let view = store.view()
-                for key in news.keys {
-                    let entry = view.get(key).flatMap { Self.entry($0, known: state.entries?.all[key]) }
+                for key in update.keys {
+                    let entry = view.get(key).flatMap { Self.entry($0, previous: state.entries?.all[key]) }
                     state.entries?.set(key, entry)
                 }
             }
@@ -123,8 +124,8 @@ package final class PodIndex: Sendable {
                 keys.compactMap { key in state.entries?.all[key].map { (Self.namespace(key), $0.references) } }, nil
             )
         }
-        if let outgrown { begin(outgrown) }
-        return answer
+        if let storeToReindex { rebuild(storeToReindex) }
+        return result
     }
 
     private static func namespace(_ key: Key) -> String {
@@ -133,15 +134,15 @@ package final class PodIndex: Sendable {
     }
 
     /// The index entry of a pod; nil if it has no node. A mirror pod grants its kubelet no access, because kubelets
-    /// create such pods themselves.
-    private static func entry(_ kv: KeyValue, known: Entry?) -> Entry? {
+    /// create such pods themselves. `previous` is reused if the spec has not changed.
+    private static func entry(_ kv: KeyValue, previous: Entry?) -> Entry? {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let text = stored.member("spec") else {
             return nil
         }
         var hasher = Hasher()
         text.withUnsafeBytes { hasher.combine(bytes: $0) }
         let hash = hasher.finalize()
-        if let known, known.specHash == hash { return known }
+        if let previous, previous.specHash == hash { return previous }
         guard let spec = Wire.parse(text), let node = spec["nodeName"]?.string, !node.isEmpty else { return nil }
         let name = String(decoding: kv.key.bytes.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
         let isMirror = stored.annotation(ComponentPod.mirror) != nil

@@ -6,8 +6,11 @@ import API
 package struct PodReferences: Sendable, Hashable {
     package var secrets: Set<String> = []
     package var configMaps: Set<String> = []
+    /// The PersistentVolumeClaims.
     package var claims: Set<String> = []
+    /// The ResourceClaims.
     package var deviceClaims: Set<String> = []
+    /// The ServiceAccount; empty if the pod names none.
     package var account = ""
 
     package init() {}
@@ -15,8 +18,8 @@ package struct PodReferences: Sendable, Hashable {
     /// `name` is the pod's name, from which the claim names of its ephemeral volumes are derived.
     package init(spec: JSON, name: String) {
         account = spec["serviceAccountName"]?.string ?? ""
-        for reference in spec["imagePullSecrets"]?.elements ?? [] { note(reference["name"], \.secrets) }
-        for claim in spec["resourceClaims"]?.elements ?? [] { note(claim["resourceClaimName"], \.deviceClaims) }
+        for reference in spec["imagePullSecrets"]?.elements ?? [] { insertName(reference["name"], \.secrets) }
+        for claim in spec["resourceClaims"]?.elements ?? [] { insertName(claim["resourceClaimName"], \.deviceClaims) }
         for volume in spec["volumes"]?.elements ?? [] { add(volume: volume, pod: name) }
         for member in ["containers", "initContainers", "ephemeralContainers"] {
             for container in spec[member]?.elements ?? [] { add(container: container) }
@@ -26,39 +29,40 @@ package struct PodReferences: Sendable, Hashable {
     package init(_ pod: JSON) { self.init(spec: pod["spec"] ?? [:], name: pod.name) }
 
     private mutating func add(volume: JSON, pod: String) {
-        note(volume["secret", "secretName"], \.secrets)
-        note(volume["configMap", "name"], \.configMaps)
-        note(volume["persistentVolumeClaim", "claimName"], \.claims)
+        insertName(volume["secret", "secretName"], \.secrets)
+        insertName(volume["configMap", "name"], \.configMaps)
+        insertName(volume["persistentVolumeClaim", "claimName"], \.claims)
         if volume["ephemeral"] != nil, let name = volume["name"]?.string { claims.insert("\(pod)-\(name)") }
         for driver in ["csi", "flexVolume", "rbd", "cephfs", "iscsi", "scaleIO", "storageos", "azureFile"] {
-            for member in ["nodePublishSecretRef", "secretRef"] { note(volume[driver]?[member]?["name"], \.secrets) }
-            if driver == "azureFile" { note(volume[driver]?["secretName"], \.secrets) }
+            for member in ["nodePublishSecretRef", "secretRef"] { insertName(volume[driver]?[member]?["name"], \.secrets) }
+            if driver == "azureFile" { insertName(volume[driver]?["secretName"], \.secrets) }
         }
         for source in volume["projected", "sources"]?.elements ?? [] {
-            note(source["secret", "name"], \.secrets)
-            note(source["configMap", "name"], \.configMaps)
+            insertName(source["secret", "name"], \.secrets)
+            insertName(source["configMap", "name"], \.configMaps)
         }
     }
 
     private mutating func add(container: JSON) {
         for source in container["envFrom"]?.elements ?? [] {
-            note(source["configMapRef", "name"], \.configMaps)
-            note(source["secretRef", "name"], \.secrets)
+            insertName(source["configMapRef", "name"], \.configMaps)
+            insertName(source["secretRef", "name"], \.secrets)
         }
         for variable in container["env"]?.elements ?? [] {
-            note(variable["valueFrom", "configMapKeyRef", "name"], \.configMaps)
-            note(variable["valueFrom", "secretKeyRef", "name"], \.secrets)
+            insertName(variable["valueFrom", "configMapKeyRef", "name"], \.configMaps)
+            insertName(variable["valueFrom", "secretKeyRef", "name"], \.secrets)
         }
     }
 
-    private mutating func note(_ name: JSON?, _ set: WritableKeyPath<PodReferences, Set<String>>) {
+    private mutating func insertName(_ name: JSON?, _ set: WritableKeyPath<PodReferences, Set<String>>) {
         if let name = name?.string, !name.isEmpty { self[keyPath: set].insert(name) }
     }
 }
 
 /// The references from a pod's spec to other API objects. A mirror pod must not have any.
-package enum PodNeeds {
-    private static let plainVolumes: Set<String> = [
+package enum MirrorPodReferences {
+    /// The volume types that do not count as a reference by themselves.
+    private static let selfContainedVolumes: Set<String> = [
         "awsElasticBlockStore", "azureDisk", "cephfs", "cinder", "downwardAPI", "emptyDir", "fc", "flexVolume",
         "flocker", "gcePersistentDisk", "gitRepo", "hostPath", "image", "iscsi", "nfs", "photonPersistentDisk",
         "portworxVolume", "quobyte", "rbd", "scaleIO", "storageos", "vsphereVolume"
@@ -84,12 +88,12 @@ package enum PodNeeds {
         if !references.secrets.isEmpty { return "secrets" }
         if !references.configMaps.isEmpty { return "configmaps" }
         if !(pod["spec", "resourceClaims"]?.elements ?? []).isEmpty { return "resourceclaims" }
-        return (pod["spec", "volumes"]?.elements ?? []).lazy.compactMap(need).first
+        return (pod["spec", "volumes"]?.elements ?? []).lazy.compactMap(firstReference).first
     }
 
-    private static func need(_ volume: JSON) -> String? {
+    private static func firstReference(_ volume: JSON) -> String? {
         let sources = (volume.object?.members ?? []).filter { $0.key != "name" && !$0.value.isNull }.map(\.key)
-        for source in sources.sorted() where !plainVolumes.contains(source) {
+        for source in sources.sorted() where !selfContainedVolumes.contains(source) {
             guard source == "projected" else { return volumes[source] ?? "unknown objects (via \(source) volumes)" }
             for projection in volume["projected", "sources"]?.elements ?? [] {
                 let kinds = (projection.object?.members ?? []).filter { !$0.value.isNull }.map(\.key)

@@ -20,7 +20,7 @@ package final class StoreFollower: Sendable {
     }
 
     /// Pause before the store is followed again after a gap.
-    static let retryAfter: TimeAmount = .milliseconds(50)
+    static let retryDelay: TimeAmount = .milliseconds(50)
 
     private struct State {
         var watch: WatchID?
@@ -49,7 +49,7 @@ package final class StoreFollower: Sendable {
         if state.withLock({ $0.isEnded }) { return }
         let start = store.view().revision
         notify(.began(start))
-        let watch = store.watch(range, after: start) { [self] in take($0) }
+        let watch = store.watch(range, after: start) { [self] in handle($0) }
         let isEnded = state.withLock { state in
             state.watch = watch
             return state.isEnded
@@ -66,7 +66,7 @@ package final class StoreFollower: Sendable {
         if let watch { store.cancel(watch) }
     }
 
-    private func take(_ delivery: WatchDelivery) {
+    private func handle(_ delivery: WatchDelivery) {
         switch delivery {
         case .events(let revision, let events): notify(.changed(revision, events))
         case .progress(let revision): notify(.reached(revision))
@@ -77,7 +77,7 @@ package final class StoreFollower: Sendable {
             // Start the retry timer from the event loop, so that it follows any work that the receiver queued there for
             // `lost`.
             eventLoop.execute { [self] in
-                eventLoop.scheduleTask(in: Self.retryAfter) { self.start() }
+                eventLoop.scheduleTask(in: Self.retryDelay) { self.start() }
             }
         }
     }

@@ -57,11 +57,11 @@ package final class TreeCache: Sendable {
         var edition: String?
         var tree: JSON
     }
-    private struct Kept {
+    private struct Storage {
         var entries: [Key: Entry] = [:]
         var storedBytes = 0
     }
-    private let kept = Mutex(Kept())
+    private let storage = Mutex(Storage())
 
     package init() {}
 
@@ -69,9 +69,9 @@ package final class TreeCache: Sendable {
     package func tree(_ record: KeyValue, _ resource: ResourceSchema, _ view: KVView) -> JSON? {
         let apiVersion = resource.kind.apiVersion
         let edition = resource.custom?.traits.edition
-        let found = kept.withLock { $0.entries[record.key] }
-        if let found, found.revision == record.modRevision, found.apiVersion == apiVersion, found.edition == edition {
-            return found.tree
+        let cached = storage.withLock { $0.entries[record.key] }
+        if let cached, cached.revision == record.modRevision, cached.apiVersion == apiVersion, cached.edition == edition {
+            return cached.tree
         }
         let decrypted = view.opened(record)
         guard let stored = StoredObject(decrypted.value, revision: decrypted.modRevision),
@@ -81,10 +81,11 @@ package final class TreeCache: Sendable {
         }
         // CRDs would fill the cache, and are rarely read.
         if resource.resource == Definition.resource { return tree }
-        kept.withLock { kept in
-            if kept.storedBytes + stored.textBytes > Self.storedBytesMax { kept = Kept() }
-            kept.storedBytes += stored.textBytes
-            kept.entries[decrypted.key] = Entry(
+        storage.withLock { storage in
+            // When the cache is full, empty it completely.
+            if storage.storedBytes + stored.textBytes > Self.storedBytesMax { storage = Storage() }
+            storage.storedBytes += stored.textBytes
+            storage.entries[decrypted.key] = Entry(
                 revision: decrypted.modRevision, apiVersion: apiVersion, edition: edition, tree: tree)
         }
         return tree

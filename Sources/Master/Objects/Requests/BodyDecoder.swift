@@ -13,7 +13,7 @@ package enum FieldValidation: String, Sendable {
 
 package struct BodyDecoder: Sendable {
     /// The maximum number of bytes of a body that an error message repeats.
-    private static let shownBytesMax = 4096
+    private static let echoedBytesMax = 4096
 
     package let schema: SchemaTable
     package var validation: FieldValidation = .warn
@@ -28,7 +28,7 @@ package struct BodyDecoder: Sendable {
     }
 
     /// The duplicate keys in a request body. `text` is the body if it is JSON, and empty for YAML.
-    package struct Doubled {
+    package struct DuplicateKeys {
         var keys: [String] = []
         var text: [UInt8] = []
     }
@@ -36,11 +36,11 @@ package struct BodyDecoder: Sendable {
     /// An unchecked tree, and the duplicate keys found while parsing it.
     package struct Raw {
         package var tree: JSON
-        package var doubled = Doubled()
+        package var duplicateKeys = DuplicateKeys()
 
-        package init(tree: JSON, doubled: Doubled = Doubled()) {
+        package init(tree: JSON, duplicateKeys: DuplicateKeys = DuplicateKeys()) {
             self.tree = tree
-            self.doubled = doubled
+            self.duplicateKeys = duplicateKeys
         }
     }
 
@@ -59,14 +59,14 @@ package struct BodyDecoder: Sendable {
         case "application/json":
             do {
                 let tree = try JSON.parse(bytes, duplicates: &duplicates)
-                return Raw(tree: tree, doubled: Doubled(keys: duplicates, text: duplicates.isEmpty ? [] : bytes))
+                return Raw(tree: tree, duplicateKeys: DuplicateKeys(keys: duplicates, text: duplicates.isEmpty ? [] : bytes))
             } catch {
                 throw Status.unparsable(wanted: wanted, error, body: bytes)
             }
         case "application/yaml", "application/x-yaml", "text/yaml":
             do {
                 let tree = try YAML.parse(bytes, duplicates: &duplicates)
-                return Raw(tree: tree, doubled: Doubled(keys: duplicates))
+                return Raw(tree: tree, duplicateKeys: DuplicateKeys(keys: duplicates))
             } catch {
                 throw Status.unrecognized(wanted: wanted, error.message, body: bytes)
             }
@@ -90,38 +90,38 @@ package struct BodyDecoder: Sendable {
         }
         if raw.tree.kind.isEmpty && schema.resource(kind: kind)?.custom != nil {
             let bytes = Array(body.readableBytesView)
-            let text = String(decoding: bytes.prefix(Self.shownBytesMax), as: UTF8.self)
+            let text = String(decoding: bytes.prefix(Self.echoedBytesMax), as: UTF8.self)
             throw Status.unrecognized(wanted: kind.kind, "Object 'Kind' is missing in '\(text)'", body: bytes)
         }
-        return try check(raw.tree, as: kind, others: others, doubled: raw.doubled)
+        return try check(raw.tree, as: kind, others: others, duplicateKeys: raw.duplicateKeys)
     }
 
     /// Checks a tree's kind and fields, and then applies the defaults.
     package func check(
-        _ given: JSON, as kind: GroupVersionKind, others: [GroupVersionKind] = [], doubled: Doubled = Doubled()
+        _ input: JSON, as kind: GroupVersionKind, others: [GroupVersionKind] = [], duplicateKeys: DuplicateKeys = DuplicateKeys()
     ) throws(StatusError) -> Decoded {
-        if let custom = schema.resource(kind: kind)?.custom { return try check(given, as: kind, custom, doubled) }
-        var tree = given
-        let found = GroupVersionKind(
+        if let custom = schema.resource(kind: kind)?.custom { return try check(input, as: kind, custom, duplicateKeys) }
+        var tree = input
+        let actualKind = GroupVersionKind(
             apiVersion: tree.apiVersion.isEmpty ? kind.apiVersion : tree.apiVersion,
             kind: tree.kind.isEmpty ? kind.kind : tree.kind)
-        guard found == kind || others.contains(found) else { throw wrongKind(found, kind) }
+        guard actualKind == kind || others.contains(actualKind) else { throw wrongKind(actualKind, kind) }
         tree["kind"] = .string(kind.kind)
         tree["apiVersion"] = .string(kind.apiVersion)
         let checked: CheckedObject
         do { checked = try schema.check(tree, as: kind) } catch {
             throw Status.cannotHandle(kind, as: kind.kind, error.message)
         }
-        var decoded = try decoded(checked, kind, doubled)
+        var decoded = try decoded(checked, kind, duplicateKeys)
         schema.applyDefaults(&decoded.object, as: kind)
         return decoded
     }
 
     /// Rejects, warns about or ignores unknown and duplicate fields, as `fieldValidation` says.
     private func decoded(
-        _ checked: CheckedObject, _ kind: GroupVersionKind, _ doubled: Doubled
+        _ checked: CheckedObject, _ kind: GroupVersionKind, _ duplicateKeys: DuplicateKeys
     ) throws(StatusError) -> Decoded {
-        let problems = self.problems + Self.problems(doubled, checked.unknownFields)
+        let problems = self.problems + Self.problems(duplicateKeys, checked.unknownFields)
         if validation == .strict && !problems.isEmpty {
             throw Status.cannotHandle(kind, as: kind.kind, Status.strictDecoding(problems))
         }
@@ -130,26 +130,26 @@ package struct BodyDecoder: Sendable {
 
     /// Checks a custom resource against the schema of its CRD, which also applies the defaults.
     private func check(
-        _ given: JSON, as kind: GroupVersionKind, _ custom: CustomKind, _ doubled: Doubled
+        _ input: JSON, as kind: GroupVersionKind, _ custom: CustomKind, _ duplicateKeys: DuplicateKeys
     ) throws(StatusError) -> Decoded {
-        if !given.apiVersion.isEmpty && given.apiVersion != kind.apiVersion {
+        if !input.apiVersion.isEmpty && input.apiVersion != kind.apiVersion {
             throw Status.badRequest(
-                "the API version in the data (\(given.apiVersion)) does not match the expected API version "
+                "the API version in the data (\(input.apiVersion)) does not match the expected API version "
                     + "(\(kind.apiVersion))")
         }
-        if !given.kind.isEmpty && given.kind != kind.kind {
+        if !input.kind.isEmpty && input.kind != kind.kind {
             var issues = Issues()
-            issues.invalid("kind", .string(given.kind), "must be \(kind.kind)")
-            throw Status.invalid(GroupVersionKind(kind.group, kind.version, given.kind), given.name, issues.list)
+            issues.invalid("kind", .string(input.kind), "must be \(kind.kind)")
+            throw Status.invalid(GroupVersionKind(kind.group, kind.version, input.kind), input.name, issues.list)
         }
-        var tree = given
+        var tree = input
         tree["kind"] = .string(kind.kind)
         tree["apiVersion"] = .string(kind.apiVersion)
         let checked: CheckedObject
         do { checked = try schema.check(tree, as: custom) } catch {
             throw Status.cannotHandle(kind, as: kind.kind, error.message)
         }
-        return try decoded(checked, kind, doubled)
+        return try decoded(checked, kind, duplicateKeys)
     }
 
     /// Turns decoding problems into warnings. The single problem that lists a YAML body's duplicate keys becomes one
@@ -171,18 +171,18 @@ package struct BodyDecoder: Sendable {
 
     /// Kubernetes' messages for duplicate keys and unknown fields: in source order for JSON, and under one heading for
     /// YAML.
-    private static func problems(_ doubled: Doubled, _ unknown: [String]) -> [String] {
-        if doubled.keys.isEmpty { return unknown }
-        if doubled.text.isEmpty {
-            return [yamlHeading + doubled.keys.joined(separator: "\n  ")] + unknown
+    private static func problems(_ duplicateKeys: DuplicateKeys, _ unknown: [String]) -> [String] {
+        if duplicateKeys.keys.isEmpty { return unknown }
+        if duplicateKeys.text.isEmpty {
+            return [yamlHeading + duplicateKeys.keys.joined(separator: "\n  ")] + unknown
         }
-        return JSONOutline.problems(duplicates: doubled.keys, unknown: unknown, in: doubled.text)
+        return JSONOutline.problems(duplicates: duplicateKeys.keys, unknown: unknown, in: duplicateKeys.text)
     }
 
     /// Sorts the keys of free-form members (a ControllerRevision's data), as upstream does in objects that it has built
     /// itself. A client's own JSON keeps its order.
-    package func sortingFreeForm(_ given: JSON, _ kind: GroupVersionKind, unlessSameAs old: JSON? = nil) -> JSON {
-        var object = given
+    package func sortingFreeForm(_ input: JSON, _ kind: GroupVersionKind, unlessSameAs old: JSON? = nil) -> JSON {
+        var object = input
         for field in schema.type(of: kind)?.fields ?? [] {
             guard case .raw = field.type, let value = object[field.name], value != old?[field.name] else { continue }
             object[field.name] = value.sorted
@@ -190,22 +190,23 @@ package struct BodyDecoder: Sendable {
         return object
     }
 
-    private func wrongKind(_ found: GroupVersionKind, _ kind: GroupVersionKind) -> StatusError {
-        if schema.type(of: found) == nil {
+    private func wrongKind(_ actualKind: GroupVersionKind, _ kind: GroupVersionKind) -> StatusError {
+        if schema.type(of: actualKind) == nil {
             return Status.cannotHandle(
-                found, as: kind.kind,
-                "no kind \(Go.quote(found.kind)) is registered for version \(Go.quote(found.apiVersion)) in scheme "
-                    + "\"pkg/api/legacyscheme/scheme.go:30\"")
+                actualKind, as: kind.kind,
+                "no kind \(Go.quote(actualKind.kind)) is registered for version \(Go.quote(actualKind.apiVersion)) "
+                    + "in scheme \"pkg/api/legacyscheme/scheme.go:30\"")
         }
-        if found.kind == kind.kind {
+        if actualKind.kind == kind.kind {
             return Status.badRequest(
-                "the API version in the data (\(found.apiVersion)) does not match the expected API version "
+                "the API version in the data (\(actualKind.apiVersion)) does not match the expected API version "
                     + "(\(kind.apiVersion))"
             )
         }
         return Status.cannotHandle(
-            found, as: kind.kind,
-            "converting (\(found.version).\(found.kind)) to (\(kind.goPackage).\(kind.kind)): unknown conversion")
+            actualKind, as: kind.kind,
+            "converting (\(actualKind.version).\(actualKind.kind)) to (\(kind.goPackage).\(kind.kind)): "
+                + "unknown conversion")
     }
 }
 

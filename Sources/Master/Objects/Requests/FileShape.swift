@@ -3,18 +3,20 @@
 import API
 
 package enum FileShape: Sendable {
+    /// A string, and a Boolean.
     case text, flag
     /// Any value.
     case other
     indirect case list(FileShape)
     indirect case fields([String: FileShape])
 
+    /// Adds an issue for each value of the wrong type and, with `refusesUnknown`, for each unknown field.
     package func check(_ value: JSON, at path: FieldPath, refusesUnknown: Bool, _ issues: inout Issues) {
         switch (self, value) {
         case (_, .null), (.other, _), (.text, .string), (.flag, .bool): break
         case (.list(let shape), .array(let elements)):
-            for (place, element) in elements.enumerated() {
-                shape.check(element, at: path[place], refusesUnknown: refusesUnknown, &issues)
+            for (index, element) in elements.enumerated() {
+                shape.check(element, at: path[index], refusesUnknown: refusesUnknown, &issues)
             }
         case (.fields(let shapes), .object(let object)):
             for member in object.members {
@@ -24,11 +26,11 @@ package enum FileShape: Sendable {
                     issues.forbidden(path[member.key], "unknown field")
                 }
             }
-        default: issues.invalid(path, value, "must be \(title)")
+        default: issues.invalid(path, value, "must be \(expectedType)")
         }
     }
 
-    private var title: String {
+    private var expectedType: String {
         switch self {
         case .text: "a string"
         case .flag: "a boolean"

@@ -10,13 +10,13 @@ package struct MediaType: Sendable, Hashable {
     var quality: Int = 1000
 
     /// The headers that most clients send. They need no parsing, which is slow with Swift's strings.
-    private static let common: Set<String> = Set(Encoding.mediaTypes).union([
+    private static let commonTypes: Set<String> = Set(Encoding.mediaTypes).union([
         "application/merge-patch+json", "application/strategic-merge-patch+json", "application/json-patch+json",
         "application/apply-patch+yaml"
     ])
 
     package init?(_ text: some StringProtocol) {
-        if case let plain = String(text), Self.common.contains(plain) {
+        if case let plain = String(text), Self.commonTypes.contains(plain) {
             (type, parameters) = (plain, [:])
             return
         }
@@ -42,14 +42,17 @@ package struct MediaType: Sendable, Hashable {
 
     private static func trim(_ text: some StringProtocol) -> String {
         var bytes = Array(text.utf8)[...]
-        while bytes.first == 0x20 || bytes.first == 0x09 { bytes.removeFirst() }
-        while bytes.last == 0x20 || bytes.last == 0x09 { bytes.removeLast() }
+        while bytes.first == UInt8(ascii: " ") || bytes.first == UInt8(ascii: "\t") { bytes.removeFirst() }
+        while bytes.last == UInt8(ascii: " ") || bytes.last == UInt8(ascii: "\t") { bytes.removeLast() }
         return String(decoding: bytes, as: UTF8.self)
     }
 
+    /// Further clauses of an Accept header are ignored.
+    private static let clausesMax = 32
+
     /// The clauses of an Accept header, best first; clauses of one quality keep their order.
     package static func clauses(_ accept: String) -> [MediaType] {
-        let all = accept.split(separator: ",").prefix(32).compactMap { MediaType($0) }.filter { $0.quality > 0 }
+        let all = accept.split(separator: ",").prefix(clausesMax).compactMap { MediaType($0) }.filter { $0.quality > 0 }
         return all.enumerated().sorted { ($1.element.quality, $0.offset) < ($0.element.quality, $1.offset) }.map(
             \.element)
     }
@@ -123,32 +126,32 @@ package struct Representation: Sendable, Hashable {
     ]
 
     /// Chooses the first clause of the Accept header that can be served. For whole objects and Tables, a later JSON or
-    /// YAML clause of the same form is preferred to protobuf.
+    /// YAML clause of the same form is preferred to protobuf. Without `allowsForms`, clauses with `as=` are skipped.
     package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
         if jsonHeaders.contains(accept) { return Representation() }
-        var fallback: Representation?
+        var protobufChoice: Representation?
         var sawMediaType = false
         for clause in MediaType.clauses(accept) {
             guard let encoding = Encoding(mediaType: clause.type) else { continue }
             sawMediaType = true
             guard let form = form(clause, allowsForms: allowsForms) else { continue }
-            let found = Representation(encoding: encoding, form: form, isPretty: clause.parameters["pretty"] == "1")
-            if let fallback, fallback.form != form { return fallback }
-            if encoding != .protobuf || form.isMetadata { return found }
-            fallback = fallback ?? found
+            let candidate = Representation(encoding: encoding, form: form, isPretty: clause.parameters["pretty"] == "1")
+            if let protobufChoice, protobufChoice.form != form { return protobufChoice }
+            if encoding != .protobuf || form.isMetadata { return candidate }
+            protobufChoice = protobufChoice ?? candidate
         }
-        if let fallback { return fallback }
+        if let protobufChoice { return protobufChoice }
         throw sawMediaType ? .noForm : .noMediaType
     }
 
     private static func form(_ clause: MediaType, allowsForms: Bool) -> Form? {
-        guard let wanted = clause.parameters["as"] else { return .object }
+        guard let requestedForm = clause.parameters["as"] else { return .object }
         let version = clause.parameters["v"] ?? ""
         guard allowsForms, clause.parameters["g"] == "meta.k8s.io", version == "v1" || version == "v1beta1" else {
             return nil
         }
-        switch wanted {
+        switch requestedForm {
         case "Table": return .table(version: version)
         case "PartialObjectMetadata": return .metadata(version: version)
         case "PartialObjectMetadataList": return .metadataList(version: version)

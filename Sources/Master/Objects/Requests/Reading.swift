@@ -24,17 +24,18 @@ extension JSON {
         .object(
             JSONObject(
                 uniqueMembers: fields.map { field in
-                    .init(key: Self.goName(field), value: inner(field) ?? (stringFields.contains(field) ? "" : .null))
+                    .init(key: Self.goName(field), value: printedField(field) ?? (stringFields.contains(field) ? "" : .null))
                 }))
     }
 
     private static func goName(_ field: String) -> String {
         if field == "uid" || field == "apiVersion" { return field == "uid" ? "UID" : "APIVersion" }
-        let acronym = field.hasPrefix("seLinux") ? 2 : field.hasPrefix("gmsa") ? 4 : 1
-        return field.prefix(acronym).uppercased() + field.dropFirst(acronym)
+        // Go capitalizes a leading acronym as a whole: `SELinuxOptions`, `GMSACredentialSpec`.
+        let uppercaseCount = field.hasPrefix("seLinux") ? 2 : field.hasPrefix("gmsa") ? 4 : 1
+        return field.prefix(uppercaseCount).uppercased() + field.dropFirst(uppercaseCount)
     }
 
-    private func inner(_ field: String) -> JSON? {
+    private func printedField(_ field: String) -> JSON? {
         guard has(field), let value = self[field] else { return nil }
         switch field {
         case "capabilities": return value.printed(["add", "drop"])
@@ -52,12 +53,12 @@ extension JSON {
 
 extension Issues {
     /// Requires a non-empty string field.
-    package mutating func needText(_ object: JSON, _ member: String, at path: FieldPath) {
+    package mutating func requireString(_ object: JSON, _ member: String, at path: FieldPath) {
         if object[text: member].isEmpty { required(path[member]) }
     }
 
     /// Requires a string field with one of the supported values.
-    package mutating func needOneOf(_ object: JSON, _ member: String, _ supported: [String], at path: FieldPath) {
+    package mutating func requireOneOf(_ object: JSON, _ member: String, _ supported: [String], at path: FieldPath) {
         if object[text: member].isEmpty {
             required(path[member])
         } else {
@@ -65,24 +66,25 @@ extension Issues {
         }
     }
 
+    /// Requires a number to be greater than zero, if it is present.
     package mutating func positive(_ path: FieldPath, _ value: JSON?) {
         guard let number = value?.int, number <= 0 else { return }
         invalid(path, value, "must be greater than zero")
     }
 
     /// Requires a relative path without `..` components.
-    package mutating func descending(_ path: FieldPath, _ text: String) {
+    package mutating func validateDescendingPath(_ path: FieldPath, _ text: String) {
         if text.hasPrefix("/") { invalid(path, .string(text), "must be a relative path") }
-        noBacksteps(path, text)
+        validateNoBacksteps(path, text)
     }
 
-    package mutating func noBacksteps(_ path: FieldPath, _ text: String) {
+    package mutating func validateNoBacksteps(_ path: FieldPath, _ text: String) {
         if text.split(separator: "/").contains("..") { invalid(path, .string(text), "must not contain '..'") }
     }
 
-    /// Checks a path like `descending`, and also rejects names that begin with `..`, which the kubelet reserves.
-    package mutating func notReserved(_ path: FieldPath, _ text: String) {
-        descending(path, text)
+    /// Like `validateDescendingPath`, but also rejects names that begin with `..`, which the kubelet reserves.
+    package mutating func validateNonReservedPath(_ path: FieldPath, _ text: String) {
+        validateDescendingPath(path, text)
         if text.hasPrefix("..") && !text.hasPrefix("../") {
             invalid(path, .string(text), "must not start with '..'")
         }
@@ -90,9 +92,9 @@ extension Issues {
 
     /// Removes issues that the old object had too: an update is refused only for new ones.
     package func except(_ before: Issues) -> Issues {
-        let known = Set(before.list)
-        var rest = Issues()
-        rest.add(list.filter { !known.contains($0) })
-        return rest
+        let oldIssues = Set(before.list)
+        var newIssues = Issues()
+        newIssues.add(list.filter { !oldIssues.contains($0) })
+        return newIssues
     }
 }

@@ -23,13 +23,13 @@ package struct UserInfo: Sendable, Hashable {
 extension UserInfo {
     /// The user in the form of reviews and audit events.
     package var tree: JSON {
-        var out: JSON = ["username": .string(name)]
-        if !uid.isEmpty { out["uid"] = .string(uid) }
-        if !groups.isEmpty { out["groups"] = .array(groups.map { .string($0) }) }
+        var json: JSON = ["username": .string(name)]
+        if !uid.isEmpty { json["uid"] = .string(uid) }
+        if !groups.isEmpty { json["groups"] = .array(groups.map { .string($0) }) }
         for (key, values) in extra.sorted(by: { $0.key < $1.key }) {
-            out["extra", key] = .array(values.map { .string($0) })
+            json["extra", key] = .array(values.map { .string($0) })
         }
-        return out
+        return json
     }
 }
 

@@ -61,19 +61,19 @@ extension WriteRequest {
 
     /// The object's name in error messages. For a generated name this is the prefix, so that a controller's repeated
     /// failures become one event.
-    private var shownName: String {
-        if hasMadeName { return object["metadata", "generateName"]?.string ?? "" }
+    private var nameInErrors: String {
+        if hasGeneratedName { return object["metadata", "generateName"]?.string ?? "" }
         let name = objectName
         return name.isEmpty && operation == .create ? "Unknown" : name
     }
 
     /// Whether the server generated the object's name from `generateName`.
-    package var hasMadeName: Bool {
+    package var hasGeneratedName: Bool {
         guard operation == .create, attributes.name.isEmpty else { return false }
         let prefix = object["metadata", "generateName"]?.string ?? ""
         let name = objectName
-        return !prefix.isEmpty && name.hasPrefix(prefix) && name.utf8.count == prefix.utf8.count + 5
+        return !prefix.isEmpty && name.hasPrefix(prefix) && name.utf8.count == prefix.utf8.count + Identity.suffixBytes
     }
 
-    package func forbidden(_ why: String) -> StatusError { Status.forbidden(resource, shownName, why) }
+    package func forbidden(_ reason: String) -> StatusError { Status.forbidden(resource, nameInErrors, reason) }
 }

@@ -14,7 +14,7 @@ package final class WriteTimes: Sendable {
         /// The uid of a pod that this request created.
         package var pod: String?
         /// How long the request waited for admission webhooks.
-        package var consultedNanoseconds: Int64 = 0
+        package var webhookWaitNanoseconds: Int64 = 0
     }
 
     /// The time at which the request began, in seconds since 1970.
@@ -27,20 +27,23 @@ package final class WriteTimes: Sendable {
 
     package var marks: Marks { state.withLock { $0 } }
 
+    /// Records that the write is being proposed to the store now.
     package func propose() {
         let now = Timestamp.nowSeconds()
         state.withLock { $0.proposed = now }
     }
 
+    /// Records that the write has just been committed.
     package func commit(_ revision: Revision) {
         let now = Timestamp.nowSeconds()
         state.withLock { ($0.committed, $0.revision) = (now, revision) }
     }
 
-    package func consulted(since start: ContinuousClock.Instant) {
+    package func addWebhookWait(since start: ContinuousClock.Instant) {
         let nanoseconds = Int64((ContinuousClock.now - start) / .nanoseconds(1))
-        state.withLock { $0.consultedNanoseconds += nanoseconds }
+        state.withLock { $0.webhookWaitNanoseconds += nanoseconds }
     }
 
+    /// Records that this request created the pod.
     package func create(pod uid: String) { state.withLock { $0.pod = uid } }
 }

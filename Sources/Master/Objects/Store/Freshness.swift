@@ -23,7 +23,7 @@ package enum Freshness: Sendable, Hashable {
     }
 
     /// Kubernetes' message for a resourceVersion that is not a number.
-    package static func badNumber(_ version: String) -> String {
+    package static func invalidVersionMessage(_ version: String) -> String {
         "resourceVersion: Invalid value: \(Go.quote(version)): strconv.ParseUint: parsing \(Go.quote(version)): "
             + "invalid syntax"
     }
@@ -38,18 +38,18 @@ package struct ReadView: Sendable {
 extension ReplicatedStore {
     /// Gets a view with the requested freshness. `done` is called once, on this thread or on the store's thread.
     package func read(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
-        guard freshness != .linearizable, isQuarantined else { return readHere(freshness, done) }
+        guard freshness != .linearizable, isQuarantined else { return readLocally(freshness, done) }
         // A quarantined member must not serve its own state. The barrier succeeds once the leader has sent a snapshot,
         // and fails if there is no leader.
         barrier { outcome in
             switch outcome {
-            case .success: readHere(freshness, done)
+            case .success: readLocally(freshness, done)
             case .failure(let error): done(.failure(StoreRefusal.status(error)))
             }
         }
     }
 
-    private func readHere(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
+    private func readLocally(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
         switch freshness {
         case .linearizable: afterBarrier(done) { .success(ReadView(view: view(), isStale: false)) }
         case .any: readAny(done)
@@ -65,18 +65,20 @@ extension ReplicatedStore {
         return try result.get()
     }
 
+    /// Does a ReadIndex, and then passes the result of `makeResult` to `done`.
     private func afterBarrier(
         _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void,
-        _ answer: @escaping @Sendable () -> Result<ReadView, StatusError>
+        _ makeResult: @escaping @Sendable () -> Result<ReadView, StatusError>
     ) {
         barrier { outcome in
             switch outcome {
-            case .success: done(answer())
+            case .success: done(makeResult())
             case .failure(let error): done(.failure(StoreRefusal.status(error)))
             }
         }
     }
 
+    /// Reads from memory. Only a member that has a leader and lags far behind it catches up first.
     private func readAny(_ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
         let leaderless = isLeaderless
         if leaderless || !isBehind { return done(.success(ReadView(view: view(), isStale: leaderless))) }
@@ -85,12 +87,12 @@ extension ReplicatedStore {
 
     private func readAtLeast(_ revision: Revision, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void)
     {
-        let now = view()
-        if now.revision >= revision { return done(.success(ReadView(view: now, isStale: isLeaderless))) }
+        let latest = view()
+        if latest.revision >= revision { return done(.success(ReadView(view: latest, isStale: isLeaderless))) }
         afterBarrier(done) {
-            let now = view()
-            if now.revision >= revision { return .success(ReadView(view: now, isStale: false)) }
-            return .failure(Status.resourceVersionTooLarge("\(revision)", current: "\(now.revision)"))
+            let latest = view()
+            if latest.revision >= revision { return .success(ReadView(view: latest, isStale: false)) }
+            return .failure(Status.resourceVersionTooLarge("\(revision)", current: "\(latest.revision)"))
         }
     }
 

@@ -8,9 +8,11 @@ import Raft
 
 /// The replicated store as the API server sees it.
 package protocol ReplicatedStore: Sendable {
+    /// Proposes a transaction. With a `fence`, it is executed only while that term of leadership lasts.
     func propose(_ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void)
     /// Does a ReadIndex. After it succeeds, `view()` contains every write that was acknowledged before the call.
     func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void)
+    /// A snapshot of this member's state in memory, which may lag behind the leader.
     func view() -> KVView
     func view(at revision: Revision) throws(ReadError) -> KVView
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID

@@ -5,28 +5,28 @@ import API
 enum AutoscalerConversion {
     static let group = "autoscaling"
     private static let prefix = "autoscaling.alpha.kubernetes.io/"
-    private static let cpuDefault: JSON = 80
+    private static let defaultCPUPercent: JSON = 80
 
     /// Converts an autoscaler from v2 to v1.
-    static func toFirst(_ given: JSON) -> JSON {
-        var object = given
+    static func toV1(_ input: JSON) -> JSON {
+        var object = input
         object["apiVersion"] = "autoscaling/v1"
-        let metrics = given["spec", "metrics"]?.elements ?? []
-        let cpu = metrics.firstIndex(where: isCPU)
-        object["spec", "targetCPUUtilizationPercentage"] = cpu.flatMap {
+        let metrics = input["spec", "metrics"]?.elements ?? []
+        let cpuIndex = metrics.firstIndex(where: isCPU)
+        object["spec", "targetCPUUtilizationPercentage"] = cpuIndex.flatMap {
             metrics[$0]["resource", "target", "averageUtilization"]
         }
-        var others = metrics
-        if let cpu { others.remove(at: cpu) }
-        let current = given["status", "currentMetrics"]?.elements ?? []
-        var annotations = given.annotations.filter { !$0.key.hasPrefix(prefix) }
-        func keep(_ name: String, _ value: JSON?) {
+        var otherMetrics = metrics
+        if let cpuIndex { otherMetrics.remove(at: cpuIndex) }
+        let current = input["status", "currentMetrics"]?.elements ?? []
+        var annotations = input.annotations.filter { !$0.key.hasPrefix(prefix) }
+        func storeInAnnotation(_ name: String, _ value: JSON?) {
             if let value, !value.isNull, value != [] { annotations[prefix + name] = value.text }
         }
-        keep("metrics", .array(others.map { oldMetric($0, "target") }))
-        keep("current-metrics", .array(current.map { oldMetric($0, "current") }))
-        keep("behavior", given["spec", "behavior"])
-        keep("conditions", given["status", "conditions"])
+        storeInAnnotation("metrics", .array(otherMetrics.map { v1Metric($0, "target") }))
+        storeInAnnotation("current-metrics", .array(current.map { v1Metric($0, "current") }))
+        storeInAnnotation("behavior", input["spec", "behavior"])
+        storeInAnnotation("conditions", input["status", "conditions"])
         object["metadata", "annotations"] = annotations.isEmpty ? JSON?.none : JSON(annotations)
         for member in ["metrics", "behavior"] { object["spec", member] = nil }
         for member in ["currentMetrics", "conditions"] { object["status", member] = nil }
@@ -39,24 +39,24 @@ enum AutoscalerConversion {
     }
 
     /// Converts an autoscaler from v1 to v2.
-    static func toSecond(_ given: JSON) -> JSON {
-        var object = given
+    static func toV2(_ input: JSON) -> JSON {
+        var object = input
         object["apiVersion"] = "autoscaling/v2"
-        var annotations = given.annotations
-        func take(_ name: String) -> JSON? {
+        var annotations = input.annotations
+        func removeAnnotation(_ name: String) -> JSON? {
             guard let text = annotations.removeValue(forKey: prefix + name) else { return nil }
             // An annotation that is not valid JSON is dropped, as in Kubernetes.
             do { return try JSON.parse(text) } catch { return nil }
         }
-        var metrics = (take("metrics")?.elements ?? []).map { newMetric($0, "target") }
-        if let percent = given["spec", "targetCPUUtilizationPercentage"], !percent.isNull {
-            metrics.append(cpu(percent))
+        var metrics = (removeAnnotation("metrics")?.elements ?? []).map { v2Metric($0, "target") }
+        if let percent = input["spec", "targetCPUUtilizationPercentage"], !percent.isNull {
+            metrics.append(cpuMetric(percent))
         }
-        let current = (take("current-metrics")?.elements ?? []).map { newMetric($0, "current") }
-        let behavior = take("behavior")
-        let conditions = take("conditions")
+        let current = (removeAnnotation("current-metrics")?.elements ?? []).map { v2Metric($0, "current") }
+        let behavior = removeAnnotation("behavior")
+        let conditions = removeAnnotation("conditions")
         object["metadata", "annotations"] = annotations.isEmpty ? JSON?.none : JSON(annotations)
-        object["spec", "metrics"] = .array(metrics.isEmpty ? [cpu(cpuDefault)] : metrics)
+        object["spec", "metrics"] = .array(metrics.isEmpty ? [cpuMetric(defaultCPUPercent)] : metrics)
         if let behavior, behavior.object != nil { object["spec", "behavior"] = behavior }
         object["spec", "targetCPUUtilizationPercentage"] = nil
         object["status", "currentCPUUtilizationPercentage"] = nil
@@ -71,25 +71,26 @@ enum AutoscalerConversion {
             && metric["resource", "target", "averageUtilization"] != nil
     }
 
-    private static func cpu(_ percent: JSON) -> JSON {
+    private static func cpuMetric(_ percent: JSON) -> JSON {
         [
             "type": "Resource",
             "resource": ["name": "cpu", "target": ["type": "Utilization", "averageUtilization": percent]]
         ]
     }
 
-    private static func source(_ metric: JSON) -> String {
+    /// The field that holds a metric's details: its `type` with a lower-case first letter, such as `resource`.
+    private static func sourceFieldName(_ metric: JSON) -> String {
         let type = metric["type"]?.string ?? ""
         return type.prefix(1).lowercased() + type.dropFirst()
     }
 
     /// Converts a metric to its v1 form. `side` is `target` in a spec, `current` in a status.
-    private static func oldMetric(_ metric: JSON, _ side: String) -> JSON {
-        let name = source(metric)
+    private static func v1Metric(_ metric: JSON, _ side: String) -> JSON {
+        let name = sourceFieldName(metric)
         guard var source = metric[name] else { return metric }
-        let amounts = source[side] ?? [:]
+        let values = source[side] ?? [:]
         source[side] = nil
-        for (new, old) in amountNames(side) { source[old] = amounts[new] }
+        for (v2, v1) in valueFieldNames(side) { source[v1] = values[v2] }
         source["metricName"] = source["metric", "name"]
         source[name == "external" ? "metricSelector" : "selector"] = source["metric", "selector"]
         source["metric"] = nil
@@ -98,20 +99,21 @@ enum AutoscalerConversion {
         return ["type": metric["type"] ?? "", name: source]
     }
 
-    private static func newMetric(_ metric: JSON, _ side: String) -> JSON {
-        let name = source(metric)
+    /// The inverse of `v1Metric`.
+    private static func v2Metric(_ metric: JSON, _ side: String) -> JSON {
+        let name = sourceFieldName(metric)
         guard var source = metric[name] else { return metric }
         source["describedObject"] = source["target"]
         source["target"] = nil
-        var amounts: JSON = [:]
-        for (new, old) in amountNames(side) {
-            amounts[new] = source[old]
-            source[old] = nil
+        var values: JSON = [:]
+        for (v2, v1) in valueFieldNames(side) {
+            values[v2] = source[v1]
+            source[v1] = nil
         }
         if side == "target" {
-            let hasAverage = amounts["averageValue"] != nil
-            amounts["type"] =
-                amounts["averageUtilization"] != nil ? "Utilization" : hasAverage ? "AverageValue" : "Value"
+            let hasAverage = values["averageValue"] != nil
+            values["type"] =
+                values["averageUtilization"] != nil ? "Utilization" : hasAverage ? "AverageValue" : "Value"
         }
         if let metricName = source["metricName"] {
             source["metric", "name"] = metricName
@@ -120,11 +122,11 @@ enum AutoscalerConversion {
             source[selector] = nil
             source["metricName"] = nil
         }
-        source[side] = amounts
+        source[side] = values
         return ["type": metric["type"] ?? "", name: source]
     }
 
-    private static func amountNames(_ side: String) -> [(new: String, old: String)] {
+    private static func valueFieldNames(_ side: String) -> [(v2: String, v1: String)] {
         [
             ("averageUtilization", "\(side)AverageUtilization"), ("averageValue", "\(side)AverageValue"),
             ("value", "\(side)Value")

@@ -5,15 +5,15 @@ import KVCore
 
 package enum EventConversion {
     package static let group = "events.k8s.io"
-    private static let names: [(core: String, named: String)] = [
+    private static let fieldNames: [(core: String, events: String)] = [
         ("message", "note"), ("involvedObject", "regarding"), ("reportingComponent", "reportingController"),
         ("count", "deprecatedCount"),
         ("firstTimestamp", "deprecatedFirstTimestamp"), ("lastTimestamp", "deprecatedLastTimestamp"),
         ("source", "deprecatedSource")
     ]
 
-    static func fromCore(_ object: JSON) -> JSON { renamed(object) { key in names.first { $0.core == key }?.named } }
-    static func toCore(_ object: JSON) -> JSON { renamed(object) { key in names.first { $0.named == key }?.core } }
+    static func fromCore(_ object: JSON) -> JSON { renamed(object) { key in fieldNames.first { $0.core == key }?.events } }
+    static func toCore(_ object: JSON) -> JSON { renamed(object) { key in fieldNames.first { $0.events == key }?.core } }
 
     private static func renamed(_ object: JSON, _ name: (String) -> String?) -> JSON {
         let members = (object.object ?? [:]).map { JSONObject.Member(key: name($0.key) ?? $0.key, value: $0.value) }

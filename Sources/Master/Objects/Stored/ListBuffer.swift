@@ -14,9 +14,10 @@ extension ByteBuffer {
         guard bytes > 2 * hugePageBytes else { return buffer }
         buffer.withUnsafeMutableWritableBytes { memory in
             guard let start = memory.baseAddress else { return }
-            let skipped = hugePageBytes - Int(bitPattern: start) % hugePageBytes
+            // Only whole, aligned huge pages within the buffer can be advised.
+            let alignmentGap = hugePageBytes - Int(bitPattern: start) % hugePageBytes
             // This is only advice: a kernel without huge pages refuses it, and uses small ones.
-            madvise(start + skipped, (bytes - skipped) / hugePageBytes * hugePageBytes, MADV_HUGEPAGE)
+            madvise(start + alignmentGap, (bytes - alignmentGap) / hugePageBytes * hugePageBytes, MADV_HUGEPAGE)
         }
         return buffer
     }

@@ -9,17 +9,17 @@ package enum StoredForm {
     }
 
     /// Converts a stored object to the version of `kind`.
-    package static func shown(_ tree: JSON, as kind: GroupVersionKind) -> JSON {
+    package static func fromStorageVersion(_ tree: JSON, as kind: GroupVersionKind) -> JSON {
         guard isConverted(kind) else { return tree }
         return kind.group == EventConversion.group
-            ? EventConversion.fromCore(tree) : AutoscalerConversion.toFirst(tree)
+            ? EventConversion.fromCore(tree) : AutoscalerConversion.toV1(tree)
     }
 
     /// Converts an object of any version to its storage version.
-    package static func kept(_ object: JSON) -> JSON {
+    package static func toStorageVersion(_ object: JSON) -> JSON {
         let kind = GroupVersionKind(apiVersion: object.apiVersion, kind: object.kind)
         guard isConverted(kind) else { return object }
         return kind.group == EventConversion.group
-            ? EventConversion.toCore(object) : AutoscalerConversion.toSecond(object)
+            ? EventConversion.toCore(object) : AutoscalerConversion.toV2(object)
     }
 }

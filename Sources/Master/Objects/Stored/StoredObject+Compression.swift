@@ -20,11 +20,11 @@ extension StoredObject {
     var text: (bytes: [UInt8], start: Int) { isCompressed ? (expanded, 0) : (bytes, start) }
 
     private var expanded: [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: textBytes) { room, count in
-            let code = bytes[start...].withUnsafeBufferPointer { packed in
-                tern_expand(packed.baseAddress, packed.count, room.baseAddress, textBytes)
+        [UInt8](unsafeUninitializedCapacity: textBytes) { output, count in
+            let code = bytes[start...].withUnsafeBufferPointer { input in
+                tern_expand(input.baseAddress, input.count, output.baseAddress, textBytes)
             }
-            if code != 0 { room.initialize(repeating: 0) }
+            if code != 0 { output.initialize(repeating: 0) }
             count = textBytes
         }
     }
@@ -34,30 +34,30 @@ extension StoredObject {
         guard let object = StoredObject(value, revision: .zero), !object.isCompressed,
             (compressedTextBytesMin...compressedTextBytesMax).contains(object.textBytes)
         else { return value }
-        let headEnd = compressedHeaderBytes + object.start
-        let room = headEnd + tern_compressed_size_max(object.textBytes)
-        var isWhole = false
-        let made = [UInt8](unsafeUninitializedCapacity: room) { out, count in
-            _ = out[compressedHeaderBytes..<headEnd].initialize(from: value[..<object.start])
+        let headerEnd = compressedHeaderBytes + object.start
+        let capacity = headerEnd + tern_compressed_size_max(object.textBytes)
+        var didCompress = false
+        let result = [UInt8](unsafeUninitializedCapacity: capacity) { out, count in
+            _ = out[compressedHeaderBytes..<headerEnd].initialize(from: value[..<object.start])
             let size = value[object.start...].withUnsafeBufferPointer { text in
-                tern_compress(text.baseAddress, text.count, out.baseAddress.map { $0 + headEnd }, room - headEnd)
+                tern_compress(text.baseAddress, text.count, out.baseAddress.map { $0 + headerEnd }, capacity - headerEnd)
             }
             out[0] = compressedFormat
-            for place in 0..<4 { out[1 + place] = UInt8(truncatingIfNeeded: object.textBytes >> (8 * place)) }
-            isWhole = size > 0
-            count = headEnd + max(0, size)
+            for index in 0..<4 { out[1 + index] = UInt8(truncatingIfNeeded: object.textBytes >> (8 * index)) }
+            didCompress = size > 0
+            count = headerEnd + max(0, size)
         }
-        return isWhole && made.count < value.count ? made : value
+        return didCompress && result.count < value.count ? result : value
     }
 
     /// Whether two values contain the same object, compressed or not.
     package static func areSame(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         if left == right { return true }
         guard left.first == compressedFormat || right.first == compressedFormat,
-            let one = StoredObject(left, revision: .zero), let other = StoredObject(right, revision: .zero),
-            one.textBytes == other.textBytes, one.version == other.version
+            let leftObject = StoredObject(left, revision: .zero), let rightObject = StoredObject(right, revision: .zero),
+            leftObject.textBytes == rightObject.textBytes, leftObject.version == rightObject.version
         else { return false }
-        let (text, otherText) = (one.text, other.text)
-        return text.bytes[text.start...] == otherText.bytes[otherText.start...]
+        let (leftText, rightText) = (leftObject.text, rightObject.text)
+        return leftText.bytes[leftText.start...] == rightText.bytes[rightText.start...]
     }
 }

@@ -13,16 +13,16 @@ extension StoredObject {
     /// The labels, read from the metadata alone.
     package var labels: [String: String] {
         let (bytes, start) = text
-        let place = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes)
-        return place.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.stringMap ?? [:]
+        let offset = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes)
+        return offset.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.stringMap ?? [:]
     }
 
     /// The object's `spec.nodeName`; empty if it has none.
     package var nodeName: String {
         let (bytes, start) = text
-        let place = Self.value(of: "spec", after: start + metadataEnd, in: bytes)
+        let offset = Self.value(of: "spec", after: start + metadataEnd, in: bytes)
             .flatMap { Self.value(of: "nodeName", after: $0, in: bytes) }
-        return place.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.string ?? ""
+        return offset.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?.string ?? ""
     }
 
     private static func text(ofValueAt start: Int, in bytes: [UInt8]) -> ArraySlice<UInt8> {
@@ -32,10 +32,11 @@ extension StoredObject {
     /// Returns the offset of the value of the member `name`. The search begins at `start`, which must be the offset of
     /// the object's opening brace or of a comma between its members.
     static func value(of name: StaticString, after start: Int, in bytes: [UInt8]) -> Int? {
-        let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+        let nameBytes = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         var at = start
         while let value = nextValue(after: at, in: bytes) {
-            if value - at == wanted.count + 4, bytes[(at + 2)..<(value - 2)].elementsEqual(wanted) { return value }
+            // Between `at` and `value` are the separator and a quote, the name, and then a quote and a colon.
+            if value - at == nameBytes.count + 4, bytes[(at + 2)..<(value - 2)].elementsEqual(nameBytes) { return value }
             at = end(ofValueAt: value, in: bytes)
         }
         return nil

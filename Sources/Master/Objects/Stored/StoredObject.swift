@@ -7,8 +7,8 @@ import NIOCore
 
 /// A stored value and the fields of its header. There are three formats.
 ///
-/// Format 1 has the format number (1 byte), `slot` and `metadataEnd` (4 bytes each, little-endian), and then JSON that
-/// begins with `{"metadata":{`.
+/// Format 1 has the format number (1 byte), `resourceVersionOffset` and `metadataEnd` (4 bytes each, little-endian),
+/// and then JSON that begins with `{"metadata":{`.
 ///
 /// Format 2, for custom resources, adds the object's API version before the JSON, prefixed by its length (1 byte).
 ///
@@ -18,6 +18,8 @@ package struct StoredObject: Sendable {
     static let versionedFormat: UInt8 = 2
     static let compressedFormat: UInt8 = 3
     private static let headerBytes = 9
+    /// The positions of `resourceVersionOffset` and `metadataEnd` within the header.
+    private static let resourceVersionField = 1, metadataEndField = 5
     static let metadataStart = 12  // after `{"metadata":`
 
     /// The bytes as they are stored.
@@ -31,30 +33,30 @@ package struct StoredObject: Sendable {
     /// Whether a webhook has converted the object to the requested version.
     package var isConverted = false
     /// The offset within the JSON at which `,"resourceVersion":"N"` is inserted for a response.
-    let slot: Int
+    let resourceVersionOffset: Int
     /// The offset within the JSON just after the closing brace of `metadata`.
     let metadataEnd: Int
     package let revision: Revision
 
     package init?(_ value: [UInt8], revision: Revision) {
         let isCompressed = value.first == Self.compressedFormat
-        let head = isCompressed ? Self.compressedHeaderBytes : 0
-        let headEnd = head + Self.headerBytes
-        guard value.count > headEnd else { return nil }
-        switch value[head] {
+        let headerStart = isCompressed ? Self.compressedHeaderBytes : 0
+        let headerEnd = headerStart + Self.headerBytes
+        guard value.count > headerEnd else { return nil }
+        switch value[headerStart] {
         case Self.format:
-            start = headEnd
+            start = headerEnd
             version = ""
         case Self.versionedFormat:
-            start = headEnd + 1 + Int(value[headEnd])
+            start = headerEnd + 1 + Int(value[headerEnd])
             guard start < value.count else { return nil }
-            version = String(decoding: value[(headEnd + 1)..<start], as: UTF8.self)
+            version = String(decoding: value[(headerEnd + 1)..<start], as: UTF8.self)
         default: return nil
         }
-        slot = Self.offset(value, head + 1)
-        metadataEnd = Self.offset(value, head + 5)
-        textBytes = isCompressed ? Self.offset(value, 1) : value.count - start
-        guard slot >= Self.metadataStart, slot <= metadataEnd, metadataEnd < textBytes,
+        resourceVersionOffset = Self.readUInt32(value, headerStart + Self.resourceVersionField)
+        metadataEnd = Self.readUInt32(value, headerStart + Self.metadataEndField)
+        textBytes = isCompressed ? Self.readUInt32(value, 1) : value.count - start
+        guard resourceVersionOffset >= Self.metadataStart, resourceVersionOffset <= metadataEnd, metadataEnd < textBytes,
             !isCompressed || textBytes <= Self.compressedTextBytesMax
         else { return nil }
         bytes = value
@@ -66,7 +68,7 @@ package struct StoredObject: Sendable {
         value.first == format || value.first == versionedFormat
     }
 
-    private static func offset(_ value: [UInt8], _ at: Int) -> Int {
+    private static func readUInt32(_ value: [UInt8], _ at: Int) -> Int {
         Int(value[at]) | Int(value[at + 1]) << 8 | Int(value[at + 2]) << 16 | Int(value[at + 3]) << 24
     }
 
@@ -78,11 +80,11 @@ package struct StoredObject: Sendable {
     package func writeMembers(into buffer: inout ByteBuffer, revision: Revision? = nil) {
         let (bytes, start) = text
         bytes.withUnsafeBytes { raw in
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + 1)..<(start + slot)]))
+            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + 1)..<(start + resourceVersionOffset)]))
             buffer.writeStaticString(",\"resourceVersion\":\"")
             buffer.writeDecimal((revision ?? self.revision).rawValue)
             buffer.writeStaticString("\"")
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + slot)...]))
+            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + resourceVersionOffset)...]))
         }
     }
 
@@ -90,11 +92,11 @@ package struct StoredObject: Sendable {
     package func writeMetadata(into buffer: inout ByteBuffer, revision: Revision? = nil) {
         let (bytes, start) = text
         bytes.withUnsafeBytes { raw in
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + Self.metadataStart)..<(start + slot)]))
+            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + Self.metadataStart)..<(start + resourceVersionOffset)]))
             buffer.writeStaticString(",\"resourceVersion\":\"")
             buffer.writeDecimal((revision ?? self.revision).rawValue)
             buffer.writeStaticString("\"")
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + slot)..<(start + metadataEnd)]))
+            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + resourceVersionOffset)..<(start + metadataEnd)]))
         }
     }
 
@@ -110,7 +112,7 @@ package struct StoredObject: Sendable {
         buffer.reserveCapacity(textBytes + Self.spliceBytesMax + 128)
         writeObject(kind, into: &buffer)
         let tree = Wire.parse(buffer)
-        return tree.map { StoredForm.shown($0, as: kind) }
+        return tree.map { StoredForm.fromStorageVersion($0, as: kind) }
     }
 
     /// The object as the given version of its resource serves it now.
@@ -136,12 +138,13 @@ extension StoredObject {
         "labels", "annotations", "ownerReferences", "finalizers", "managedFields"
     ]
     /// The order of the metadata's members in responses.
-    package static let answerOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
+    package static let responseMetadataOrder = metadataOrder.map { $0.isEmpty ? "resourceVersion" : $0 }
 
     /// Encodes an object for storage, without its selfLink and resourceVersion. Pass `version` only for a custom
     /// resource, whose API version is stored with it.
-    package static func encode(_ given: JSON, version: String? = nil) -> [UInt8] {
-        let object = StoredForm.kept(given)
+    package static func encode(_ input: JSON, version: String? = nil) -> [UInt8] {
+        let object = StoredForm.toStorageVersion(input)
+        // The header's two offsets are filled in at the end.
         var out: [UInt8] = [format, 0, 0, 0, 0, 0, 0, 0, 0]
         if let name = version?.utf8.prefix(Int(UInt8.max)) {
             out[0] = versionedFormat
@@ -151,26 +154,26 @@ extension StoredObject {
         let start = out.count
         out.append(contentsOf: Array("{\"metadata\":".utf8))
         let metadata = object["metadata"]?.object ?? [:]
-        let slot = appendMetadata(metadata, to: &out) - start
+        let resourceVersionOffset = appendMetadata(metadata, to: &out) - start
         let metadataEnd = out.count - start
         for member in object.object ?? [:] where !["kind", "apiVersion", "metadata"].contains(member.key) {
             out.append(UInt8(ascii: ","))
             Wire.append(member, to: &out)
         }
         out.append(UInt8(ascii: "}"))
-        put(slot, at: 1, in: &out)
-        put(metadataEnd, at: 5, in: &out)
+        writeUInt32(resourceVersionOffset, at: resourceVersionField, in: &out)
+        writeUInt32(metadataEnd, at: metadataEndField, in: &out)
         return out
     }
 
     /// Appends the metadata as JSON. Returns the offset in `out` at which the resourceVersion belongs.
     private static func appendMetadata(_ metadata: JSONObject, to out: inout [UInt8]) -> Int {
         out.append(UInt8(ascii: "{"))
-        var slot = 0
+        var resourceVersionOffset = 0
         var isFirst = true
         for key in metadataOrder {
             if key.isEmpty {
-                slot = out.count
+                resourceVersionOffset = out.count
                 continue
             }
             guard let value = metadata[key], value != .null, key != "managedFields" || value != [] else { continue }
@@ -179,10 +182,10 @@ extension StoredObject {
             Wire.append(JSONObject.Member(key: key, value: value), to: &out)
         }
         out.append(UInt8(ascii: "}"))
-        return slot
+        return resourceVersionOffset
     }
 
-    static func put(_ value: Int, at: Int, in out: inout [UInt8]) {
+    static func writeUInt32(_ value: Int, at: Int, in out: inout [UInt8]) {
         for i in 0..<4 { out[at + i] = UInt8(truncatingIfNeeded: value >> (8 * i)) }
     }
 }
@@ -190,6 +193,7 @@ extension StoredObject {
 extension Int64 {
     /// Calls `body` with the number's decimal digits, without allocating a String.
     func withDecimalDigits(_ body: (UnsafeRawBufferPointer) -> Void) {
+        // 24 bytes on the stack: enough for a sign and 19 digits.
         var digits: (UInt64, UInt64, UInt64) = (0, 0, 0)
         withUnsafeMutableBytes(of: &digits) { raw in
             var at = raw.count

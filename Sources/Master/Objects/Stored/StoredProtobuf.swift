@@ -17,16 +17,16 @@ package struct StoredProtobuf {
     private static let definitionPrefix = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
     package init?(_ resource: ResourceSchema, metadataVersion: String? = nil, in table: SchemaTable) {
-        let found =
+        let typeSchema =
             metadataVersion == nil
             ? table.type(of: resource.kind) : table.type(named: Self.definitionPrefix + "ObjectMeta")
-        guard let found, !found.wire.targets.isEmpty, metadataVersion != nil || resource.custom == nil else {
+        guard let typeSchema, !typeSchema.wire.targets.isEmpty, metadataVersion != nil || resource.custom == nil else {
             return nil
         }
         self.table = table
         self.resource = resource
         self.metadataVersion = metadataVersion
-        schema = found
+        schema = typeSchema
     }
 
     /// Encodes one object in the protobuf envelope. If given, `revision` is used as its resourceVersion.
@@ -50,9 +50,9 @@ package struct StoredProtobuf {
         var head = head(metadataVersion == nil ? resource.listKind : "PartialObjectMetadataList")
         // The header ends with the body's length, which is not known yet. Leave space for the header, and write it
         // last, directly before the body.
-        let room = head.count + ProtobufEnvelope.bodyHeadBytesMax
-        var buffer = ByteBuffer.forList(bytes: room + storedBytes + 512)
-        buffer.writeRepeatingByte(0, count: room)
+        let headerSpace = head.count + ProtobufEnvelope.bodyHeadBytesMax
+        var buffer = ByteBuffer.forList(bytes: headerSpace + storedBytes + 512)
+        buffer.writeRepeatingByte(0, count: headerSpace)
         guard append(listMetadata: metadata, asField: metadataField, to: &buffer) else { return nil }
         var transcoder = ProtobufTranscoder(schema, in: table)
         let isBuiltIn = resource.custom == nil
@@ -62,10 +62,10 @@ package struct StoredProtobuf {
                 append(stored, nil, asField: itemField, &transcoder, to: &buffer)
             else { return nil }
         }
-        head += ProtobufEnvelope.bodyHead(bytes: buffer.writerIndex - room)
+        head += ProtobufEnvelope.bodyHead(bytes: buffer.writerIndex - headerSpace)
         buffer.writeBytes(ProtobufEnvelope.tail)
-        buffer.setBytes(head, at: room - head.count)
-        buffer.moveReaderIndex(to: room - head.count)
+        buffer.setBytes(head, at: headerSpace - head.count)
+        buffer.moveReaderIndex(to: headerSpace - head.count)
         return buffer.slice()
     }
 
@@ -82,22 +82,24 @@ package struct StoredProtobuf {
         return true
     }
 
+    /// Appends one object as the field `number`, with its resourceVersion spliced in. Returns false for corrupt JSON.
     private func append(
         _ stored: StoredObject, _ revision: Revision?, asField number: UInt32, _ transcoder: inout ProtobufTranscoder,
         to buffer: inout ByteBuffer
     ) -> Bool {
-        let isWhole = metadataVersion == nil
+        let isWholeObject = metadataVersion == nil
         let (bytes, start) = stored.text
         bytes.withUnsafeBytes { raw in
-            let first = isWhole ? start : start + StoredObject.metadataStart
-            let end = isWhole ? raw.count : start + stored.metadataEnd
-            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[first..<(start + stored.slot)]))
+            let first = isWholeObject ? start : start + StoredObject.metadataStart
+            let end = isWholeObject ? raw.count : start + stored.metadataEnd
+            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[first..<(start + stored.resourceVersionOffset)]))
             transcoder.add(",\"resourceVersion\":\"")
             (revision ?? stored.revision).rawValue.withDecimalDigits { transcoder.add($0) }
             transcoder.add("\"")
-            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[(start + stored.slot)..<end]))
+            transcoder.add(UnsafeRawBufferPointer(rebasing: raw[(start + stored.resourceVersionOffset)..<end]))
         }
-        do { try transcoder.finish(asField: number, inner: isWhole ? nil : 1) { buffer.writeBytes($0) } } catch {
+        // Metadata alone is wrapped as field 1 of a `PartialObjectMetadata`.
+        do { try transcoder.finish(asField: number, inner: isWholeObject ? nil : 1) { buffer.writeBytes($0) } } catch {
             return false
         }
         return true

@@ -5,8 +5,8 @@ import API
 import KVCore
 
 package enum StoredTerms {
-    private static let pods = Array(StoreKey.prefix(.pods).utf8)
-    private static let events = Array(StoreKey.prefix(.events).utf8)
+    private static let podPrefix = Array(StoreKey.prefix(.pods).utf8)
+    private static let eventPrefix = Array(StoreKey.prefix(.events).utf8)
 
     /// Returns the JSON member name under which a field selector's field is indexed, or nil if the field is not
     /// indexed.
@@ -26,8 +26,8 @@ package enum StoredTerms {
         }
         var signature = Signature.empty
         object.addLabels(to: &signature)
-        if record.key.bytes.starts(with: pods) { object.add("nodeName", of: "spec", to: &signature) }
-        if record.key.bytes.starts(with: events) {
+        if record.key.bytes.starts(with: podPrefix) { object.add("nodeName", of: "spec", to: &signature) }
+        if record.key.bytes.starts(with: eventPrefix) {
             object.add("name", of: "involvedObject", to: &signature)
             object.add("uid", of: "involvedObject", to: &signature)
         }
@@ -46,8 +46,8 @@ extension StoredObject {
         }
     }
 
-    fileprivate func add(_ name: StaticString, of owner: StaticString, to signature: inout Signature) {
-        guard let object = Self.value(of: owner, after: start + metadataEnd, in: bytes),
+    fileprivate func add(_ name: StaticString, of parent: StaticString, to signature: inout Signature) {
+        guard let object = Self.value(of: parent, after: start + metadataEnd, in: bytes),
             let value = Self.value(of: name, after: object, in: bytes)
         else { return }
         // The term starts at the member's name, which is followed by a colon and enclosed in two quotes.

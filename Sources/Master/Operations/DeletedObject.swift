@@ -2,7 +2,7 @@
 // references to objects that no longer exist. No I/O.
 import API
 
-package struct PastObject: Hashable, Sendable {
+package struct DeletedObject: Hashable, Sendable {
     package var resource: GroupVersionResource
     /// The object, including its kind and apiVersion.
     package var tree: JSON
@@ -18,28 +18,28 @@ package struct PastObject: Hashable, Sendable {
         resource.groupResource + "/" + (namespace.isEmpty ? "" : "\(namespace)/") + name
     }
 
-    private static let written = [
+    private static let serverSetMetadata = [
         "uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds",
         "managedFields", "selfLink", "generateName", "ownerReferences"
     ]
-    private static let jobEnds: Set<String> = ["Complete", "Failed"]
-    private static let podEnds: Set<String> = ["Succeeded", "Failed"]
+    private static let finishedJobConditions: Set<String> = ["Complete", "Failed"]
+    private static let finishedPodPhases: Set<String> = ["Succeeded", "Failed"]
     private static let deletionFinalizers: Set<String> = ["foregroundDeletion", "orphan"]
 
     /// The object to create; the caller sets its owners.
-    package var fresh: JSON {
+    package var objectToCreate: JSON {
         var object = tree
         object["status"] = nil
-        for member in Self.written { object["metadata", member] = nil }
+        for member in Self.serverSetMetadata { object["metadata", member] = nil }
         let finalizers = tree.finalizers.filter { !Self.deletionFinalizers.contains($0) }
         object["metadata", "finalizers"] = nil
         if !finalizers.isEmpty { object["metadata", "finalizers"] = .array(finalizers.map { JSON.string($0) }) }
         switch resource.resource {
         case "namespaces": object["spec"] = nil
         case "pods": object["spec", "nodeName"] = nil
-        case "secrets": Self.forgetToken(&object)
-        case "jobs": Self.forgetJob(&object)
-        case "persistentvolumeclaims": Self.forgetVolume(&object)
+        case "secrets": Self.clearToken(&object)
+        case "jobs": Self.clearJobSelector(&object)
+        case "persistentvolumeclaims": Self.clearVolumeBinding(&object)
         case "persistentvolumes":
             for member in ["uid", "resourceVersion"] { object["spec", "claimRef", member] = nil }
         default: break
@@ -49,14 +49,14 @@ package struct PastObject: Hashable, Sendable {
 
     /// Removes the token from a service account token Secret, so that the controller writes a new one. The old token is
     /// invalid, because a restored ServiceAccount has a new UID.
-    private static func forgetToken(_ object: inout JSON) {
+    private static func clearToken(_ object: inout JSON) {
         guard object["type"]?.string == "kubernetes.io/service-account-token" else { return }
         object["data"] = nil
         object["metadata", "annotations", "kubernetes.io/service-account.uid"] = nil
     }
 
     /// Removes the selector and labels with the job's uid; the API server writes new ones.
-    private static func forgetJob(_ object: inout JSON) {
+    private static func clearJobSelector(_ object: inout JSON) {
         guard object["spec", "manualSelector"]?.bool != true else { return }
         object["spec", "selector"] = nil
         for label in ["controller-uid", "job-name"] {
@@ -65,7 +65,7 @@ package struct PastObject: Hashable, Sendable {
         }
     }
 
-    private static func forgetVolume(_ object: inout JSON) {
+    private static func clearVolumeBinding(_ object: inout JSON) {
         object["spec", "volumeName"] = nil
         for name in ["bind-completed", "bound-by-controller"] {
             object["metadata", "annotations", "pv.kubernetes.io/\(name)"] = nil
@@ -73,15 +73,15 @@ package struct PastObject: Hashable, Sendable {
     }
 
     /// The reason why the object is not restored; nil if it is restored.
-    var reasonToLeave: String? {
+    var skipReason: String? {
         switch resource.resource {
         case "events", "leases", "certificatesigningrequests": return "short-lived"
-        case "configmaps" where tree.name == "kube-root-ca.crt": return "made by itself"
+        case "configmaps" where tree.name == "kube-root-ca.crt": return "recreated automatically"
         case "secrets" where tree["type"]?.string == "bootstrap.kubernetes.io/token": return "short-lived"
-        case "pods" where Self.podEnds.contains(tree["status", "phase"]?.string ?? ""): return "it had ended"
+        case "pods" where Self.finishedPodPhases.contains(tree["status", "phase"]?.string ?? ""): return "it had finished"
         case "jobs":
             for condition in tree["status", "conditions"]?.elements ?? [] where condition["status"]?.string == "True" {
-                if Self.jobEnds.contains(condition["type"]?.string ?? "") { return "it had ended" }
+                if Self.finishedJobConditions.contains(condition["type"]?.string ?? "") { return "it had finished" }
             }
             return nil
         default: return nil
@@ -89,7 +89,7 @@ package struct PastObject: Hashable, Sendable {
     }
 
     /// The order of creation: an object comes after those that it needs.
-    var rank: Int {
+    var creationOrder: Int {
         switch resource.resource {
         case "namespaces": 0
         case "customresourcedefinitions", "priorityclasses", "storageclasses", "persistentvolumes", "clusterroles": 1

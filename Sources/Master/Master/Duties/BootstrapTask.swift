@@ -8,18 +8,18 @@ import Logging
 import NetPKI
 import Raft
 
-final class BootstrapDuty: Duty {
-    static let duty = DutyName.bootstrap
-    static let publishEvery: Duration = .seconds(2)
-    static let retryAfter: Duration = .milliseconds(200)
+final class BootstrapTask: LeaderTask {
+    static let taskName = LeaderTaskName.bootstrap
+    static let period: Duration = .seconds(2)
+    static let retryDelay: Duration = .milliseconds(200)
     /// The number of rounds between repairs of the objects that change only if a user edits them.
-    static let repairEvery = 15
+    static let roundsPerRepair = 15
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
     private let replica: Replica
     private let catalogue: LiveCatalogue
     private let logger: Logger
-    private let task = DutyTask()
+    private let task = RestartableTask()
     private let events = EventRecorder(component: "tern-master") { Int64(Timestamp.nowSeconds() * 1000) }
 
     init(
@@ -38,7 +38,7 @@ final class BootstrapDuty: Duty {
     func end() { task.end() }
 
     /// Records a leader change as an Event about the Lease that names the leader.
-    private func announce(_ term: Term, _ client: any ObjectClient) {
+    private func recordLeaderElection(_ term: Term, _ client: any ObjectClient) {
         let lease = ObjectReference(
             apiVersion: "coordination.k8s.io/v1", kind: "Lease", namespace: "kube-system",
             name: "kube-controller-manager", uid: "", resourceVersion: "")
@@ -59,6 +59,7 @@ final class BootstrapDuty: Duty {
         }
     }
 
+    /// Bootstraps once, and then publishes the masters' endpoints in each round until the task is cancelled.
     private func run(_ client: any ObjectClient, _ term: Term) async {
         var settings = Bootstrap.Configuration(
             apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
@@ -67,34 +68,34 @@ final class BootstrapDuty: Duty {
         settings.clientAuthority = identity.clusterCA.certificatePEM
         settings.frontProxyAuthority = identity.frontProxyCA.certificatePEM
         let bootstrap = Bootstrap(client: client, configuration: settings)
-        var isDone = false, areAdministratorsBound = false
+        var isBootstrapped = false, areAdministratorsBound = false
         var rounds = 0
-        var seen: Catalogue?
+        var lastCatalogue: Catalogue?
         while !Task.isCancelled {
             do {
-                if !areAdministratorsBound && rounds % Self.repairEvery == 0 {
+                if !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
                     try await bootstrap.namespaces()
                     areAdministratorsBound = await bindAdministrators(bootstrap)
                 }
-                if !isDone {
+                if !isBootstrapped {
                     try await bootstrap.run()
                     try await bootstrap.storageClass()
-                    announce(term, client)
+                    recordLeaderElection(term, client)
                 }
-                isDone = true
+                isBootstrapped = true
                 try await bootstrap.publish(masters: replica.status.members.map(\.host))
-                let now = catalogue.current
-                if seen !== now || rounds % Self.repairEvery == 0 {
+                let currentCatalogue = catalogue.current
+                if lastCatalogue !== currentCatalogue || rounds % Self.roundsPerRepair == 0 {
                     try await bootstrap.authentication()
-                    try await bootstrap.localAPIServices(now.schema.served)
+                    try await bootstrap.localAPIServices(currentCatalogue.schema.served)
                 }
-                (seen, rounds) = (now, rounds + 1)
-                try await Task.sleep(for: Self.publishEvery)
+                (lastCatalogue, rounds) = (currentCatalogue, rounds + 1)
+                try await Task.sleep(for: Self.period)
             } catch is CancellationError {
                 return
             } catch {
                 if !Task.isCancelled { logger.warning("bootstrap: \(error)") }
-                do { try await Task.sleep(for: Self.retryAfter) } catch { return }
+                do { try await Task.sleep(for: Self.retryDelay) } catch { return }
             }
         }
     }

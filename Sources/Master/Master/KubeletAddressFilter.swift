@@ -3,19 +3,21 @@
 // that Node could use those privileges. No I/O.
 import API
 
-package struct KubeletPlaces: Sendable {
+package struct KubeletAddressFilter: Sendable {
     /// The ports of masters: the API and the store.
-    private let ports: Set<Int>
+    private let masterPorts: Set<Int>
     /// The addresses of Services and pods.
-    private let ranges: [CIDR]
+    private let clusterRanges: [CIDR]
 
     package init(_ configuration: MasterConfiguration) {
-        ports = [configuration.apiPort, configuration.peerPort, configuration.etcdPort]
-        ranges = [configuration.serviceNetwork, configuration.podNetwork].flatMap { CIDR.list($0) ?? [] }
+        masterPorts = [configuration.apiPort, configuration.peerPort, configuration.etcdPort]
+        clusterRanges = [configuration.serviceNetwork, configuration.podNetwork].flatMap { CIDR.list($0) ?? [] }
     }
 
     /// Whether the address cannot be a kubelet's, because it has a master's port or is a Service or pod address.
     package func isForeign(_ host: String, _ port: Int) -> Bool {
-        ports.contains(port) || IPAddress(host).map { address in ranges.contains { $0.contains(address) } } ?? false
+        if masterPorts.contains(port) { return true }
+        guard let address = IPAddress(host) else { return false }
+        return clusterRanges.contains { $0.contains(address) }
     }
 }

@@ -6,35 +6,36 @@ import KVReplica
 import Logging
 import Synchronization
 
-final class ClientDismissal: Sendable {
+final class ClientDisconnector: Sendable {
     /// The time without a leader before clients are first asked to reconnect. By then most elections are over, and load
     /// balancers have probed the master.
-    static let grace = Duration.seconds(1)
+    static let gracePeriod = Duration.seconds(1)
     static let pauseMax = Duration.seconds(30)
 
     private let replica: Replica
     private let logger: Logger
-    private let dismiss: @Sendable () -> Void
+    private let disconnectClients: @Sendable () -> Void
     private struct State {
-        /// The task that dismisses clients. It runs only while there is no leader.
+        /// The task that disconnects clients. It runs only while there is no leader.
         var task: Task<Void, Never>?
         var isStopped = false
     }
     private let state = Mutex(State())
 
-    init(_ replica: Replica, _ logger: Logger, _ dismiss: @escaping @Sendable () -> Void) {
+    init(_ replica: Replica, _ logger: Logger, _ disconnectClients: @escaping @Sendable () -> Void) {
         self.replica = replica
         self.logger = logger
-        self.dismiss = dismiss
+        self.disconnectClients = disconnectClients
     }
 
-    /// The pause before clients are dismissed again. It equals the time without a leader so far, between 1 and 30
+    /// The pause before clients are disconnected again. It equals the time without a leader so far, between 1 and 30
     /// seconds.
-    private static func pause(after leaderless: Duration) -> Duration { min(max(leaderless, grace), pauseMax) }
+    private static func pause(after leaderlessTime: Duration) -> Duration { min(max(leaderlessTime, gracePeriod), pauseMax) }
 
+    /// Follows leadership changes from now on.
     func start() {
-        replica.onLeadership { [weak self] news in
-            if case .following(leader: nil) = news { self?.leaderLost() } else { self?.leaderFound() }
+        replica.onLeadership { [weak self] leadership in
+            if case .following(leader: nil) = leadership { self?.leaderLost() } else { self?.leaderFound() }
         }
     }
 
@@ -53,15 +54,15 @@ final class ClientDismissal: Sendable {
 
     /// Asks the clients to reconnect, at growing intervals. The task is cancelled when there is a leader again.
     private func run() async {
-        var pause = Self.grace
+        var pause = Self.gracePeriod
         while true {
             do { try await Task.sleep(for: pause) } catch { return }
             let status = replica.status
             // The replica's status may lag behind the notification.
             guard let since = status.leaderlessSince else { continue }
             if status.members.count > 1 {
-                logger.info("no leader: clients are sent to other masters")
-                dismiss()
+                logger.info("no leader: asking clients to reconnect to another master")
+                disconnectClients()
             }
             pause = Self.pause(after: .now - since)
         }

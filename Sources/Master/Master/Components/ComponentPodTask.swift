@@ -8,19 +8,21 @@ import NIOCore
 import NetHTTP
 import NetPKI
 
-final class ComponentDuty: Duty {
-    static let duty = DutyName.components
+final class ComponentPodTask: LeaderTask {
+    static let taskName = LeaderTaskName.components
     static let period: Duration = .seconds(5)
     /// The maximum number of workers that are queried concurrently.
-    private static let questionsMax = 32
-    private static let proxyPort = 10256
+    private static let concurrentProbesMax = 32
+    /// The health port of a worker's service proxy, the same as kube-proxy's.
+    private static let proxyHealthPort = 10256
     private let http: HTTPClient
+    /// The API port of the masters.
     private let port: Int
     private let version: String
     private let replica: Replica
     private let caches: Caches
     private let logger: Logger
-    private let task = DutyTask()
+    private let task = RestartableTask()
 
     /// `tls` contains the master's client certificate, and `version` is the version of this program.
     init(
@@ -44,30 +46,31 @@ final class ComponentDuty: Duty {
     private func run(_ client: any ObjectClient) async {
         // Wait for current caches, because a node's version decides whether it gets component pods.
         await client.bringUpToDate([caches.nodes.copy, caches.pods.copy])
-        var complaint = ""
+        var lastError = ""
         while !Task.isCancelled {
             do throws(StatusError) {
-                try await round(client, replica.status.members.filter { !$0.isWitness && !$0.name.isEmpty })
-                complaint = ""
+                try await reconcile(client, replica.status.members.filter { !$0.isWitness && !$0.name.isEmpty })
+                lastError = ""
             } catch {
-                if !Task.isCancelled, !error.isConflict, complaint != error.message {
-                    logger.warning("the components are not shown: \(error)")
-                    complaint = error.message
+                if !Task.isCancelled, !error.isConflict, lastError != error.message {
+                    logger.warning("failed to update the component pods: \(error)")
+                    lastError = error.message
                 }
             }
             do { try await Task.sleep(for: Self.period) } catch { return }
         }
     }
 
-    private func round(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
+    /// Probes all hosts once, and creates or updates the pods that are out of date.
+    private func reconcile(_ client: any ObjectClient, _ masters: [ReplicaMember]) async throws(StatusError) {
         let nodes = caches.nodes.all
         // Skip nodes of any other version, because an older kubelet would try to run these pods.
-        let earlier = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
+        let nodesOfOtherVersions = Set(nodes.filter { $0.kubeletVersion != version }.map(\.name))
         var hosts: [ComponentHost] = []
-        for master in masters where !earlier.contains(master.name) {
-            hosts.append(await self.master(master.name, master.host))
+        for master in masters where !nodesOfOtherVersions.contains(master.name) {
+            hosts.append(await probeMaster(master.name, master.host))
         }
-        hosts += await workers(nodes.filter { !earlier.contains($0.name) && !$0.internalAddress.isEmpty })
+        hosts += await probeWorkers(nodes.filter { !nodesOfOtherVersions.contains($0.name) && !$0.internalAddress.isEmpty })
         let plan = ComponentPods(now: Timestamp.text(Timestamp.nowSeconds()))
         let names = plan.outdated(hosts) { caches.pods.get("\(ComponentPod.namespace)/\($0)") }
         var present: [String: JSON] = [:]
@@ -76,14 +79,14 @@ final class ComponentDuty: Duty {
                 present[name] = try await client.get(.pods, namespace: ComponentPod.namespace, name: name)
             } catch { guard error.isNotFound else { throw error } }
         }
-        for change in plan.changes(hosts, among: names, present: present) { try await make(change, client) }
+        for change in plan.changes(hosts, among: names, present: present) { try await apply(change, client) }
     }
 
-    private func make(_ change: ComponentPods.Change, _ client: any ObjectClient) async throws(StatusError) {
+    private func apply(_ change: ComponentPods.Change, _ client: any ObjectClient) async throws(StatusError) {
         let namespace = ComponentPod.namespace
         switch change {
         case .create(let pod): _ = try await client.create(.pods, namespace: namespace, pod)
-        case .report(let pod):
+        case .updateStatus(let pod):
             _ = try await client.updateStatus(.pods, namespace: namespace, name: pod.name, pod)
         case .remove(let name, let uid):
             try await client.delete(
@@ -93,36 +96,37 @@ final class ComponentDuty: Duty {
 
     // MARK: - Health
 
-    private func master(_ name: String, _ address: String) async -> ComponentHost {
+    private func probeMaster(_ name: String, _ address: String) async -> ComponentHost {
         var host = ComponentHost(role: .master, name: name, address: address)
-        guard let ready = await ask(address, port, "/readyz?verbose"),
-            let status = await ask(address, port, "/tern/status")
+        guard let ready = await fetch(address, port, "/readyz?verbose"),
+            let status = await fetch(address, port, "/tern/status")
         else { return host }
-        host.failed = Set(
+        // A failed check appears in the response as `[-]NAME failed: ...`.
+        host.failedChecks = Set(
             ready.split(separator: "\n").compactMap { line in
-                line.hasPrefix("[-]") ? String(line.dropFirst(3).prefix { $0 != " " }) : nil
+                line.hasPrefix("[-]") ? String(line.dropFirst("[-]".count).prefix { $0 != " " }) : nil
             })
         host.startedAt = Self.startedAt(status)
         return host
     }
 
     /// Polls the workers concurrently, because an unreachable one takes until the timeout.
-    private func workers(_ nodes: [NodeView]) async -> [ComponentHost] {
+    private func probeWorkers(_ nodes: [NodeView]) async -> [ComponentHost] {
         await withTaskGroup(of: ComponentHost.self) { group in
             var hosts: [ComponentHost] = []
-            for (number, node) in nodes.enumerated() {
-                if number >= Self.questionsMax, let host = await group.next() { hosts.append(host) }
-                group.addTask { await self.worker(node.name, node.internalAddress) }
+            for (index, node) in nodes.enumerated() {
+                if index >= Self.concurrentProbesMax, let host = await group.next() { hosts.append(host) }
+                group.addTask { await self.probeWorker(node.name, node.internalAddress) }
             }
             for await host in group { hosts.append(host) }
             return hosts.sorted { $0.name < $1.name }
         }
     }
 
-    private func worker(_ name: String, _ address: String) async -> ComponentHost {
+    private func probeWorker(_ name: String, _ address: String) async -> ComponentHost {
         var host = ComponentHost(role: .worker, name: name, address: address)
-        guard let health = await ask(address, Self.proxyPort, "/livez", isSecure: false) else { return host }
-        host.failed = health.contains("\"healthy\":true") ? [] : ["proxy"]
+        guard let health = await fetch(address, Self.proxyHealthPort, "/livez", isSecure: false) else { return host }
+        host.failedChecks = health.contains("\"healthy\":true") ? [] : ["proxy"]
         host.startedAt = Self.startedAt(health)
         return host
     }
@@ -132,12 +136,12 @@ final class ComponentDuty: Duty {
     }
 
     /// The body of the response to a GET; nil if the host does not answer.
-    private func ask(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
+    private func fetch(_ host: String, _ port: Int, _ target: String, isSecure: Bool = true) async -> String? {
         let endpoint = HTTPEndpoint(host: host, port: port, isSecure: isSecure)
         do {
-            let answer = try await http.send(
+            let response = try await http.send(
                 HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: .seconds(2)))
-            return String(buffer: answer.body)
+            return String(buffer: response.body)
         } catch {
             logger.debug("a host does not answer", metadata: ["host": "\(host)", "error": "\(error)"])
             return nil

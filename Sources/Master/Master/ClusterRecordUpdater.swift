@@ -5,7 +5,7 @@ import Logging
 import Raft
 import Synchronization
 
-final class ClusterRecordKeeper: Sendable {
+final class ClusterRecordUpdater: Sendable {
     static let period: Duration = .seconds(2)
     private let directory: String
     private let replica: Replica
@@ -21,13 +21,13 @@ final class ClusterRecordKeeper: Sendable {
     func start() {
         task.withLock { task in
             task = Task { [self] in
-                var complaint = ""
+                var lastError = ""
                 while !Task.isCancelled {
-                    do { try keep() } catch {
+                    do { try updateRecord() } catch {
                         // Only warn, because the directory may be read-only. Even without a record, masters ask each
                         // other before they bootstrap a cluster.
-                        if complaint != "\(error)" { logger.warning("the cluster is not recorded: \(error)") }
-                        complaint = "\(error)"
+                        if lastError != "\(error)" { logger.warning("failed to write the cluster record: \(error)") }
+                        lastError = "\(error)"
                     }
                     do { try await Task.sleep(for: Self.period) } catch { return }
                 }
@@ -39,7 +39,7 @@ final class ClusterRecordKeeper: Sendable {
 
     /// Writes the cluster's members to the record if they have changed. Does nothing until there is a leader and this
     /// member has caught up, because the member list may be outdated before that.
-    private func keep() throws {
+    private func updateRecord() throws {
         let status = replica.status
         guard status.leader != nil, status.hasJoined, !status.isBehind else { return }
         let members = status.members.map { PeerAddress(id: $0.id, name: $0.name, host: $0.host, port: $0.port) }
