@@ -1,11 +1,16 @@
 // Sorts API versions by priority, so that discovery can name the preferred one.
 
 package enum VersionOrder {
-    /// The rank of a version: stable above beta above alpha, each by number.
+    /// Larger numbers count as this one, so that the name of a CRD's version cannot make the rank overflow.
+    private static let numberMax = 1_000_000_000_000_000
+
+    /// The rank of a version such as `v2beta1`: stable above beta above alpha, each by number.
     package static func rank(_ version: String) -> Int {
         let digits = version.dropFirst().prefix { $0.isNumber }
         let rest = version.dropFirst(1 + digits.count)
         let stage = rest.isEmpty ? 2 : rest.hasPrefix("beta") ? 1 : 0
-        return stage * 1_000_000 + (Int(digits) ?? 0) * 1000 + (Int(rest.drop { !$0.isNumber }) ?? 0)
+        let major = min(Int(digits) ?? 0, numberMax)
+        let minor = min(Int(rest.drop { !$0.isNumber }) ?? 0, numberMax)
+        return stage * 1_000_000 + major * 1000 + minor
     }
 }
