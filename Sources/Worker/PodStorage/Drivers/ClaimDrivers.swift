@@ -14,11 +14,12 @@ package final class ClaimDrivers: Sendable {
     /// The timeout of a call to a driver, as in Kubernetes.
     private static let timeout = TimeAmount.seconds(45)
     /// How long a driver may be unregistered before its ResourceSlices are deleted.
-    private static let goneAfter: Nanoseconds = .seconds(30)
+    private static let sliceDeletionDelay: Nanoseconds = .seconds(30)
 
     private struct Driver {
         var channel: GRPCChannel
-        var package: String
+        /// The version in the name of the driver's gRPC package, such as `v1`.
+        var apiVersion: String
         /// The socket on which the driver registered.
         var socket: String
     }
@@ -26,7 +27,7 @@ package final class ClaimDrivers: Sendable {
         /// The registrations by driver name. During an upgrade a driver can have several; the latest is used.
         var drivers: [String: [Driver]] = [:]
         /// The time at which each driver's devices are removed from the API. The empty key stands for all drivers.
-        var wipes: [String: Nanoseconds] = ["": 0]
+        var sliceDeletionTimes: [String: Nanoseconds] = ["": 0]
     }
 
     private let nodeName: String
@@ -43,79 +44,82 @@ package final class ClaimDrivers: Sendable {
     }
 
     func register(_ info: PluginInfo, socket: String) throws(VolumeError) {
-        guard DriverFolders.isName(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
-        guard let package = info.versions.lazy.compactMap({ ClaimAPI.services[$0] }).first else {
+        guard DriverPaths.isSafePathComponent(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
+        guard let apiVersion = info.versions.lazy.compactMap({ ClaimAPI.services[$0] }).first else {
             throw VolumeError(
                 "none of services supported by the plugin (\(info.versions)) are supported by the kubelet "
                     + "(\(ClaimAPI.services.keys.sorted()))")
         }
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
         state.withLock { state in
-            state.drivers[info.name, default: []].append(Driver(channel: channel, package: package, socket: socket))
-            state.wipes[info.name] = nil
+            state.drivers[info.name, default: []].append(Driver(channel: channel, apiVersion: apiVersion, socket: socket))
+            state.sliceDeletionTimes[info.name] = nil
         }
     }
 
     /// Removes the registrations that used this socket. If a driver has none left, its ResourceSlices are scheduled for
     /// deletion.
-    func leave(_ socket: String) {
+    func deregister(_ socket: String) {
         let now = Clock.steady()
-        let left = state.withLock { state -> [(String, Driver)] in
-            var left: [(String, Driver)] = []
+        let removed = state.withLock { state -> [(String, Driver)] in
+            var removed: [(String, Driver)] = []
             for (name, drivers) in state.drivers {
-                let rest = drivers.filter { $0.socket != socket }
-                guard rest.count < drivers.count else { continue }
-                left += drivers.filter { $0.socket == socket }.map { (name, $0) }
-                state.drivers[name] = rest.isEmpty ? nil : rest
-                if rest.isEmpty { state.wipes[name] = now &+ Self.goneAfter }
+                let remaining = drivers.filter { $0.socket != socket }
+                guard remaining.count < drivers.count else { continue }
+                removed += drivers.filter { $0.socket == socket }.map { (name, $0) }
+                state.drivers[name] = remaining.isEmpty ? nil : remaining
+                if remaining.isEmpty { state.sliceDeletionTimes[name] = now &+ Self.sliceDeletionDelay }
             }
-            return left
+            return removed
         }
-        for (name, driver) in left {
-            logger.notice("a driver of claims left", metadata: ["driver": "\(name)"])
+        for (name, driver) in removed {
+            logger.notice("a DRA driver deregistered", metadata: ["driver": "\(name)"])
             Task { await driver.channel.close() }
         }
     }
 
     func closeAll() async {
-        let all = state.withLock { state in
+        let allDrivers = state.withLock { state in
             defer { state.drivers = [:] }
             return state.drivers.values.flatMap(\.self)
         }
-        for driver in all { await driver.channel.close() }
+        for driver in allDrivers { await driver.channel.close() }
     }
 
     /// Deletes the ResourceSlices of absent drivers. At startup it does this for all drivers, because the kubelet does
     /// not know yet which of them will register again.
-    func wipe() async {
+    func deleteStaleSlices() async {
         let now = Clock.steady()
-        for name in state.withLock({ $0.wipes.filter { $0.value <= now }.keys.sorted() }) {
-            let driver = name.isEmpty ? "" : ",spec.driver=\(name)"
+        for name in state.withLock({ $0.sliceDeletionTimes.filter { $0.value <= now }.keys.sorted() }) {
+            let driverSelector = name.isEmpty ? "" : ",spec.driver=\(name)"
             do throws(StatusError) {
                 try await client.deleteCollection(
-                    .resourceSlices, namespace: nil, ListOptions(fieldSelector: "spec.nodeName=\(nodeName)\(driver)"),
+                    .resourceSlices, namespace: nil, ListOptions(fieldSelector: "spec.nodeName=\(nodeName)\(driverSelector)"),
                     DeleteOptions())
-                state.withLock { if $0.wipes[name].map({ $0 <= now }) == true { $0.wipes[name] = nil } }
+                // Keep a deletion that was scheduled anew during the call.
+                state.withLock { if $0.sliceDeletionTimes[name].map({ $0 <= now }) == true { $0.sliceDeletionTimes[name] = nil } }
             } catch {
-                logger.debug("devices of absent drivers stay in the API", metadata: ["error": "\(error)"])
-                state.withLock { if $0.wipes[name] != nil { $0.wipes[name] = now &+ .seconds(2) } }
+                logger.debug("failed to delete the ResourceSlices of absent drivers", metadata: ["error": "\(error)"])
+                state.withLock { if $0.sliceDeletionTimes[name] != nil { $0.sliceDeletionTimes[name] = now &+ .seconds(2) } }
             }
         }
     }
 
     // MARK: calls
 
-    package func check(_ driver: String) throws(VolumeError) { _ = try find(driver) }
+    /// Throws if the driver is not registered.
+    package func check(_ driver: String) throws(VolumeError) { _ = try registeredDriver(driver) }
 
-    private func find(_ name: String) throws(VolumeError) -> Driver {
+    private func registeredDriver(_ name: String) throws(VolumeError) -> Driver {
         guard let driver = state.withLock({ $0.drivers[name]?.last }) else {
             throw VolumeError("DRA driver \(name) is not registered")
         }
         return driver
     }
 
+    /// Calls a method of the driver `name` for one claim, and returns the encoded response.
     private func call(_ method: String, _ name: String, _ claim: ClaimRecord) async throws(VolumeError) -> [UInt8] {
-        let driver = try find(name)
+        let driver = try registeredDriver(name)
         var request = ProtobufWriter()
         request.message(1) {
             $0.string(1, claim.namespace)
@@ -124,39 +128,41 @@ package final class ClaimDrivers: Sendable {
         }
         do throws(GRPCStatus) {
             return try await driver.channel.unary(
-                ClaimAPI.path(driver.package, method), request.bytes, timeout: Self.timeout)
+                ClaimAPI.path(driver.apiVersion, method), request.bytes, timeout: Self.timeout)
         } catch {
-            let problem = RuntimeError(code: error.code.rawValue, message: error.message)
-            throw VolumeError("\(method): \(problem.rpcDescription)")
+            let failure = RuntimeError(code: error.code.rawValue, message: error.message)
+            throw VolumeError("\(method): \(failure.rpcDescription)")
         }
     }
 
+    /// Calls `NodePrepareResources`, and returns the devices that the driver has prepared.
     package func prepare(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) -> [PreparedDevice] {
         let bytes = try await call("NodePrepareResources", driver, claim)
-        let answers: ClaimAnswers
-        do { answers = try ClaimAnswers(proto: bytes) } catch {
-            throw VolumeError("the answer of driver \(driver): \(error.message)")
+        let response: PrepareResourcesResponse
+        do { response = try PrepareResourcesResponse(proto: bytes) } catch {
+            throw VolumeError("invalid response from driver \(driver): \(error.message)")
         }
-        guard let answer = answers.claims[claim.uid] else {
+        guard let result = response.claims[claim.uid] else {
             throw VolumeError("NodePrepareResources skipped 1 ResourceClaims")
         }
-        if !answer.error.isEmpty {
-            throw VolumeError("NodePrepareResources failed for ResourceClaim \(claim.name): \(answer.error)")
+        if !result.error.isEmpty {
+            throw VolumeError("NodePrepareResources failed for ResourceClaim \(claim.name): \(result.error)")
         }
-        return answer.devices
+        return result.devices
     }
 
+    /// Calls `NodeUnprepareResources`.
     package func release(_ claim: ClaimRecord, _ driver: String) async throws(VolumeError) {
         let bytes = try await call("NodeUnprepareResources", driver, claim)
-        let answers: ReleaseAnswers
-        do { answers = try ReleaseAnswers(proto: bytes) } catch {
-            throw VolumeError("the answer of driver \(driver): \(error.message)")
+        let response: UnprepareResourcesResponse
+        do { response = try UnprepareResourcesResponse(proto: bytes) } catch {
+            throw VolumeError("invalid response from driver \(driver): \(error.message)")
         }
-        guard let answer = answers.claims[claim.uid] else {
+        guard let result = response.claims[claim.uid] else {
             throw VolumeError("NodeUnprepareResources skipped 1 ResourceClaims")
         }
-        if !answer.error.isEmpty {
-            throw VolumeError("NodeUnprepareResources failed for ResourceClaim \(claim.name): \(answer.error)")
+        if !result.error.isEmpty {
+            throw VolumeError("NodeUnprepareResources failed for ResourceClaim \(claim.name): \(result.error)")
         }
     }
 }

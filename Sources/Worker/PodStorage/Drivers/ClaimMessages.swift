@@ -10,8 +10,8 @@ enum ClaimAPI {
     /// Maps each supported service name to its gRPC package version. Both versions have the same messages.
     static let services = ["v1.DRAPlugin": "v1", "v1beta1.DRAPlugin": "v1beta1"]
 
-    static func path(_ package: String, _ method: String) -> String {
-        "/k8s.io.kubelet.pkg.apis.dra.\(package).DRAPlugin/\(method)"
+    static func path(_ apiVersion: String, _ method: String) -> String {
+        "/k8s.io.kubelet.pkg.apis.dra.\(apiVersion).DRAPlugin/\(method)"
     }
 }
 
@@ -35,9 +35,9 @@ package struct PreparedDevice: Sendable, Equatable, ProtobufMessage {
     }
 }
 
-/// The answer to `NodePrepareResources`, by the claim's uid.
-struct ClaimAnswers: ProtobufMessage {
-    struct One: ProtobufMessage {
+/// The response to `NodePrepareResources`, by the claim's uid.
+struct PrepareResourcesResponse: ProtobufMessage {
+    struct ClaimResult: ProtobufMessage {
         var devices: [PreparedDevice] = []
         var error = ""
 
@@ -49,34 +49,34 @@ struct ClaimAnswers: ProtobufMessage {
             }
         }
     }
-    var claims: [String: One] = [:]
+    var claims: [String: ClaimResult] = [:]
 
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         guard reader.field == 1 else { return }
-        let entry = try ClaimEntry<One>(proto: reader.slice())
+        let entry = try MapEntry<ClaimResult>(proto: reader.slice())
         claims[entry.key] = entry.value
     }
 }
 
-/// The answer to `NodeUnprepareResources`, by the claim's uid.
-struct ReleaseAnswers: ProtobufMessage {
-    struct One: ProtobufMessage {
+/// The response to `NodeUnprepareResources`, by the claim's uid.
+struct UnprepareResourcesResponse: ProtobufMessage {
+    struct ClaimResult: ProtobufMessage {
         var error = ""
         mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
             if reader.field == 1 { error = try reader.string() }
         }
     }
-    var claims: [String: One] = [:]
+    var claims: [String: ClaimResult] = [:]
 
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         guard reader.field == 1 else { return }
-        let entry = try ClaimEntry<One>(proto: reader.slice())
+        let entry = try MapEntry<ClaimResult>(proto: reader.slice())
         claims[entry.key] = entry.value
     }
 }
 
 /// One entry of a protobuf map from strings to messages.
-private struct ClaimEntry<Value: ProtobufMessage>: ProtobufMessage {
+private struct MapEntry<Value: ProtobufMessage>: ProtobufMessage {
     var key = ""
     var value = Value()
 

@@ -15,7 +15,7 @@ package struct ClaimRecord: Sendable, Equatable {
     package var pods: Set<String> = []
     package var drivers: [String]
     /// The allocated devices, as `driver/pool/device`. Records from earlier releases lack them.
-    var places: Set<String> = []
+    var deviceIDs: Set<String> = []
     /// The prepared devices by driver. A driver without an entry has not prepared the claim yet.
     package var devices: [String: [PreparedDevice]] = [:]
 
@@ -26,7 +26,7 @@ package struct ClaimRecord: Sendable, Equatable {
         (uid, namespace, name) = (claim.uid, claim.namespace, claim.name)
         let results = claim["status", "allocation", "devices", "results"]?.elements ?? []
         drivers = Set(results.compactMap { $0["driver"]?.string }).sorted()
-        places = Set(
+        deviceIDs = Set(
             results.map { result in
                 ["driver", "pool", "device"].map { result[$0]?.string ?? "" }.joined(separator: "/")
             })
@@ -34,18 +34,18 @@ package struct ClaimRecord: Sendable, Equatable {
 
     /// Whether the claims may share a device. If either record lacks its devices, a common driver is enough.
     package func overlaps(_ other: ClaimRecord) -> Bool {
-        if places.isEmpty || other.places.isEmpty { return !Set(drivers).isDisjoint(with: other.drivers) }
-        return !places.isDisjoint(with: other.places)
+        if deviceIDs.isEmpty || other.deviceIDs.isEmpty { return !Set(drivers).isDisjoint(with: other.drivers) }
+        return !deviceIDs.isDisjoint(with: other.deviceIDs)
     }
 
-    private init?(note: JSON) {
-        guard let uid = note["uid"]?.string?.nonEmpty, let name = note["name"]?.string?.nonEmpty else { return nil }
+    private init?(json: JSON) {
+        guard let uid = json["uid"]?.string?.nonEmpty, let name = json["name"]?.string?.nonEmpty else { return nil }
         (self.uid, self.name) = (uid, name)
-        namespace = note["namespace"]?.string ?? ""
-        pods = Set((note["pods"]?.elements ?? []).compactMap(\.string))
-        drivers = (note["drivers"]?.elements ?? []).compactMap(\.string)
-        places = Set((note["places"]?.elements ?? []).compactMap(\.string))
-        for member in note["devices"]?.object?.members ?? [] {
+        namespace = json["namespace"]?.string ?? ""
+        pods = Set((json["pods"]?.elements ?? []).compactMap(\.string))
+        drivers = (json["drivers"]?.elements ?? []).compactMap(\.string)
+        deviceIDs = Set((json["places"]?.elements ?? []).compactMap(\.string))
+        for member in json["devices"]?.object?.members ?? [] {
             devices[member.key] = member.value.elements.map { device in
                 PreparedDevice(
                     requests: (device["requests"]?.elements ?? []).compactMap(\.string),
@@ -54,7 +54,7 @@ package struct ClaimRecord: Sendable, Equatable {
         }
     }
 
-    private var note: JSON {
+    private var json: JSON {
         let prepared = devices.sorted { $0.key < $1.key }.map { driver, devices in
             JSONObject.Member(
                 key: driver,
@@ -66,13 +66,13 @@ package struct ClaimRecord: Sendable, Equatable {
         return [
             "uid": .string(uid), "namespace": .string(namespace), "name": .string(name),
             "pods": .array(pods.sorted().map(JSON.string)), "drivers": .array(drivers.map(JSON.string)),
-            "places": .array(places.sorted().map(JSON.string)),
+            "places": .array(deviceIDs.sorted().map(JSON.string)),
             "devices": .object(JSONObject(uniqueMembers: prepared))
         ]
     }
 
     package func write(to directory: String) throws(FileError) {
-        let (path, bytes) = ("\(directory)/\(uid).json", note.serialized())
+        let (path, bytes) = ("\(directory)/\(uid).json", json.serialized())
         // Reject a record that is too large for a restarted kubelet to read back.
         guard bytes.count < Self.bytesMax else { throw FileError("write", path, EFBIG) }
         try Files.makeDirectory(directory, mode: 0o750, isDurable: true)
@@ -82,14 +82,15 @@ package struct ClaimRecord: Sendable, Equatable {
     package func remove(from directory: String) throws(FileError) { try Files.remove("\(directory)/\(uid).json") }
 
     /// Returns the paths of all record files in the directory.
-    package static func notes(in directory: String) throws(FileError) -> [String] {
+    package static func recordPaths(in directory: String) throws(FileError) -> [String] {
         guard Files.isDirectory(directory) else { return [] }
         return try Files.list(directory).filter { $0.hasSuffix(".json") }.map { "\(directory)/\($0)" }
     }
 
-    package init(note path: String) throws {
-        guard let record = ClaimRecord(note: try JSON.parse(try Files.read(path, limit: Self.bytesMax))) else {
-            throw VolumeError("\(path) names no claim")
+    /// Reads a record file.
+    package init(contentsOf path: String) throws {
+        guard let record = ClaimRecord(json: try JSON.parse(try Files.read(path, limit: Self.bytesMax))) else {
+            throw VolumeError("\(path) is not a valid claim record")
         }
         self = record
     }

@@ -11,7 +11,7 @@ enum DevicePluginAPI {
     static let options = "/v1beta1.DevicePlugin/GetDevicePluginOptions"
     static let register = "/v1beta1.Registration/Register"
     static let listAndWatch = "/v1beta1.DevicePlugin/ListAndWatch"
-    static let prefer = "/v1beta1.DevicePlugin/GetPreferredAllocation"
+    static let preferredAllocation = "/v1beta1.DevicePlugin/GetPreferredAllocation"
     static let allocate = "/v1beta1.DevicePlugin/Allocate"
     static let preStart = "/v1beta1.DevicePlugin/PreStartContainer"
 }
@@ -37,13 +37,13 @@ struct PluginRegistration: Sendable, Equatable, ProtobufMessage {
 }
 
 struct PluginOptions: Sendable, Equatable, ProtobufMessage {
-    var wantsPreStart = false
-    var hasPreference = false
+    var requiresPreStart = false
+    var hasPreferredAllocation = false
     init() {}
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
-        case 1: wantsPreStart = try reader.bool()
-        case 2: hasPreference = try reader.bool()
+        case 1: requiresPreStart = try reader.bool()
+        case 2: hasPreferredAllocation = try reader.bool()
         default: break
         }
     }
@@ -54,20 +54,20 @@ struct PluginDevice: ProtobufMessage {
     var id = ""
     var isHealthy = false
     /// The device's NUMA nodes; empty if the plugin reports none.
-    var nodes = NodeMask()
+    var nodes = NUMAMask()
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         switch reader.field {
         case 1: id = try reader.string()
         case 2: isHealthy = try reader.string() == "Healthy"
         case 3:
-            let numbers = try RepeatedMessage<NodeNumber>(proto: reader.slice()).values.map(\.value)
-            nodes = NodeMask(numbers.map { Int(clamping: $0) })
+            let numbers = try RepeatedMessage<NUMANode>(proto: reader.slice()).values.map(\.value)
+            nodes = NUMAMask(numbers.map { Int(clamping: $0) })
         default: break
         }
     }
 
-    /// `NUMANode`; a message without a number means node 0.
-    private struct NodeNumber: ProtobufMessage {
+    /// A message without a number means NUMA node 0.
+    private struct NUMANode: ProtobufMessage {
         var value: Int64 = 0
         mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
             if reader.field == 1 { value = try reader.int64() }
@@ -77,7 +77,8 @@ struct PluginDevice: ProtobufMessage {
 
 /// The settings that a container needs to use its devices.
 package struct DeviceAccess: Sendable, Equatable, ProtobufMessage {
-    package struct Node: Sendable, Equatable, ProtobufMessage {
+    /// A device file of the host that is exposed in the container.
+    package struct DeviceNode: Sendable, Equatable, ProtobufMessage {
         package var containerPath = ""
         package var hostPath = ""
         package var permissions = ""
@@ -94,7 +95,7 @@ package struct DeviceAccess: Sendable, Equatable, ProtobufMessage {
 
     package var environment: [String: String] = [:]
     package var mounts: [ContainerMount] = []
-    package var nodes: [Node] = []
+    package var nodes: [DeviceNode] = []
     package var annotations: [String: String] = [:]
     /// The CDI (Container Device Interface) names of the devices, which the runtime resolves.
     package var namedDevices: [String] = []
@@ -104,7 +105,7 @@ package struct DeviceAccess: Sendable, Equatable, ProtobufMessage {
         switch reader.field {
         case 1: try environment.readEntry(&reader)
         case 2: mounts.append(try Self.mount(reader.slice()))
-        case 3: nodes.append(try Node(proto: reader.slice()))
+        case 3: nodes.append(try DeviceNode(proto: reader.slice()))
         case 4: try annotations.readEntry(&reader)
         case 5: namedDevices.append(try SingleString(proto: reader.slice()).value)
         default: break

@@ -13,7 +13,7 @@ import System
 
 package final class DevicePlugins: Sendable {
     /// How long after a plugin has disconnected its devices are removed from the node's capacity.
-    private static let goneAfter: Duration = .seconds(300)
+    private static let capacityRemovalDelay: Duration = .seconds(300)
     private static let callTimeout = TimeAmount.seconds(30)
     static let pluginsMax = 256
 
@@ -28,9 +28,9 @@ package final class DevicePlugins: Sendable {
     private struct State {
         var ledger = DeviceLedger()
         var plugins: [String: Plugin] = [:]
-        /// A lock that lets only one pod allocate at a time, so that two pods never get the same device.
-        var isGiving = false
-        var waiting: [CheckedContinuation<Void, Never>] = []
+        /// An asynchronous lock that lets only one pod allocate at a time, so that no device is allocated twice.
+        var isAllocating = false
+        var lockWaiters: [CheckedContinuation<Void, Never>] = []
     }
 
     private let directory: String
@@ -46,7 +46,8 @@ package final class DevicePlugins: Sendable {
         self.logger = logger
     }
 
-    package var areGiven: Bool { state.withLock { !$0.ledger.pods.isEmpty } }
+    /// Whether any pod has devices.
+    package var hasAllocations: Bool { state.withLock { !$0.ledger.pods.isEmpty } }
     package var counts: [String: DeviceCount] { state.withLock { $0.ledger.counts } }
     package var ledger: DeviceLedger { state.withLock { $0.ledger } }
 
@@ -63,14 +64,15 @@ package final class DevicePlugins: Sendable {
             try Files.makeDirectory(directory, mode: 0o750)
             _ = try await server.start()
         } catch {
-            return logger.error("no device plugins can register", metadata: ["error": "\(error)"])
+            return logger.error("failed to listen for device plugin registrations", metadata: ["error": "\(error)"])
         }
+        // Wait for the cancellation.
         while !Task.isCancelled { do { try await Task.sleep(for: .seconds(3600)) } catch { break } }
         await server.stop(grace: .seconds(1))
-        for plugin in state.withLock({ $0.plugins.values.map(\.self) }) { await end(plugin) }
+        for plugin in state.withLock({ $0.plugins.values.map(\.self) }) { await disconnect(plugin) }
     }
 
-    private func end(_ plugin: Plugin) async {
+    private func disconnect(_ plugin: Plugin) async {
         plugin.watch?.cancel()
         await plugin.channel.close()
     }
@@ -78,7 +80,7 @@ package final class DevicePlugins: Sendable {
     /// Registers a plugin that has called `Register` on the kubelet's socket.
     func register(_ registration: PluginRegistration) throws(GRPCStatus) {
         let (resource, endpoint) = (registration.resource, registration.endpoint)
-        try Self.check(resource, versions: [registration.version])
+        try Self.validate(resource, versions: [registration.version])
         guard AtomicWriter.isSafe(endpoint), !endpoint.contains("/") else {
             throw GRPCStatus(.invalidArgument, "invalid endpoint \(endpoint)")
         }
@@ -89,7 +91,7 @@ package final class DevicePlugins: Sendable {
     /// Registers a plugin that was found in `plugins_registry`; its name is its resource's name. Such a plugin does not
     /// register again by itself, so `onLoss` is called when its `ListAndWatch` stream ends.
     func register(_ info: PluginInfo, socket: String, onLoss: @escaping @Sendable () -> Void) async throws {
-        try Self.check(info.name, versions: info.versions)
+        try Self.validate(info.name, versions: info.versions)
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
         let options: PluginOptions
         do {
@@ -102,7 +104,7 @@ package final class DevicePlugins: Sendable {
         try add(Plugin(channel: channel, options: options, onLoss: onLoss), for: info.name)
     }
 
-    private static func check(_ resource: String, versions: [String]) throws(GRPCStatus) {
+    private static func validate(_ resource: String, versions: [String]) throws(GRPCStatus) {
         guard versions.contains(DevicePluginAPI.version) else {
             throw GRPCStatus(
                 .invalidArgument,
@@ -117,20 +119,21 @@ package final class DevicePlugins: Sendable {
     /// Adds a plugin and starts watching its devices. It replaces any earlier plugin for the same resource.
     private func add(_ plugin: Plugin, for resource: String) throws(GRPCStatus) {
         let channel = plugin.channel
+        // If the table is full, the new plugin is the one to disconnect.
         let (old, isFull) = state.withLock { state -> (Plugin?, Bool) in
             guard state.plugins[resource] != nil || state.plugins.count < Self.pluginsMax else { return (plugin, true) }
             return (state.plugins.updateValue(plugin, forKey: resource), false)
         }
-        if let old { Task { await self.end(old) } }
+        if let old { Task { await self.disconnect(old) } }
         if isFull { throw GRPCStatus(.resourceExhausted, "more than \(Self.pluginsMax) device plugins") }
         logger.notice("a device plugin registered", metadata: ["resource": "\(resource)"])
-        remember()
+        saveResourceNames()
         let watch = Task { await self.watch(resource, channel) }
         state.withLock { if $0.plugins[resource]?.channel === channel { $0.plugins[resource]?.watch = watch } }
     }
 
     /// Saves the resource names to disk, because a restarted kubelet must know them before the plugins register again.
-    private func remember() {
+    private func saveResourceNames() {
         let names = state.withLock { Set($0.ledger.counts.keys).union($0.plugins.keys) }
         do throws(FileError) {
             try Files.write(
@@ -146,28 +149,28 @@ package final class DevicePlugins: Sendable {
             let call = try await channel.serverStream(DevicePluginAPI.listAndWatch, [])
             while let message = try await call.next() {
                 let list = try RepeatedMessage<PluginDevice>(proto: message).values
-                let found = Dictionary(list.map { ($0.id, $0.isHealthy) }, uniquingKeysWith: { $1 })
-                let places = Dictionary(list.map { ($0.id, $0.nodes) }, uniquingKeysWith: { $1 })
+                let healthByID = Dictionary(list.map { ($0.id, $0.isHealthy) }, uniquingKeysWith: { $1 })
+                let nodesByID = Dictionary(list.map { ($0.id, $0.nodes) }, uniquingKeysWith: { $1 })
                 state.withLock {
-                    if $0.plugins[resource]?.channel === channel { $0.ledger.set(resource, found, near: places) }
+                    if $0.plugins[resource]?.channel === channel { $0.ledger.set(resource, healthByID, near: nodesByID) }
                 }
             }
         } catch {
-            logger.debug("a device plugin's list ended", metadata: ["resource": "\(resource)", "error": "\(error)"])
+            logger.debug("the ListAndWatch stream of a device plugin failed", metadata: ["resource": "\(resource)", "error": "\(error)"])
         }
-        guard !Task.isCancelled, let plugin = lose(resource, channel) else { return }
-        logger.warning("a device plugin left", metadata: ["resource": "\(resource)"])
+        guard !Task.isCancelled, let plugin = removeLostPlugin(resource, channel) else { return }
+        logger.warning("a device plugin disconnected", metadata: ["resource": "\(resource)"])
         plugin.onLoss()
         await channel.close()
-        do { try await Task.sleep(for: Self.goneAfter) } catch { return }
+        do { try await Task.sleep(for: Self.capacityRemovalDelay) } catch { return }
         state.withLock { if $0.plugins[resource] == nil { $0.ledger.set(resource, [:]) } }
     }
 
     /// Removes a plugin whose connection was lost, and returns it; nil if another plugin has already replaced it.
-    private func lose(_ resource: String, _ channel: GRPCChannel) -> Plugin? {
+    private func removeLostPlugin(_ resource: String, _ channel: GRPCChannel) -> Plugin? {
         state.withLock { state -> Plugin? in
             guard state.plugins[resource]?.channel === channel else { return nil }
-            state.ledger.doubt(resource)
+            state.ledger.markUnhealthy(resource)
             return state.plugins.removeValue(forKey: resource)
         }
     }
@@ -176,8 +179,8 @@ package final class DevicePlugins: Sendable {
 
     /// Restores the resource names, and the devices that a previous kubelet process allocated to these pods.
     package func restore(_ pods: [String]) throws {
-        let names = directory + "/tern-resources"
-        for name in Files.exists(names) ? try Files.text(names).split(separator: "\n") : [] {
+        let namesPath = directory + "/tern-resources"
+        for name in Files.exists(namesPath) ? try Files.text(namesPath).split(separator: "\n") : [] {
             state.withLock { if !$0.ledger.offers(String(name)) { $0.ledger.set(String(name), [:]) } }
         }
         for uid in pods {
@@ -196,26 +199,26 @@ package final class DevicePlugins: Sendable {
 
     /// Allocates the devices that the pod's containers request; existing allocations are kept. Resources that no plugin
     /// on this node offers are ignored. `nodes` has the preferred NUMA nodes by container name.
-    package func assign(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
+    package func assign(_ spec: PodSpec, near nodes: [String: NUMAMask] = [:]) async throws {
         let deviceRequests = ContainerDeviceRequest.all(spec).filter { deviceRequest in
             state.withLock { $0.ledger.offers(deviceRequest.resource) }
         }
         guard !deviceRequests.isEmpty else { return }
-        await begin()
-        defer { finish() }
+        await acquireAllocationLock()
+        defer { releaseAllocationLock() }
         // `reusable` has, by resource, the devices of earlier init containers that later containers may reuse.
         var reusable: [String: Set<String>] = [:]
         for deviceRequest in deviceRequests {
-            let known = state.withLock { $0.ledger.grants(spec.uid)[deviceRequest.container] ?? [] }
+            let existingGrants = state.withLock { $0.ledger.grants(spec.uid)[deviceRequest.container] ?? [] }
             let grant: DeviceGrant
-            if let old = known.first(where: { $0.resource == deviceRequest.resource }) {
+            if let old = existingGrants.first(where: { $0.resource == deviceRequest.resource }) {
                 grant = old
             } else {
-                grant = try await choose(
+                grant = try await allocateDevices(
                     deviceRequest, reusable[deviceRequest.resource] ?? [], near: nodes[deviceRequest.container])
-                try note(grant, deviceRequest.container, spec.uid)
+                try saveGrant(grant, deviceRequest.container, spec.uid)
             }
-            if deviceRequest.endsFirst {
+            if deviceRequest.isInitContainer {
                 reusable[deviceRequest.resource, default: []].formUnion(grant.ids)
             } else {
                 reusable[deviceRequest.resource]?.subtract(grant.ids)
@@ -223,7 +226,8 @@ package final class DevicePlugins: Sendable {
         }
     }
 
-    private func note(_ grant: DeviceGrant, _ container: String, _ uid: String) throws(FileError) {
+    /// Adds a grant to the pod's record on disk, and then to the ledger.
+    private func saveGrant(_ grant: DeviceGrant, _ container: String, _ uid: String) throws(FileError) {
         var grants = state.withLock { $0.ledger.grants(uid) }
         grants[container, default: []].append(grant)
         try records.write(uid, grants)
@@ -231,45 +235,46 @@ package final class DevicePlugins: Sendable {
     }
 
     /// Chooses the devices for one request, asking for the plugin's preference if it has one, and calls `Allocate`.
-    private func choose(
-        _ deviceRequest: ContainerDeviceRequest, _ reusable: Set<String>, near nodes: NodeMask?
+    private func allocateDevices(
+        _ deviceRequest: ContainerDeviceRequest, _ reusable: Set<String>, near nodes: NUMAMask?
     ) async throws -> DeviceGrant {
-        let (free, order, plugin) = state.withLock { state in
+        let (free, byLocality, plugin) = state.withLock { state in
             let free = state.ledger.free(deviceRequest.resource, reusable: reusable)
-            let order = state.ledger.sorted(free.reused + free.fresh, of: deviceRequest.resource, near: nodes)
-            return (free, order, state.plugins[deviceRequest.resource])
+            let byLocality = state.ledger.sorted(free.reused + free.fresh, of: deviceRequest.resource, near: nodes)
+            return (free, byLocality, state.plugins[deviceRequest.resource])
         }
-        let all = order.near + order.far
-        guard all.count >= deviceRequest.count, let plugin else {
-            throw DeviceShortage(resource: deviceRequest.resource, wanted: deviceRequest.count, available: all.count)
+        let candidates = byLocality.near + byLocality.far
+        guard candidates.count >= deviceRequest.count, let plugin else {
+            throw DeviceShortage(resource: deviceRequest.resource, wanted: deviceRequest.count, available: candidates.count)
         }
         // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
-        let available = order.near.count >= deviceRequest.count ? order.near : all
-        let must = Array(free.reused.filter(available.contains).prefix(deviceRequest.count))
+        let available = byLocality.near.count >= deviceRequest.count ? byLocality.near : candidates
+        let mustInclude = Array(free.reused.filter(available.contains).prefix(deviceRequest.count))
         var ids = Array(available.prefix(deviceRequest.count))
-        if plugin.options.hasPreference {
-            let preferred = try await prefer(plugin.channel, available, must, deviceRequest.count)
+        if plugin.options.hasPreferredAllocation {
+            let preferred = try await preferredAllocation(plugin.channel, available, mustInclude, deviceRequest.count)
             // Accept the plugin's preference only if it names the right number of available devices.
             if Set(preferred).count == deviceRequest.count, Set(preferred).isSubset(of: available) { ids = preferred }
         }
         var request = ProtobufWriter()
         request.message(1) { $0.strings(1, ids) }
-        let answer = try await plugin.channel.unary(
+        let response = try await plugin.channel.unary(
             DevicePluginAPI.allocate, request.bytes, timeout: Self.callTimeout)
-        return DeviceGrant(resource: deviceRequest.resource, ids: ids, answer: answer)
+        return DeviceGrant(resource: deviceRequest.resource, ids: ids, response: response)
     }
 
-    private func prefer(
-        _ channel: GRPCChannel, _ available: [String], _ must: [String], _ count: Int
+    /// Calls `GetPreferredAllocation`, and returns the IDs that the plugin prefers.
+    private func preferredAllocation(
+        _ channel: GRPCChannel, _ available: [String], _ mustInclude: [String], _ count: Int
     ) async throws -> [String] {
         var request = ProtobufWriter()
         request.message(1) {
             $0.strings(1, available)
-            $0.strings(2, must)
+            $0.strings(2, mustInclude)
             $0.int(3, count)
         }
-        let answer = try await channel.unary(DevicePluginAPI.prefer, request.bytes, timeout: Self.callTimeout)
-        return try RepeatedMessage<RepeatedString>(proto: answer).values.first?.values ?? []
+        let response = try await channel.unary(DevicePluginAPI.preferredAllocation, request.bytes, timeout: Self.callTimeout)
+        return try RepeatedMessage<RepeatedString>(proto: response).values.first?.values ?? []
     }
 
     /// Returns the settings that a container needs for its devices. Calls `PreStartContainer` on plugins that require
@@ -279,35 +284,36 @@ package final class DevicePlugins: Sendable {
         var access = DeviceAccess()
         for grant in grants {
             let plugin = state.withLock { $0.plugins[grant.resource] }
-            if let plugin, plugin.options.wantsPreStart {
+            if let plugin, plugin.options.requiresPreStart {
                 var request = ProtobufWriter()
                 request.strings(1, grant.ids)
                 _ = try await plugin.channel.unary(
                     DevicePluginAPI.preStart, request.bytes, timeout: Self.callTimeout)
             }
-            for part in try RepeatedMessage<DeviceAccess>(proto: grant.answer).values { access.add(part) }
+            for part in try RepeatedMessage<DeviceAccess>(proto: grant.response).values { access.add(part) }
         }
         return access
     }
 
-    private func begin() async {
+    private func acquireAllocationLock() async {
         await withCheckedContinuation { continuation in
-            let isNow = state.withLock { state in
-                guard state.isGiving else {
-                    state.isGiving = true
+            let isAcquired = state.withLock { state in
+                guard state.isAllocating else {
+                    state.isAllocating = true
                     return true
                 }
-                state.waiting.append(continuation)
+                state.lockWaiters.append(continuation)
                 return false
             }
-            if isNow { continuation.resume() }
+            if isAcquired { continuation.resume() }
         }
     }
 
-    private func finish() {
+    /// Passes the lock to the next waiter, or frees it if there is none.
+    private func releaseAllocationLock() {
         let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
-            state.isGiving = !state.waiting.isEmpty
-            return state.waiting.isEmpty ? nil : state.waiting.removeFirst()
+            state.isAllocating = !state.lockWaiters.isEmpty
+            return state.lockWaiters.isEmpty ? nil : state.lockWaiters.removeFirst()
         }
         next?.resume()
     }

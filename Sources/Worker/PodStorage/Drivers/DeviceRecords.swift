@@ -19,7 +19,7 @@ struct DeviceRecords: Sendable {
                     list.map { grant in
                         [
                             "resource": .string(grant.resource), "ids": .array(grant.ids.map(JSON.string)),
-                            "answer": .string(Base64.encode(grant.answer))
+                            "answer": .string(Base64.encode(grant.response))
                         ]
                     }))
         }
@@ -39,7 +39,7 @@ struct DeviceRecords: Sendable {
             grants[member.key] = member.value.elements.map { grant in
                 DeviceGrant(
                     resource: grant["resource"]?.string ?? "", ids: (grant["ids"]?.elements ?? []).compactMap(\.string),
-                    answer: Base64.bytes(grant["answer"]?.string ?? "") ?? [])
+                    response: Base64.bytes(grant["answer"]?.string ?? "") ?? [])
             }
         }
         return grants

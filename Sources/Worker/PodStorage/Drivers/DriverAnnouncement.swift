@@ -21,7 +21,7 @@ package enum DriverAnnouncement {
     package static let annotation = "csi.volume.kubernetes.io/nodeid"
 
     /// A new CSINode, which is deleted with its Node.
-    package static func object(for node: JSON) -> JSON {
+    package static func newCSINode(for node: JSON) -> JSON {
         [
             "apiVersion": "storage.k8s.io/v1", "kind": "CSINode",
             "metadata": [
@@ -37,15 +37,15 @@ package enum DriverAnnouncement {
     /// exists with a different value, because volumes would then be provisioned in the wrong zone.
     package static func patchNode(_ node: JSON, adding driver: DriverIdentity) throws(VolumeError) -> JSON? {
         for (key, value) in driver.topology.sorted(by: { $0.key < $1.key }) {
-            guard let known = node.labels[key], known != value else { continue }
+            guard let existing = node.labels[key], existing != value else { continue }
             throw VolumeError(
                 "detected topology value collision: driver reported \"\(key)\":\"\(value)\" but existing label is "
-                    + "\"\(key)\":\"\(known)\"")
+                    + "\"\(key)\":\"\(existing)\"")
         }
-        var ids = try ids(node)
-        let isKnown =
+        var ids = try nodeIDs(node)
+        let isUpToDate =
             ids[driver.name] == driver.nodeID && driver.topology.allSatisfy { node.labels[$0.key] == $0.value }
-        if isKnown { return nil }
+        if isUpToDate { return nil }
         ids[driver.name] = driver.nodeID
         var patch = patch(node, ids)
         if !driver.topology.isEmpty { patch["metadata", "labels"] = JSON(driver.topology) }
@@ -55,7 +55,7 @@ package enum DriverAnnouncement {
     /// Returns the patch that removes a driver from the Node, or nil if it is not there. The topology labels stay,
     /// because existing volumes refer to them.
     package static func patchNode(_ node: JSON, removing driver: String) throws(VolumeError) -> JSON? {
-        var ids = try ids(node)
+        var ids = try nodeIDs(node)
         return ids.removeValue(forKey: driver) == nil ? nil : patch(node, ids)
     }
 
@@ -69,7 +69,8 @@ package enum DriverAnnouncement {
         ]
     }
 
-    private static func ids(_ node: JSON) throws(VolumeError) -> [String: String] {
+    /// Parses the Node's annotation, which maps each driver's name to its ID for this node.
+    private static func nodeIDs(_ node: JSON) throws(VolumeError) -> [String: String] {
         guard let text = node.annotations[annotation], !text.isEmpty else { return [:] }
         do throws(JSONError) { return try JSON.parse(text).stringMap } catch {
             throw VolumeError("the annotation \(annotation) of node \(node.name) cannot be read")
@@ -79,30 +80,31 @@ package enum DriverAnnouncement {
     /// Returns the next patch towards a CSINode that lists the driver, or nil if it already does. An entry's node ID
     /// and topology keys are immutable, so an outdated entry takes two patches: one to remove it and one to add the new
     /// one.
-    package static func patchObject(_ object: JSON, adding driver: DriverIdentity) -> JSON? {
-        let known = object["spec", "drivers"]?.elements ?? []
-        let others = known.filter { $0["name"]?.string != driver.name }
+    package static func patchCSINode(_ csiNode: JSON, adding driver: DriverIdentity) -> JSON? {
+        let entries = csiNode["spec", "drivers"]?.elements ?? []
+        let others = entries.filter { $0["name"]?.string != driver.name }
         let new = entry(driver)
-        guard var old = known.first(where: { $0["name"]?.string == driver.name }) else {
-            return patch(object, others + [new])
+        guard var old = entries.first(where: { $0["name"]?.string == driver.name }) else {
+            return patch(csiNode, others + [new])
         }
         let keys = (old["topologyKeys"]?.elements ?? []).compactMap(\.string)
         guard old["nodeID"] == new["nodeID"], Set(keys) == Set(driver.topology.keys) else {
-            return patch(object, others)
+            return patch(csiNode, others)
         }
-        if old["allocatable", "count"]?.int ?? 0 == max(0, driver.volumesMax) { return nil }
+        let oldVolumesMax = old["allocatable", "count"]?.int ?? 0
+        if oldVolumesMax == max(0, driver.volumesMax) { return nil }
         old["allocatable"] = new["allocatable"]
-        return patch(object, others + [old])
+        return patch(csiNode, others + [old])
     }
 
-    package static func patchObject(_ object: JSON, removing driver: String) -> JSON? {
-        let known = object["spec", "drivers"]?.elements ?? []
-        let others = known.filter { $0["name"]?.string != driver }
-        return others.count == known.count ? nil : patch(object, others)
+    package static func patchCSINode(_ csiNode: JSON, removing driver: String) -> JSON? {
+        let entries = csiNode["spec", "drivers"]?.elements ?? []
+        let others = entries.filter { $0["name"]?.string != driver }
+        return others.count == entries.count ? nil : patch(csiNode, others)
     }
 
-    private static func patch(_ object: JSON, _ drivers: [JSON]) -> JSON {
-        ["metadata": ["resourceVersion": .string(object.resourceVersion)], "spec": ["drivers": .array(drivers)]]
+    private static func patch(_ csiNode: JSON, _ drivers: [JSON]) -> JSON {
+        ["metadata": ["resourceVersion": .string(csiNode.resourceVersion)], "spec": ["drivers": .array(drivers)]]
     }
 
     private static func entry(_ driver: DriverIdentity) -> JSON {

@@ -12,7 +12,7 @@ struct DriverClient: Sendable {
 
     let name: String
     private let channel: GRPCChannel
-    private(set) var abilities: Set<DriverAbility> = []
+    private(set) var capabilities: Set<DriverCapability> = []
 
     init(name: String, socket: String, group: any EventLoopGroup) {
         self.name = name
@@ -28,21 +28,21 @@ struct DriverClient: Sendable {
         build(&request)
         do throws(GRPCStatus) {
             return try await channel.unary("/csi.v1.Node/\(method)", request.bytes, timeout: Self.timeout)
-        } catch { throw Self.failure(error) }
+        } catch { throw Self.volumeError(error) }
     }
 
-    private static func failure(_ status: GRPCStatus) -> VolumeError {
+    private static func volumeError(_ status: GRPCStatus) -> VolumeError {
         VolumeError(RuntimeError(code: status.code.rawValue, message: status.message).rpcDescription)
     }
 
     /// The result of `NodeUnpublishVolume` or `NodeUnstageVolume`.
-    enum Release {
+    enum ReleaseResult {
         case done
         /// NOT_FOUND: the driver has deleted or forgotten the volume, and may have left it mounted.
         case unknownVolume
     }
 
-    private func release(_ method: String, _ handle: String, _ path: String) async throws(VolumeError) -> Release {
+    private func release(_ method: String, _ handle: String, _ path: String) async throws(VolumeError) -> ReleaseResult {
         var request = ProtobufWriter()
         request.string(1, handle)
         request.string(2, path)
@@ -50,27 +50,28 @@ struct DriverClient: Sendable {
             _ = try await channel.unary("/csi.v1.Node/\(method)", request.bytes, timeout: Self.timeout)
             return .done
         } catch {
-            guard error.code == .notFound else { throw Self.failure(error) }
+            guard error.code == .notFound else { throw Self.volumeError(error) }
             return .unknownVolume
         }
     }
 
-    private func read<Message: ProtobufMessage>(_ bytes: [UInt8]) throws(VolumeError) -> Message {
+    private func decode<Message: ProtobufMessage>(_ bytes: [UInt8]) throws(VolumeError) -> Message {
         do { return try Message(proto: bytes) } catch {
-            throw VolumeError("the answer of driver \(name): \(error.message)")
+            throw VolumeError("invalid response from driver \(name): \(error.message)")
         }
     }
 
     /// Fetches the driver's node information and capabilities.
-    mutating func introduce() async throws(VolumeError) -> DriverIdentity {
-        let info: DriverNodeInfo = try read(try await call("NodeGetInfo"))
-        let entries: RepeatedMessage<DriverAbilityEntry> = try read(try await call("NodeGetCapabilities"))
-        abilities = Set(entries.values.compactMap { DriverAbility(rawValue: $0.number) })
-        guard !info.id.isEmpty else { throw VolumeError("driver \(name) names no id for this node") }
+    mutating func fetchIdentity() async throws(VolumeError) -> DriverIdentity {
+        let info: DriverNodeInfo = try decode(try await call("NodeGetInfo"))
+        let entries: RepeatedMessage<DriverCapabilityEntry> = try decode(try await call("NodeGetCapabilities"))
+        capabilities = Set(entries.values.compactMap { DriverCapability(rawValue: $0.number) })
+        guard !info.id.isEmpty else { throw VolumeError("driver \(name) returned an empty node ID") }
         return DriverIdentity(name: name, nodeID: info.id, volumesMax: info.volumesMax, topology: info.topology)
     }
 
-    /// Stages a volume at `path`, which prepares it once for all pods on the node.
+    /// Stages a volume at `path`, which prepares it once for all pods on the node. `context` is the publish context
+    /// from the VolumeAttachment. `group` is the pod's `fsGroup`, for drivers that apply it themselves.
     func stage(
         _ volume: DriverVolume, at path: String, _ context: [String: String], secrets: [String: String], group: Int64?
     ) async throws(VolumeError) {
@@ -78,13 +79,13 @@ struct DriverClient: Sendable {
             $0.string(1, volume.handle)
             $0.stringMap(2, context)
             $0.string(3, path)
-            $0.message(4) { volume.use.write(&$0, group: group, abilities) }
+            $0.message(4) { volume.capability.write(&$0, group: group, capabilities) }
             $0.stringMap(5, secrets)
             $0.stringMap(6, volume.attributes)
         }
     }
 
-    func unstage(_ handle: String, from path: String) async throws(VolumeError) -> Release {
+    func unstage(_ handle: String, from path: String) async throws(VolumeError) -> ReleaseResult {
         try await release("NodeUnstageVolume", handle, path)
     }
 
@@ -99,14 +100,14 @@ struct DriverClient: Sendable {
             $0.stringMap(2, context)
             $0.string(3, staging ?? "")
             $0.string(4, target)
-            $0.message(5) { volume.use.write(&$0, group: group, abilities) }
+            $0.message(5) { volume.capability.write(&$0, group: group, capabilities) }
             $0.bool(6, volume.isReadOnly)
             $0.stringMap(7, secrets)
             $0.stringMap(8, attributes)
         }
     }
 
-    func unpublish(_ handle: String, from target: String) async throws(VolumeError) -> Release {
+    func unpublish(_ handle: String, from target: String) async throws(VolumeError) -> ReleaseResult {
         try await release("NodeUnpublishVolume", handle, target)
     }
 
@@ -119,7 +120,7 @@ struct DriverClient: Sendable {
             $0.string(2, target)
             $0.message(3) { $0.int64(1, bytes) }
             $0.string(4, staging ?? "")
-            $0.message(5) { volume.use.write(&$0, group: nil, abilities) }
+            $0.message(5) { volume.capability.write(&$0, group: nil, capabilities) }
             $0.stringMap(6, secrets)
         }
     }

@@ -2,6 +2,7 @@
 // of volumes for the Node's status. No I/O.
 
 package struct DriverLedger: Sendable, Equatable {
+    /// The UIDs of the pods that use each volume.
     private var users: [String: Set<String>] = [:]
     private var staged: Set<String> = []
     /// The volumes that need an attachment, and that are staged or used by a pod.
@@ -9,20 +10,20 @@ package struct DriverLedger: Sendable, Equatable {
 
     package init() {}
 
-    /// Records that a pod uses the volume.
-    package mutating func use(_ volume: String, by pod: String, isAttached: Bool) {
+    /// Records that a pod uses the volume. `isAttached` says that its driver requires an attachment.
+    package mutating func addUser(_ volume: String, by pod: String, isAttached: Bool) {
         users[volume, default: []].insert(pod)
         if isAttached { attached.insert(volume) }
     }
 
-    package mutating func leave(_ volume: String, _ pod: String) {
+    package mutating func removeUser(_ volume: String, _ pod: String) {
         users[volume]?.remove(pod)
         if users[volume]?.isEmpty == true { users[volume] = nil }
-        forget(volume)
+        dropAttachmentIfUnused(volume)
     }
 
     /// Records that the pod no longer uses any volume.
-    package mutating func leave(all pod: String) { for volume in users.keys.sorted() { leave(volume, pod) } }
+    package mutating func removeUser(all pod: String) { for volume in users.keys.sorted() { removeUser(volume, pod) } }
 
     package mutating func stage(_ volume: String, isAttached: Bool) {
         staged.insert(volume)
@@ -31,12 +32,12 @@ package struct DriverLedger: Sendable, Equatable {
 
     package mutating func unstage(_ volume: String) {
         staged.remove(volume)
-        forget(volume)
+        dropAttachmentIfUnused(volume)
     }
 
     package func isUsed(_ volume: String) -> Bool { users[volume] != nil }
 
-    private mutating func forget(_ volume: String) {
+    private mutating func dropAttachmentIfUnused(_ volume: String) {
         if users[volume] == nil && !staged.contains(volume) { attached.remove(volume) }
     }
 

@@ -7,7 +7,7 @@ enum RegistrationAPI {
     static let info = "/pluginregistration.Registration/GetInfo"
     static let notify = "/pluginregistration.Registration/NotifyRegistrationStatus"
     /// The plugin type with which CSI drivers register.
-    static let driver = "CSIPlugin"
+    static let csiPluginType = "CSIPlugin"
 }
 
 /// A plugin's `GetInfo` response.
@@ -54,7 +54,7 @@ private struct TopologySegments: ProtobufMessage {
 }
 
 /// The node capabilities of a CSI driver. The raw values are CSI's.
-enum DriverAbility: Int64, Sendable {
+enum DriverCapability: Int64, Sendable {
     /// Volumes are staged once per node before they are published to each pod.
     case staging = 1
     case expansion = 3
@@ -65,7 +65,7 @@ enum DriverAbility: Int64, Sendable {
 }
 
 /// One entry of a `NodeGetCapabilities` response.
-struct DriverAbilityEntry: ProtobufMessage {
+struct DriverCapabilityEntry: ProtobufMessage {
     var number: Int64 = 0
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         guard reader.field == 1 else { return }
@@ -74,8 +74,8 @@ struct DriverAbilityEntry: ProtobufMessage {
     }
 }
 
-/// How a volume is to be used (`VolumeCapability`).
-package struct VolumeUse: Sendable, Equatable {
+/// How a volume is to be used: as a device or a file system, and with which access mode.
+package struct VolumeCapability: Sendable, Equatable {
     /// A raw device instead of a file system.
     package var isBlock = false
     var fileSystem = ""
@@ -84,27 +84,27 @@ package struct VolumeUse: Sendable, Equatable {
     package init() {}
 
     /// Encodes the volume capability. `group` is for drivers that set the volume's group ownership themselves.
-    func write(_ w: inout ProtobufWriter, group: Int64?, _ abilities: Set<DriverAbility>) {
+    func write(_ writer: inout ProtobufWriter, group: Int64?, _ capabilities: Set<DriverCapability>) {
         if isBlock {
-            w.message(1) { _ in }
+            writer.message(1) { _ in }
         } else {
-            w.message(2) {
+            writer.message(2) {
                 $0.string(1, fileSystem)
                 $0.strings(2, mountOptions)
                 if let group { $0.string(3, String(group)) }
             }
         }
-        w.message(3) { $0.int64(1, mode(abilities.contains(.singleWriter))) }
+        writer.message(3) { $0.int64(1, csiAccessMode(capabilities.contains(.singleWriter))) }
     }
 
-    /// Returns the CSI access mode number. `isFine` says that the driver has the capability `singleWriter`, and so
-    /// distinguishes one writing pod from several on the same node.
-    private func mode(_ isFine: Bool) -> Int64 {
+    /// Returns the CSI access mode number. A driver with the capability `singleWriter` distinguishes one writing pod
+    /// from several on the same node.
+    private func csiAccessMode(_ hasSingleWriter: Bool) -> Int64 {
         switch accessMode {
-        case "ReadOnlyMany": 3
-        case "ReadWriteMany": 5
-        case "ReadWriteOncePod": isFine ? 6 : 1
-        default: isFine ? 7 : 1
+        case "ReadOnlyMany": 3  // MULTI_NODE_READER_ONLY
+        case "ReadWriteMany": 5  // MULTI_NODE_MULTI_WRITER
+        case "ReadWriteOncePod": hasSingleWriter ? 6 : 1  // SINGLE_NODE_SINGLE_WRITER or SINGLE_NODE_WRITER
+        default: hasSingleWriter ? 7 : 1  // SINGLE_NODE_MULTI_WRITER or SINGLE_NODE_WRITER
         }
     }
 }

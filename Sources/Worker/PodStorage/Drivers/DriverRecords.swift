@@ -29,7 +29,7 @@ struct DriverRecord: Sendable, Equatable {
 
     private init?(_ json: JSON) {
         guard let driver = json["driverName"]?.string?.nonEmpty, let handle = json["volumeHandle"]?.string?.nonEmpty,
-            DriverFolders.isName(driver)
+            DriverPaths.isSafePathComponent(driver)
         else { return nil }
         (self.driver, self.handle) = (driver, handle)
         volume = json["specVolID"]?.string ?? ""
@@ -39,6 +39,7 @@ struct DriverRecord: Sendable, Equatable {
         isPublished = json["published"] == "true"
     }
 
+    /// The volume's name in the status of the Node.
     var key: String { AttachedVolume.name(driver: driver, handle: handle) }
 
     func write(to directory: String) throws(FileError) {
@@ -58,23 +59,23 @@ struct DriverRecord: Sendable, Equatable {
         let path = directory + "/" + fileName
         guard Files.exists(path) else { return nil }
         guard let record = DriverRecord(try JSON.parse(try Files.read(path, limit: bytesMax))) else {
-            throw VolumeError("\(path) names no volume")
+            throw VolumeError("\(path) is not a valid volume record")
         }
         return record
     }
 }
 
 /// The directory layout of CSI volumes below the kubelet's root directory.
-struct DriverFolders: Sendable {
+struct DriverPaths: Sendable {
     let root: String
     private static let plugin = "kubernetes.io~csi"
 
     /// Whether an untrusted name is safe to use as a single path component.
-    static func isName(_ name: String) -> Bool { AtomicWriter.isSafe(name) && !name.contains("/") }
+    static func isSafePathComponent(_ name: String) -> Bool { AtomicWriter.isSafe(name) && !name.contains("/") }
 
     /// The directory in which a volume is published to a pod. The mount point is its subdirectory `mount`.
     func published(_ volume: DriverVolume, to uid: String) -> String {
-        "\(root)/pods/\(uid)/\(volume.use.isBlock ? "volumeDevices" : "volumes")/\(Self.plugin)/\(volume.name)"
+        "\(root)/pods/\(uid)/\(volume.capability.isBlock ? "volumeDevices" : "volumes")/\(Self.plugin)/\(volume.name)"
     }
 
     /// The directory in which a volume is staged for all pods. The mount point is its subdirectory `globalmount`.
@@ -87,7 +88,7 @@ struct DriverFolders: Sendable {
     /// Lists the directories and records of a pod's volumes. If a record is unreadable, the volume's staging record is
     /// used instead, or nil if that is missing too.
     func published(
-        to uid: String, on node: String, unreadable: (any Error) -> Void
+        to uid: String, on node: String, onUnreadable: (any Error) -> Void
     ) -> [(directory: String, record: DriverRecord?)] {
         ["volumes", "volumeDevices"].flatMap { kind -> [(directory: String, record: DriverRecord?)] in
             let base = "\(root)/pods/\(uid)/\(kind)/\(Self.plugin)"
@@ -97,7 +98,7 @@ struct DriverFolders: Sendable {
                     guard let record = try DriverRecord.read(directory) else { return nil }
                     return (directory, record)
                 } catch {
-                    unreadable(error)
+                    onUnreadable(error)
                     return (directory, staged(on: node) { _ in }.first { $0.record.volume == name }?.record)
                 }
             }
@@ -106,7 +107,7 @@ struct DriverFolders: Sendable {
 
     /// Lists the directories and records of the volumes that the kubelet of `node` staged. Other records are skipped,
     /// because they may belong to another kubelet.
-    func staged(on node: String, unreadable: (any Error) -> Void) -> [(directory: String, record: DriverRecord)] {
+    func staged(on node: String, onUnreadable: (any Error) -> Void) -> [(directory: String, record: DriverRecord)] {
         let base = root + "/plugins/kubernetes.io/csi"
         return Files.names(in: base).flatMap { driver in
             Files.names(in: "\(base)/\(driver)").compactMap { name in
@@ -115,7 +116,7 @@ struct DriverFolders: Sendable {
                     guard let record = try DriverRecord.read(directory), record.node == node else { return nil }
                     return (directory, record)
                 } catch {
-                    unreadable(error)
+                    onUnreadable(error)
                     return nil
                 }
             }
@@ -123,7 +124,7 @@ struct DriverFolders: Sendable {
     }
 
     /// Unmounts anything that a driver left in a volume's directory, and removes the directory.
-    static func clear(_ directory: String) throws(FileError) {
+    static func unmountAndRemove(_ directory: String) throws(FileError) {
         for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) }
         try Files.removeTree(directory)
     }

@@ -17,7 +17,7 @@ import System
 package final class DriverRegistry: Sendable {
     private static let checkInterval = Duration.seconds(1)
     /// The interval for republishing drivers, in case the Node was deleted or its labels were changed.
-    private static let announceEvery: Nanoseconds = .seconds(300)
+    private static let announceInterval: Nanoseconds = .seconds(300)
     private static let pluginsMax = 256
     /// The depth to which directories are searched for sockets.
     private static let depthMax = 3
@@ -38,7 +38,7 @@ package final class DriverRegistry: Sendable {
         var plugins: [String: Plugin] = [:]
         var drivers: [String: Driver] = [:]
         /// The drivers that have left but are not yet removed from the API.
-        var left: Set<String> = []
+        var departedDrivers: Set<String> = []
         var announceAt: Nanoseconds = 0
     }
 
@@ -50,6 +50,7 @@ package final class DriverRegistry: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
     private let state = Mutex(State())
+    /// Serializes the writes to the Node and the CSINode. They all use the empty key.
     private let turns = Turns()
 
     package init(
@@ -88,12 +89,12 @@ package final class DriverRegistry: Sendable {
             // Drivers' manifests mount these directories and expect them to exist.
             for path in ["/plugins", "/pods", "/plugins_registry"] { try Files.makeDirectory(root + path, mode: 0o750) }
         } catch {
-            return logger.error("no CSI drivers can register", metadata: ["error": "\(error)"])
+            return logger.error("failed to create the plugin directories", metadata: ["error": "\(error)"])
         }
         while !Task.isCancelled {
-            look()
+            scanSockets()
             await announceAll()
-            await claims.wipe()
+            await claims.deleteStaleSlices()
             do { try await Task.sleep(for: Self.checkInterval) } catch { break }
         }
         let drivers = state.withLock { state in
@@ -107,21 +108,22 @@ package final class DriverRegistry: Sendable {
     // MARK: sockets
 
     /// Scans the registration directory. It starts registering new sockets and deregisters those that are gone.
-    private func look() {
-        var found: [String: SocketPin] = [:]
-        findSockets(root + "/plugins_registry", depth: 1, &found)
+    private func scanSockets() {
+        var sockets: [String: SocketPin] = [:]
+        findSockets(root + "/plugins_registry", depth: 1, &sockets)
         let now = Clock.steady()
-        let (due, closed, gone) = state.withLock { state -> ([String: SocketPin], [Driver], [String]) in
-            let gone = state.plugins.filter { found[$0.key]?.inode != $0.value.pin.inode }.keys
-            let closed = gone.flatMap { path in state.drivers.values.filter { $0.socket == path } }
-            for path in gone { state.plugins[path] = nil }
-            for driver in closed {
+        let (due, deregistered, goneSockets) = state.withLock { state -> ([String: SocketPin], [Driver], [String]) in
+            // A socket that was recreated has another inode, and so counts as gone and then as new.
+            let goneSockets = state.plugins.filter { sockets[$0.key]?.inode != $0.value.pin.inode }.keys
+            let deregistered = goneSockets.flatMap { path in state.drivers.values.filter { $0.socket == path } }
+            for path in goneSockets { state.plugins[path] = nil }
+            for driver in deregistered {
                 state.drivers[driver.identity.name] = nil
-                state.left.insert(driver.identity.name)
+                state.departedDrivers.insert(driver.identity.name)
                 state.announceAt = 0
             }
             var due: [String: SocketPin] = [:]
-            for (path, pin) in found.sorted(by: { $0.key < $1.key }) {
+            for (path, pin) in sockets.sorted(by: { $0.key < $1.key }) {
                 var plugin = state.plugins[path] ?? Plugin(pin: pin, dueAt: now)
                 guard let dueAt = plugin.dueAt, dueAt <= now else { continue }
                 guard state.plugins[path] != nil || state.plugins.count < Self.pluginsMax else { continue }
@@ -129,23 +131,23 @@ package final class DriverRegistry: Sendable {
                 state.plugins[path] = plugin
                 due[path] = plugin.pin
             }
-            return (due, closed, Array(gone))
+            return (due, deregistered, Array(goneSockets))
         }
-        for socket in gone { claims.leave(socket) }
-        for driver in closed {
-            logger.notice("a CSI driver left", metadata: ["driver": "\(driver.identity.name)"])
+        for socket in goneSockets { claims.deregister(socket) }
+        for driver in deregistered {
+            logger.notice("a CSI driver deregistered", metadata: ["driver": "\(driver.identity.name)"])
             Task { await driver.client.close() }
         }
         for (path, pin) in due { Task { await self.register(path, pin) } }
     }
 
-    private func findSockets(_ directory: String, depth: Int, _ found: inout [String: SocketPin]) {
+    private func findSockets(_ directory: String, depth: Int, _ sockets: inout [String: SocketPin]) {
         for name in Files.names(in: directory) where !name.hasPrefix(".") {
             let path = directory + "/" + name
             if let pin = SocketPin(path) {
-                found[path] = pin
+                sockets[path] = pin
             } else if depth < Self.depthMax, Files.isRealDirectory(path) {
-                findSockets(path, depth: depth + 1, &found)
+                findSockets(path, depth: depth + 1, &sockets)
             }
         }
     }
@@ -155,22 +157,22 @@ package final class DriverRegistry: Sendable {
     private func register(_ path: String, _ pin: SocketPin) async {
         let registrar = GRPCChannel(target: .unix(path: path), group: group)
         do {
-            let answer = try await registrar.unary(RegistrationAPI.info, [], timeout: .seconds(10))
-            let name = try await takeIn(try PluginInfo(proto: answer), path, pin)
-            await tell(registrar, problem: "")
+            let response = try await registrar.unary(RegistrationAPI.info, [], timeout: .seconds(10))
+            let name = try await registerByType(try PluginInfo(proto: response), path, pin)
+            await notifyStatus(registrar, errorMessage: "")
             logger.notice("a driver registered", metadata: ["driver": "\(name)"])
         } catch {
             let text = (error as? VolumeError)?.message ?? "\(error)"
-            logger.warning("a plugin is not registered", metadata: ["socket": "\(path)", "error": "\(text)"])
+            logger.warning("failed to register a plugin", metadata: ["socket": "\(path)", "error": "\(text)"])
             // Do not report an API error to the plugin, which is not at fault.
-            if !(error is StatusError) { await tell(registrar, problem: text) }
-            askAgain(path, pin)
+            if !(error is StatusError) { await notifyStatus(registrar, errorMessage: text) }
+            scheduleRetry(path, pin)
         }
         await registrar.close()
     }
 
     /// Schedules another registration attempt for the socket. The delay grows from 2 s to 60 s.
-    private func askAgain(_ path: String, _ pin: SocketPin) {
+    private func scheduleRetry(_ path: String, _ pin: SocketPin) {
         state.withLock { state in
             guard var plugin = state.plugins[path], plugin.pin === pin else { return }
             plugin.failures = min(plugin.failures + 1, 30)
@@ -179,39 +181,40 @@ package final class DriverRegistry: Sendable {
         }
     }
 
-    private func tell(_ registrar: GRPCChannel, problem: String) async {
+    /// Calls `NotifyRegistrationStatus`. An empty `errorMessage` reports success.
+    private func notifyStatus(_ registrar: GRPCChannel, errorMessage: String) async {
         var message = ProtobufWriter()
-        message.bool(1, problem.isEmpty)
-        message.string(2, problem)
+        message.bool(1, errorMessage.isEmpty)
+        message.string(2, errorMessage)
         do throws(GRPCStatus) {
             _ = try await registrar.unary(RegistrationAPI.notify, message.bytes, timeout: .seconds(10))
         } catch {
-            logger.debug("a plugin does not take its answer", metadata: ["error": "\(error)"])
+            logger.debug("failed to send the registration status to a plugin", metadata: ["error": "\(error)"])
         }
     }
 
     /// Registers a plugin according to its type (DRA driver, device plugin or CSI driver), and returns its name.
-    private func takeIn(_ info: PluginInfo, _ path: String, _ pin: SocketPin) async throws -> String {
+    private func registerByType(_ info: PluginInfo, _ path: String, _ pin: SocketPin) async throws -> String {
         if info.type == ClaimAPI.pluginType {
             try claims.register(info, socket: path)
             if state.withLock({ $0.plugins[path]?.pin === pin }) { return info.name }
-            claims.leave(path)
+            claims.deregister(path)
             throw VolumeError("the socket \(path) is gone")
         }
         if info.type == DevicePluginAPI.pluginType {
-            try await devices.register(info, socket: path) { [weak self] in self?.askAgain(path, pin) }
+            try await devices.register(info, socket: path) { [weak self] in self?.scheduleRetry(path, pin) }
             return info.name
         }
-        guard info.type == RegistrationAPI.driver else {
+        guard info.type == RegistrationAPI.csiPluginType else {
             throw VolumeError("no handler registered for plugin type: \(info.type) at socket \(path)")
         }
-        guard DriverFolders.isName(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
+        guard DriverPaths.isSafePathComponent(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
         guard info.versions.contains(where: { $0.hasPrefix("1.") || $0.hasPrefix("v1.") }) else {
             throw VolumeError("none of the versions \(info.versions) of driver \(info.name) is supported")
         }
         var driver = DriverClient(name: info.name, socket: info.endpoint.nonEmpty ?? path, group: group)
         let identity: DriverIdentity
-        do throws(VolumeError) { identity = try await driver.introduce() } catch {
+        do throws(VolumeError) { identity = try await driver.fetchIdentity() } catch {
             await driver.close()
             throw error
         }
@@ -236,18 +239,18 @@ extension DriverRegistry {
     /// If due, creates the node's CSINode and republishes all drivers. After a failure it is due again in 2 s.
     private func announceAll() async {
         let now = Clock.steady()
-        let (drivers, left) = state.withLock { state in
+        let (drivers, departedDrivers) = state.withLock { state in
             guard state.announceAt <= now else { return ([DriverIdentity]?.none, Set<String>()) }
-            return (state.drivers.values.map(\.identity).sorted { $0.name < $1.name }, state.left)
+            return (state.drivers.values.map(\.identity).sorted { $0.name < $1.name }, state.departedDrivers)
         }
         guard let drivers else { return }
         do {
-            for name in left.sorted() { try await withdraw(name) }
+            for name in departedDrivers.sorted() { try await withdraw(name) }
             for driver in drivers { try await announce(driver) }
-            if drivers.isEmpty { try await turns.pass("") { _ = try await self.object(of: try await self.node()) } }
-            state.withLock { $0.announceAt = $0.left.isEmpty ? now &+ Self.announceEvery : 0 }
+            if drivers.isEmpty { try await turns.pass("") { _ = try await self.ensureCSINode(of: try await self.node()) } }
+            state.withLock { $0.announceAt = $0.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0 }
         } catch {
-            logger.debug("the API does not know the CSI drivers yet", metadata: ["error": "\(error)"])
+            logger.debug("failed to publish the CSI drivers to the API", metadata: ["error": "\(error)"])
             state.withLock { $0.announceAt = now &+ .seconds(2) }
         }
     }
@@ -256,15 +259,16 @@ extension DriverRegistry {
         try await client.get(.nodes, namespace: nil, name: nodeName)
     }
 
-    private func object(of node: JSON) async throws(StatusError) -> JSON {
-        do throws(StatusError) { return try await client.get(.csiNodes, namespace: nil, name: nodeName) } catch
-            where error.isNotFound
-        {
-            return try await client.create(.csiNodes, namespace: nil, DriverAnnouncement.object(for: node))
+    /// Returns the node's CSINode, creating it if it is missing.
+    private func ensureCSINode(of node: JSON) async throws(StatusError) -> JSON {
+        do throws(StatusError) {
+            return try await client.get(.csiNodes, namespace: nil, name: nodeName)
+        } catch  where error.isNotFound {
+            return try await client.create(.csiNodes, namespace: nil, DriverAnnouncement.newCSINode(for: node))
         }
     }
 
-    private func change(_ resource: GroupVersionResource, _ patch: JSON) async throws(StatusError) -> JSON {
+    private func mergePatch(_ resource: GroupVersionResource, _ patch: JSON) async throws(StatusError) -> JSON {
         try await client.patch(resource, namespace: nil, name: nodeName, subresource: nil, type: .merge, patch)
     }
 
@@ -275,34 +279,35 @@ extension DriverRegistry {
                 do {
                     let node = try await self.node()
                     if let patch = try DriverAnnouncement.patchNode(node, adding: driver) {
-                        _ = try await self.change(.nodes, patch)
+                        _ = try await self.mergePatch(.nodes, patch)
                     }
-                    var object = try await self.object(of: node)
-                    while let patch = DriverAnnouncement.patchObject(object, adding: driver) {
-                        object = try await self.change(.csiNodes, patch)
+                    var csiNode = try await self.ensureCSINode(of: node)
+                    while let patch = DriverAnnouncement.patchCSINode(csiNode, adding: driver) {
+                        csiNode = try await self.mergePatch(.csiNodes, patch)
                     }
                     return
                 } catch let error as StatusError where error.isConflict && attempt < 4 {
-                    self.logger.debug("the Node changed meanwhile", metadata: ["error": "\(error)"])
+                    self.logger.debug("conflict while publishing a CSI driver; retrying", metadata: ["error": "\(error)"])
                 }
             }
         }
     }
 
+    /// Removes a driver from the CSINode and the Node, unless it has registered again.
     private func withdraw(_ name: String) async throws {
         try await turns.pass("") {
             guard self.state.withLock({ $0.drivers[name] == nil }) else {
-                self.state.withLock { _ = $0.left.remove(name) }
+                self.state.withLock { _ = $0.departedDrivers.remove(name) }
                 return
             }
             let node = try await self.node()
-            if let patch = DriverAnnouncement.patchObject(try await self.object(of: node), removing: name) {
-                _ = try await self.change(.csiNodes, patch)
+            if let patch = DriverAnnouncement.patchCSINode(try await self.ensureCSINode(of: node), removing: name) {
+                _ = try await self.mergePatch(.csiNodes, patch)
             }
             if let patch = try DriverAnnouncement.patchNode(node, removing: name) {
-                _ = try await self.change(.nodes, patch)
+                _ = try await self.mergePatch(.nodes, patch)
             }
-            self.state.withLock { _ = $0.left.remove(name) }
+            self.state.withLock { _ = $0.departedDrivers.remove(name) }
         }
     }
 }

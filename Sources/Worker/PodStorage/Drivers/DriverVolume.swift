@@ -13,7 +13,7 @@ package struct DriverVolume: Sendable, Equatable {
     package var isReadOnly = false
     /// Whether only the pods of one node at a time may write to the volume.
     var hasOneWriter = true
-    package var use = VolumeUse()
+    package var capability = VolumeCapability()
     package var attributes: [String: String] = [:]
     var stageSecret: ObjectName?
     var publishSecret: ObjectName?
@@ -26,11 +26,11 @@ package struct DriverVolume: Sendable, Equatable {
         driver = source["driver"]?.string ?? ""
         handle = source["volumeHandle"]?.string ?? ""
         self.isReadOnly = isReadOnly
-        use.isBlock = volume["spec", "volumeMode"] == "Block"
-        use.fileSystem = source["fsType"]?.string ?? ""
-        use.mountOptions = (volume["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
+        capability.isBlock = volume["spec", "volumeMode"] == "Block"
+        capability.fileSystem = source["fsType"]?.string ?? ""
+        capability.mountOptions = (volume["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
         let modes = (volume["spec", "accessModes"]?.elements ?? []).compactMap(\.string)
-        use.accessMode = modes.first ?? use.accessMode
+        capability.accessMode = modes.first ?? capability.accessMode
         hasOneWriter = modes.contains("ReadWriteOnce") || modes.contains("ReadWriteOncePod")
         attributes = source["volumeAttributes"]?.stringMap ?? [:]
         func secret(_ member: String) -> ObjectName? {
@@ -50,7 +50,7 @@ package struct DriverVolume: Sendable, Equatable {
         handle = "csi-" + NameHash.hex(pod.uid + name)
         isEphemeral = true
         isReadOnly = source["readOnly"]?.bool ?? false
-        use.fileSystem = source["fsType"]?.string ?? ""
+        capability.fileSystem = source["fsType"]?.string ?? ""
         attributes = source["volumeAttributes"]?.stringMap ?? [:]
         publishSecret = source["nodePublishSecretRef", "name"]?.string.map { ObjectName(.secret, pod.namespace, $0) }
     }
@@ -62,46 +62,47 @@ package struct DriverVolume: Sendable, Equatable {
 /// The settings from a driver's CSIDriver object that affect the kubelet.
 struct DriverPolicy: Sendable {
     /// Whether volumes must be attached before they are staged (`attachRequired`).
-    var attaches = true
+    var requiresAttach = true
     /// Whether the driver gets the pod's details in the volume context (`podInfoOnMount`).
-    var showsPod = false
+    var wantsPodInfo = false
     /// Whether volumes are published again periodically (`requiresRepublish`).
-    var publishesAgain = false
-    var groupPolicy = "ReadWriteOnceWithFSType"
-    var lifecycles = ["Persistent"]
-    var tokens: [(audience: String, seconds: Int64)] = []
+    var requiresRepublish = false
+    var fsGroupPolicy = "ReadWriteOnceWithFSType"
+    var lifecycleModes = ["Persistent"]
+    var tokenRequests: [(audience: String, seconds: Int64)] = []
+    /// Whether tokens are passed as secrets instead of volume attributes (`serviceAccountTokenInSecrets`).
     var putsTokensInSecrets = false
 
     /// Reads a CSIDriver object. Without one, the defaults apply.
     init(_ driver: JSON?) {
         guard let spec = driver?["spec"] else { return }
-        attaches = spec["attachRequired"]?.bool ?? true
-        showsPod = spec["podInfoOnMount"]?.bool ?? false
-        publishesAgain = spec["requiresRepublish"]?.bool ?? false
-        groupPolicy = spec["fsGroupPolicy"]?.string ?? groupPolicy
-        if let modes = spec["volumeLifecycleModes"]?.array { lifecycles = modes.compactMap(\.string) }
-        tokens = (spec["tokenRequests"]?.elements ?? []).map {
+        requiresAttach = spec["attachRequired"]?.bool ?? true
+        wantsPodInfo = spec["podInfoOnMount"]?.bool ?? false
+        requiresRepublish = spec["requiresRepublish"]?.bool ?? false
+        fsGroupPolicy = spec["fsGroupPolicy"]?.string ?? fsGroupPolicy
+        if let modes = spec["volumeLifecycleModes"]?.array { lifecycleModes = modes.compactMap(\.string) }
+        tokenRequests = (spec["tokenRequests"]?.elements ?? []).map {
             ($0["audience"]?.string ?? "", $0["expirationSeconds"]?.int ?? 3600)
         }
         putsTokensInSecrets = spec["serviceAccountTokenInSecrets"]?.bool ?? false
     }
 
-    func check(_ volume: DriverVolume) throws(VolumeError) {
+    func validateLifecycleMode(_ volume: DriverVolume) throws(VolumeError) {
         let mode = volume.isEphemeral ? "Ephemeral" : "Persistent"
-        guard !lifecycles.contains(mode) else { return }
+        guard !lifecycleModes.contains(mode) else { return }
         throw VolumeError("volume mode \"\(mode)\" not supported by driver \(volume.driver)")
     }
 
     /// Whether the kubelet applies the pod's `fsGroup` to the volume's files.
-    func ownsFiles(of volume: DriverVolume) -> Bool {
-        if volume.isReadOnly || volume.use.isBlock || groupPolicy == "None" { return false }
-        if groupPolicy == "File" { return true }
-        return !volume.use.fileSystem.isEmpty && volume.hasOneWriter
+    func appliesFSGroup(to volume: DriverVolume) -> Bool {
+        if volume.isReadOnly || volume.capability.isBlock || fsGroupPolicy == "None" { return false }
+        if fsGroupPolicy == "File" { return true }
+        return !volume.capability.fileSystem.isEmpty && volume.hasOneWriter
     }
 
     /// Returns the volume attributes that identify the pod and its service account, if the driver asks for them.
     func podAttributes(_ pod: JSON, isEphemeral: Bool) -> [String: String] {
-        guard showsPod else { return [:] }
+        guard wantsPodInfo else { return [:] }
         return [
             "csi.storage.k8s.io/pod.name": pod.name, "csi.storage.k8s.io/pod.namespace": pod.namespace,
             "csi.storage.k8s.io/pod.uid": pod.uid,

@@ -8,52 +8,52 @@ import Pods
 extension DriverVolumes {
     /// Refreshes the pod's mounted volumes, and returns the errors.
     package func refresh(_ pod: JSON, group: gid_t?) async -> [VolumeError] {
-        var problems: [VolumeError] = []
-        for one in mounted(pod.uid) {
+        var errors: [VolumeError] = []
+        for mountedVolume in mounted(pod.uid) {
             do {
-                try await refresh(one, pod, group)
+                try await refresh(mountedVolume, pod, group)
             } catch {
                 let text = (error as? VolumeError)?.message ?? "\(error)"
-                problems.append(VolumeError("volume \"\(one.volume.name)\": \(text)"))
+                errors.append(VolumeError("volume \"\(mountedVolume.volume.name)\": \(text)"))
             }
         }
-        return problems
+        return errors
     }
 
-    private func refresh(_ one: Mounted, _ pod: JSON, _ group: gid_t?) async throws {
-        let volume = one.volume
+    private func refresh(_ mountedVolume: MountedVolume, _ pod: JSON, _ group: gid_t?) async throws {
+        let volume = mountedVolume.volume
         let driver = try registry.driver(volume.driver)
         let policy = try await registry.policy(of: volume.driver)
-        if policy.publishesAgain {
-            let context = policy.attaches && !volume.isEphemeral ? try await attachment(of: volume) : [:]
-            let directory = folders.published(volume, to: pod.uid)
+        if policy.requiresRepublish {
+            let context = policy.requiresAttach && !volume.isEphemeral ? try await waitForAttachment(of: volume) : [:]
+            let directory = paths.published(volume, to: pod.uid)
             try await publish(volume, in: directory, for: pod, driver, policy, context, group)
         }
-        if let claim = one.claim, driver.abilities.contains(.expansion) { try await grow(volume, claim, pod, driver) }
+        if let claim = mountedVolume.claim, driver.capabilities.contains(.expansion) { try await expandIfResized(volume, claim, pod, driver) }
     }
 
     /// Expands the file system if the PersistentVolume is larger than the claim's status says, then updates that
     /// status.
-    func grow(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws {
+    func expandIfResized(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws {
         let claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
-        let found = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
-        guard let size = found["spec", "capacity", "storage"], let bytes = Amount.units(size),
-            let known = Amount.units(claim["status", "capacity", "storage"]), bytes > known
+        let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
+        guard let size = persistentVolume["spec", "capacity", "storage"], let bytes = Amount.units(size),
+            let reportedBytes = Amount.units(claim["status", "capacity", "storage"]), bytes > reportedBytes
         else { return }
         try await driver.expand(
-            volume, at: folders.published(volume, to: pod.uid) + "/mount", staging: staging(of: volume, driver),
+            volume, at: paths.published(volume, to: pod.uid) + "/mount", staging: stagingPath(of: volume, driver),
             bytes: bytes, secrets: try await secrets(volume.expandSecret))
         _ = try await client.patch(
             .persistentVolumeClaims, namespace: pod.namespace, name: claimName, subresource: "status", type: .merge,
-            Self.growth(of: claim, to: size))
-        logger.notice("a volume has grown", metadata: ["volume": "\(volume.name)", "bytes": "\(bytes)"])
+            Self.resizedStatusPatch(of: claim, to: size))
+        logger.notice("expanded a volume", metadata: ["volume": "\(volume.name)", "bytes": "\(bytes)"])
     }
 
     /// The patch for a claim's status after a resize: it sets the new size and removes the resize conditions.
-    package static func growth(of claim: JSON, to size: JSON) -> JSON {
-        let passing = ["Resizing", "FileSystemResizePending", "ControllerResizeError", "NodeResizeError"]
+    package static func resizedStatusPatch(of claim: JSON, to size: JSON) -> JSON {
+        let resizeConditions = ["Resizing", "FileSystemResizePending", "ControllerResizeError", "NodeResizeError"]
         let conditions = (claim["status", "conditions"]?.elements ?? []).filter {
-            !passing.contains($0["type"]?.string ?? "")
+            !resizeConditions.contains($0["type"]?.string ?? "")
         }
         return [
             "metadata": ["resourceVersion": .string(claim.resourceVersion)],

@@ -11,10 +11,10 @@ import System
 
 package final class DriverVolumes: Sendable {
     /// How long a pod's preparation waits for an attachment before it fails and is retried.
-    private static let attachWithin: Nanoseconds = .seconds(15)
+    private static let attachTimeout: Nanoseconds = .seconds(15)
 
     /// A volume that is published to a pod.
-    struct Mounted: Sendable {
+    struct MountedVolume: Sendable {
         var volume: DriverVolume
         /// The name of its claim; nil for inline volumes.
         var claim: String?
@@ -22,13 +22,13 @@ package final class DriverVolumes: Sendable {
     private struct State {
         var ledger = DriverLedger()
         /// The mounted volumes, by pod and volume.
-        var mounted: [String: [String: Mounted]] = [:]
+        var mounted: [String: [String: MountedVolume]] = [:]
         /// The volumes that this kubelet process has staged. After a restart, staging is repeated.
         var staged: Set<String> = []
     }
 
     let registry: DriverRegistry
-    let folders: DriverFolders
+    let paths: DriverPaths
     let client: any ObjectClient
     private let nodeName: String
     private let records: PodRecords
@@ -36,6 +36,7 @@ package final class DriverVolumes: Sendable {
     private let tokens: TokenSource
     let logger: Logger
     private let state = Mutex(State())
+    /// Serializes the operations on each volume, by its key. The empty key serializes the writes to the Node's status.
     private let turns = Turns()
 
     package init(
@@ -48,58 +49,59 @@ package final class DriverVolumes: Sendable {
         self.tokens = tokens
         self.logger = logger
         nodeName = configuration.nodeName
-        folders = DriverFolders(root: configuration.rootDirectory)
+        paths = DriverPaths(root: configuration.rootDirectory)
         records = PodRecords(rootDirectory: configuration.rootDirectory, nodeName: configuration.nodeName)
     }
 
     /// Volumes that must not be detached, for the Node's status.
     package var inUse: [String] { state.withLock { $0.ledger.inUse } }
 
-    func mounted(_ uid: String) -> [Mounted] {
+    func mounted(_ uid: String) -> [MountedVolume] {
         state.withLock { $0.mounted[uid]?.sorted { $0.key < $1.key }.map(\.value) ?? [] }
     }
 
     /// Finds the volumes that a previous kubelet process mounted. Must be called before the node's status is reported.
     package func restore() {
-        func tell(_ error: any Error) {
+        func logRestoreError(_ error: any Error) {
             logger.error("failed to restore a volume of the previous kubelet", metadata: ["error": "\(error)"])
         }
-        for (_, record) in folders.staged(on: nodeName, unreadable: tell) {
+        for (_, record) in paths.staged(on: nodeName, onUnreadable: logRestoreError) {
             state.withLock { $0.ledger.stage(record.key, isAttached: !record.attachment.isEmpty) }
         }
         do throws(FileError) {
             for uid in try records.uids() {
-                for case (_, let record?) in folders.published(to: uid, on: nodeName, unreadable: tell) {
-                    state.withLock { $0.ledger.use(record.key, by: uid, isAttached: !record.attachment.isEmpty) }
+                for case (_, let record?) in paths.published(to: uid, on: nodeName, onUnreadable: logRestoreError) {
+                    state.withLock { $0.ledger.addUser(record.key, by: uid, isAttached: !record.attachment.isEmpty) }
                 }
             }
-        } catch { tell(error) }
+        } catch { logRestoreError(error) }
     }
 
     // MARK: mounting
 
     /// Publishes a volume for a pod. A volume that is already mounted is reused, even if its driver is unavailable.
+    /// `group` is the pod's `fsGroup`.
     package func mount(
         _ volume: DriverVolume, claim: String? = nil, for pod: JSON, group: gid_t?
     ) async throws -> ReadyVolume {
-        guard DriverFolders.isName(volume.driver), DriverFolders.isName(volume.name), !volume.handle.isEmpty else {
-            throw VolumeError("volume \(volume.name) names no driver or no volume of it")
+        guard DriverPaths.isSafePathComponent(volume.driver), DriverPaths.isSafePathComponent(volume.name), !volume.handle.isEmpty else {
+            throw VolumeError("volume \(volume.name) has an invalid name, driver name or volume handle")
         }
         return try await turns.pass(volume.key) {
-            let directory = self.folders.published(volume, to: pod.uid)
+            let directory = self.paths.published(volume, to: pod.uid)
             let target = directory + "/mount"
-            let known = self.record(in: directory)
+            let savedRecord = self.record(in: directory)
             let isReady =
-                try known?.isPublished == true && known?.handle == volume.handle
+                try savedRecord?.isPublished == true && savedRecord?.handle == volume.handle
                 && Self.isMounted(target, directory)
             if !isReady {
                 try await self.prepare(volume, claim, in: directory, for: pod, group)
             }
             self.state.withLock {
-                $0.mounted[pod.uid, default: [:]][volume.name] = Mounted(volume: volume, claim: claim)
+                $0.mounted[pod.uid, default: [:]][volume.name] = MountedVolume(volume: volume, claim: claim)
             }
-            var ready = ReadyVolume(path: target, isReadOnly: volume.isReadOnly, isOwn: false)
-            ready.isDevice = volume.use.isBlock
+            var ready = ReadyVolume(path: target, isReadOnly: volume.isReadOnly, isPodExclusive: false)
+            ready.isDevice = volume.capability.isBlock
             return ready
         }
     }
@@ -123,21 +125,21 @@ package final class DriverVolumes: Sendable {
     ) async throws {
         let driver = try registry.driver(volume.driver)
         let policy = try await registry.policy(of: volume.driver)
-        try policy.check(volume)
-        let isAttached = policy.attaches && !volume.isEphemeral
-        state.withLock { $0.ledger.use(volume.key, by: pod.uid, isAttached: isAttached) }
-        let context = isAttached ? try await attachment(of: volume) : [:]
+        try policy.validateLifecycleMode(volume)
+        let isAttached = policy.requiresAttach && !volume.isEphemeral
+        state.withLock { $0.ledger.addUser(volume.key, by: pod.uid, isAttached: isAttached) }
+        let context = isAttached ? try await waitForAttachment(of: volume) : [:]
         var record = DriverRecord(volume, node: nodeName, isAttached: isAttached)
         try record.write(to: directory)
-        if driver.abilities.contains(.staging) && !volume.isEphemeral {
+        if driver.capabilities.contains(.staging) && !volume.isEphemeral {
             try await stage(volume, driver, record, context, group)
         }
         try await publish(volume, in: directory, for: pod, driver, policy, context, group)
-        if let claim, driver.abilities.contains(.expansion) { try await grow(volume, claim, pod, driver) }
-        if let group, !driver.abilities.contains(.mountGroup), policy.ownsFiles(of: volume) {
+        if let claim, driver.capabilities.contains(.expansion) { try await expandIfResized(volume, claim, pod, driver) }
+        if let group, !driver.capabilities.contains(.mountGroup), policy.appliesFSGroup(to: volume) {
             try await VolumeOwnership.setGroup(
                 directory + "/mount", to: group,
-                unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
+                skipIfRootMatches: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
         }
         record.isPublished = true
         try record.write(to: directory)
@@ -148,14 +150,14 @@ package final class DriverVolumes: Sendable {
         _ group: gid_t?
     ) async throws {
         guard !state.withLock({ $0.staged.contains(volume.key) }) else { return }
-        let directory = folders.staged(volume.driver, volume.handle)
+        let directory = paths.staged(volume.driver, volume.handle)
         try record.write(to: directory)
         state.withLock { $0.ledger.stage(volume.key, isAttached: !record.attachment.isEmpty) }
         let path = directory + "/globalmount"
         if try !Self.isMounted(path, directory) { try Files.makeDirectory(path, mode: 0o750) }
         try await driver.stage(
             volume, at: path, context, secrets: try await secrets(volume.stageSecret),
-            group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+            group: driver.capabilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
         state.withLock { _ = $0.staged.insert(volume.key) }
     }
 
@@ -167,25 +169,25 @@ package final class DriverVolumes: Sendable {
         var attributes = volume.attributes
         attributes.merge(policy.podAttributes(pod, isEphemeral: volume.isEphemeral)) { $1 }
         var secrets = try await secrets(volume.publishSecret)
-        if !policy.tokens.isEmpty {
-            var all: JSON = [:]
-            for request in policy.tokens {
-                all[request.audience] = try await tokens.status(
+        if !policy.tokenRequests.isEmpty {
+            var tokenStatuses: JSON = [:]
+            for request in policy.tokenRequests {
+                tokenStatuses[request.audience] = try await tokens.status(
                     for: pod, audience: request.audience, seconds: request.seconds)
             }
-            let text = String(decoding: all.serialized(), as: UTF8.self)
+            let text = String(decoding: tokenStatuses.serialized(), as: UTF8.self)
             let key = "csi.storage.k8s.io/serviceAccount.tokens"
             if policy.putsTokensInSecrets { secrets[key] = text } else { attributes[key] = text }
         }
         try await driver.publish(
-            volume, at: directory + "/mount", staging: staging(of: volume, driver), context, attributes: attributes,
-            secrets: secrets, group: driver.abilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+            volume, at: directory + "/mount", staging: stagingPath(of: volume, driver), context, attributes: attributes,
+            secrets: secrets, group: driver.capabilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
     }
 
     /// The staging path of a volume; nil if it is not staged.
-    func staging(of volume: DriverVolume, _ driver: DriverClient) -> String? {
-        guard driver.abilities.contains(.staging), !volume.isEphemeral else { return nil }
-        return folders.staged(volume.driver, volume.handle) + "/globalmount"
+    func stagingPath(of volume: DriverVolume, _ driver: DriverClient) -> String? {
+        guard driver.capabilities.contains(.staging), !volume.isEphemeral else { return nil }
+        return paths.staged(volume.driver, volume.handle) + "/globalmount"
     }
 
     func secrets(_ name: ObjectName?) async throws -> [String: String] {
@@ -199,31 +201,31 @@ package final class DriverVolumes: Sendable {
     // MARK: attachment
 
     /// Waits until the volume is attached, and returns the metadata from the driver's controller.
-    func attachment(of volume: DriverVolume) async throws -> [String: String] {
+    func waitForAttachment(of volume: DriverVolume) async throws -> [String: String] {
         let name = AttachedVolume.attachment(driver: volume.driver, handle: volume.handle, node: nodeName)
-        let end = Clock.steady() &+ Self.attachWithin
-        var pause = Duration.milliseconds(50)
+        let deadline = Clock.steady() &+ Self.attachTimeout
+        var pollInterval = Duration.milliseconds(50)
         // Report the volume as in use before checking the attachment, so that it cannot be detached in between (see
         // `AttachedVolume`).
-        var node = try await report()
+        var node = try await writeVolumesInUse()
         while true {
             if AttachedVolume.attached(to: node).contains(volume.key) {
-                let found = try await client.get(AttachedVolume.attachments, namespace: nil, name: name)
-                if found["status", "attached"] == true && !found.isBeingDeleted {
-                    return found["status", "attachmentMetadata"]?.stringMap ?? [:]
+                let volumeAttachment = try await client.get(AttachedVolume.attachments, namespace: nil, name: name)
+                if volumeAttachment["status", "attached"] == true && !volumeAttachment.isBeingDeleted {
+                    return volumeAttachment["status", "attachmentMetadata"]?.stringMap ?? [:]
                 }
             }
-            guard Clock.steady() < end else {
+            guard Clock.steady() < deadline else {
                 throw VolumeError("volume \(volume.handle) is not attached for volume attachment \(name)")
             }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, .seconds(1))
+            try await Task.sleep(for: pollInterval)
+            pollInterval = min(pollInterval * 2, .seconds(1))
             node = try await client.get(.nodes, namespace: nil, name: nodeName)
         }
     }
 
     /// Writes the volumes in use into the Node's status; returns the Node.
-    private func report() async throws -> JSON {
+    private func writeVolumesInUse() async throws -> JSON {
         try await turns.pass("") {
             let status: JSON = ["volumesInUse": AttachedVolume.inUseField(self.inUse)]
             return try await self.client.patch(
@@ -237,18 +239,18 @@ extension DriverVolumes {
     /// Unpublishes a pod's volumes, and unstages those that no other pod uses. The pod's containers must have stopped.
     /// If it throws, a volume is still published, and the call must be repeated.
     package func release(uid: String) async throws {
-        guard DriverFolders.isName(uid) else { return }
-        let found = folders.published(to: uid, on: nodeName) { error in
+        guard DriverPaths.isSafePathComponent(uid) else { return }
+        let publishedVolumes = paths.published(to: uid, on: nodeName) { error in
             logger.error("failed to read the record of a volume", metadata: ["error": "\(error)"])
         }
-        if !found.isEmpty {
+        if !publishedVolumes.isEmpty {
             // Unmount the subPath bind mounts first, because they would keep the volume busy.
-            for path in try Files.mountPoints(below: folders.subPaths(of: uid)).reversed() { try Files.unmount(path) }
+            for path in try Files.mountPoints(below: paths.subPaths(of: uid)).reversed() { try Files.unmount(path) }
         }
-        for (directory, record) in found {
+        for (directory, record) in publishedVolumes {
             guard let record else {
                 // The driver is unknown, so the volume is unmounted without it.
-                try DriverFolders.clear(directory)
+                try DriverPaths.unmountAndRemove(directory)
                 continue
             }
             try await turns.pass(record.key) {
@@ -256,25 +258,25 @@ extension DriverVolumes {
                 if try await driver.unpublish(record.handle, from: directory + "/mount") == .unknownVolume {
                     try await self.unmountUnknown(record, in: directory)
                 }
-                try DriverFolders.clear(directory)
-                self.state.withLock { $0.ledger.leave(record.key, uid) }
+                try DriverPaths.unmountAndRemove(directory)
+                self.state.withLock { $0.ledger.removeUser(record.key, uid) }
                 await self.unstage(record)
             }
         }
-        let before = inUse
+        let inUseBefore = inUse
         state.withLock { state in
-            state.ledger.leave(all: uid)
+            state.ledger.removeUser(all: uid)
             state.mounted[uid] = nil
         }
-        if before != inUse { await reportInUse() }
+        if inUseBefore != inUse { await reportInUse() }
     }
 
     /// Unstages the volumes that no pod uses. A killed kubelet or an unresponsive driver leaves them behind.
     package func releaseUnused() async {
-        let all = folders.staged(on: nodeName) { error in
+        let stagedVolumes = paths.staged(on: nodeName) { error in
             logger.warning("failed to read the record of a staged volume", metadata: ["error": "\(error)"])
         }
-        for (_, record) in all where !state.withLock({ $0.ledger.isUsed(record.key) }) {
+        for (_, record) in stagedVolumes where !state.withLock({ $0.ledger.isUsed(record.key) }) {
             do { try await turns.pass(record.key) { await self.unstage(record) } } catch {
                 logger.warning(
                     "failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
@@ -285,17 +287,17 @@ extension DriverVolumes {
     /// Unstages a volume unless a pod uses it. A failure is only logged, so that it does not block the pod's
     /// termination; `releaseUnused` retries later.
     private func unstage(_ record: DriverRecord) async {
-        let directory = folders.staged(record.driver, record.handle)
+        let directory = paths.staged(record.driver, record.handle)
         guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }
         state.withLock { _ = $0.staged.remove(record.key) }
         do {
             let driver = try registry.driver(record.driver)
-            if driver.abilities.contains(.staging),
+            if driver.capabilities.contains(.staging),
                 try await driver.unstage(record.handle, from: directory + "/globalmount") == .unknownVolume
             {
                 try await unmountUnknown(record, in: directory)
             }
-            try DriverFolders.clear(directory)
+            try DriverPaths.unmountAndRemove(directory)
         } catch {
             let text = (error as? VolumeError)?.message ?? "\(error)"
             return logger.warning(
@@ -314,14 +316,14 @@ extension DriverVolumes {
             }
         }
         logger.warning(
-            "a volume is released without its driver, which does not know it",
+            "unmounted a volume directly because its driver does not know it",
             metadata: ["volume": "\(record.handle)", "driver": "\(record.driver)"])
     }
 
     /// Reports the volumes in use. A failure is harmless, because the next Node status update includes them too.
     private func reportInUse() async {
-        do { _ = try await report() } catch {
-            logger.debug("the API does not know the volumes in use", metadata: ["error": "\(error)"])
+        do { _ = try await writeVolumesInUse() } catch {
+            logger.debug("failed to report the volumes in use", metadata: ["error": "\(error)"])
         }
     }
 }

@@ -13,12 +13,12 @@ package struct KeyedObject: Sendable, Equatable {
 }
 
 package final class ObjectCache: Sendable {
-    package static let freshFor: Nanoseconds = .seconds(10)
+    package static let timeToLive: Nanoseconds = .seconds(10)
     package static let entriesMax = 4096
     /// The maximum number of watched objects; further ones are read again periodically.
-    static let followedMax = 1024
+    static let watchedMax = 1024
 
-    private typealias Follower = Informer<KeyedObject>
+    private typealias Watcher = Informer<KeyedObject>
     private struct Entry {
         var value: KeyedObject?
         var readAt: Nanoseconds
@@ -26,7 +26,7 @@ package final class ObjectCache: Sendable {
 
     private let client: any ObjectClient
     private let entries = Mutex<[ObjectName: Entry]>([:])
-    private let followers = Mutex<[ObjectName: Follower]>([:])
+    private let watchers = Mutex<[ObjectName: Watcher]>([:])
     private struct Handler { var call: @Sendable (ObjectName) -> Void = { _ in } }
     private let handler = Mutex(Handler())
 
@@ -38,41 +38,41 @@ package final class ObjectCache: Sendable {
     }
 
     /// Starts and stops watches so that exactly the objects in `names` are watched.
-    package func follow(_ names: Set<ObjectName>) {
-        let (begun, ended) = followers.withLock { followers in
-            let ended = followers.filter { !names.contains($0.key) }
-            for name in ended.keys { followers[name] = nil }
-            var begun: [Follower] = []
-            for name in names where followers[name] == nil && followers.count < Self.followedMax {
-                let follower = follower(of: name)
-                followers[name] = follower
-                begun.append(follower)
+    package func watchOnly(_ names: Set<ObjectName>) {
+        let (started, stopped) = watchers.withLock { watchers in
+            let stopped = watchers.filter { !names.contains($0.key) }
+            for name in stopped.keys { watchers[name] = nil }
+            var started: [Watcher] = []
+            for name in names where watchers[name] == nil && watchers.count < Self.watchedMax {
+                let watcher = makeWatcher(of: name)
+                watchers[name] = watcher
+                started.append(watcher)
             }
-            return (begun, Array(ended.values))
+            return (started, Array(stopped.values))
         }
-        for follower in begun { follower.start() }
-        for follower in ended { follower.stop() }
+        for watcher in started { watcher.start() }
+        for watcher in stopped { watcher.stop() }
     }
 
-    private func follower(of name: ObjectName) -> Follower {
+    private func makeWatcher(of name: ObjectName) -> Watcher {
         let scope = InformerScope(
             Self.resource(name), namespace: name.namespace, fieldSelector: "metadata.name=\(name.name)")
-        let follower = Follower(client, scope) { $0.name == name.name ? Self.content(of: $0, name.kind) : nil }
-        follower.onChange { [weak self] change in
+        let watcher = Watcher(client, scope) { $0.name == name.name ? Self.content(of: $0, name.kind) : nil }
+        watcher.onChange { [weak self] change in
             switch change {
-            case .added(_, let value), .updated(_, _, let value): self?.learned(name, value)
-            case .deleted: break  // what is shown stays until the object is there again
+            case .added(_, let value), .updated(_, _, let value): self?.handleUpdate(name, value)
+            case .deleted: break  // Volumes keep the last content until the object exists again.
             }
         }
-        return follower
+        return watcher
     }
 
-    private func learned(_ name: ObjectName, _ value: KeyedObject) {
+    private func handleUpdate(_ name: ObjectName, _ value: KeyedObject) {
         let hasChanged = entries.withLock { entries in
-            guard let known = entries[name], known.value != value else { return false }
+            guard let cached = entries[name], cached.value != value else { return false }
             return true
         }
-        remember(name, value, Clock.steady())
+        store(name, value, Clock.steady())
         if hasChanged { handler.withLock { $0 }.call(name) }
     }
 
@@ -85,30 +85,32 @@ package final class ObjectCache: Sendable {
         try await object(name, mustBeFresh: mustBeFresh)?.bytes
     }
 
+    /// Like `get`, but also returns the object's UID. `mustBeFresh` reads from the API even if the object is cached.
     package func object(_ name: ObjectName, mustBeFresh: Bool = false) async throws(StatusError) -> KeyedObject? {
         let now = Clock.steady()
-        if !mustBeFresh, let value = followers.withLock({ $0[name] })?.get("\(name.namespace)/\(name.name)") {
-            remember(name, value, now)
+        if !mustBeFresh, let value = watchers.withLock({ $0[name] })?.get("\(name.namespace)/\(name.name)") {
+            store(name, value, now)
             return value
         }
-        let known = entries.withLock { $0[name] }
-        if let known, !mustBeFresh, now &- known.readAt < Self.freshFor, known.value != nil { return known.value }
+        let cached = entries.withLock { $0[name] }
+        if let cached, !mustBeFresh, now &- cached.readAt < Self.timeToLive, cached.value != nil { return cached.value }
         do throws(StatusError) {
             let object = try await client.get(Self.resource(name), namespace: name.namespace, name: name.name)
             let content = Self.content(of: object, name.kind)
-            remember(name, content, now)
+            store(name, content, now)
             return content
         } catch {
             if error.isNotFound {
-                remember(name, nil, now)
+                store(name, nil, now)
                 return nil
             }
-            if let known { return known.value }
+            if let cached { return cached.value }
             throw error
         }
     }
 
-    private func remember(_ name: ObjectName, _ value: KeyedObject?, _ now: Nanoseconds) {
+    /// Caches a value; nil means that the object does not exist. A full cache first drops its old entries.
+    private func store(_ name: ObjectName, _ value: KeyedObject?, _ now: Nanoseconds) {
         entries.withLock { entries in
             if entries.count >= Self.entriesMax { entries = entries.filter { now &- $0.value.readAt < .seconds(300) } }
             if entries.count < Self.entriesMax { entries[name] = Entry(value: value, readAt: now) }

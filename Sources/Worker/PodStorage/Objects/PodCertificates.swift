@@ -11,16 +11,17 @@ import System
 package final class PodCertificates: Sendable {
     static let certificatesMax = 4096
     /// How long a pod's volume waits for the signer before it is tried again.
-    private static let patience: Duration = .seconds(5)
+    private static let signerTimeout: Duration = .seconds(5)
     /// A request that is missing from the API this long after its creation counts as deleted, and is replaced.
-    private static let forgottenAfter: Nanoseconds = .seconds(600)
+    private static let missingRequestTimeout: Nanoseconds = .seconds(600)
 
     package struct Credentials: Sendable, Equatable {
         /// The private key, as PKCS#8 in PEM.
         package var key: String
         package var chain: String
     }
-    private struct Place: Hashable {
+    /// Identifies a projection: the pod, the volume and the index among the volume's sources.
+    private struct ProjectionID: Hashable {
         var podUID: String
         var volume: String
         var source: Int
@@ -28,34 +29,35 @@ package final class PodCertificates: Sendable {
     private struct Pending {
         var name: String
         var key: String
-        var since: Nanoseconds
+        var createdAt: Nanoseconds
     }
     private struct Issued {
         var credentials: Credentials
         var refreshAt: Nanoseconds
-        var endsAt: Nanoseconds
-        var isOverdueTold = false
-        var isEndTold = false
+        var expiresAt: Nanoseconds
+        var isOverdueReported = false
+        var isExpiryReported = false
     }
     private struct Entry {
         var pending: Pending?
         var issued: Issued?
-        var refusal: String?
+        /// The error message after the signer has denied or failed the request. It is never retried.
+        var permanentError: String?
     }
 
     private let client: any ObjectClient
     private let nodeName: String
-    private let tell: @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
+    private let recordWarning: @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
     private let requests: Informer<JSON>
     private let isStarted = Mutex(false)
-    private let entries = Mutex<[Place: Entry]>([:])
+    private let entries = Mutex<[ProjectionID: Entry]>([:])
 
-    /// `tell` records a warning about a pod.
+    /// `recordWarning` records a warning event for a pod.
     package init(
         client: any ObjectClient, nodeName: String,
-        tell: @escaping @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
+        recordWarning: @escaping @Sendable (_ pod: JSON, _ reason: String, _ message: String) -> Void
     ) {
-        (self.client, self.nodeName, self.tell) = (client, nodeName, tell)
+        (self.client, self.nodeName, self.recordWarning) = (client, nodeName, recordWarning)
         requests = Informer(
             client, InformerScope(.podCertificateRequests, fieldSelector: "spec.nodeName=\(nodeName)"))
     }
@@ -71,48 +73,47 @@ package final class PodCertificates: Sendable {
     package func credentials(
         _ source: JSON, at index: Int, of volume: String, for pod: JSON
     ) async throws -> Credentials {
-        if isStarted.withLock({ isStarted in
+        let isFirstUse = isStarted.withLock { isStarted in
             defer { isStarted = true }
             return !isStarted
-        }) {
-            requests.start()
         }
-        let place = Place(podUID: pod.uid, volume: volume, source: index)
-        var entry = try entry(at: place)
-        if let refusal = entry.refusal { throw VolumeError(refusal) }
+        if isFirstUse { requests.start() }
+        let projection = ProjectionID(podUID: pod.uid, volume: volume, source: index)
+        var entry = try entry(at: projection)
+        if let permanentError = entry.permanentError { throw VolumeError(permanentError) }
         let isDue = entry.issued.map { $0.refreshAt <= Clock.now() } ?? true
         if entry.pending == nil && isDue {
             do { entry.pending = try await request(source, pod) } catch {
                 guard let issued = entry.issued else { throw error }
-                note(place, entry, issued, pod)
+                warnIfStale(projection, entry, issued, pod)
                 return issued.credentials
             }
-            remember(place, entry)
+            store(projection, entry)
         }
         if let pending = entry.pending {
-            entry = await answered(entry, pending, pod, waits: entry.issued == nil)
-            remember(place, entry)
+            entry = await pollSigner(entry, pending, pod, shouldWait: entry.issued == nil)
+            store(projection, entry)
         }
-        if let refusal = entry.refusal { throw VolumeError(refusal) }
+        if let permanentError = entry.permanentError { throw VolumeError(permanentError) }
         guard let issued = entry.issued else { throw VolumeError("credential bundle is not issued yet") }
-        note(place, entry, issued, pod)
+        warnIfStale(projection, entry, issued, pod)
         return issued.credentials
     }
 
     /// Returns the entry for a projection, creating it if the limit allows. This happens before any API call, so that
     /// no requests are posted that could not be tracked.
-    private func entry(at place: Place) throws(VolumeError) -> Entry {
+    private func entry(at projection: ProjectionID) throws(VolumeError) -> Entry {
         let entry = entries.withLock { entries -> Entry? in
-            if entries[place] == nil && entries.count < Self.certificatesMax { entries[place] = Entry() }
-            return entries[place]
+            if entries[projection] == nil && entries.count < Self.certificatesMax { entries[projection] = Entry() }
+            return entries[projection]
         }
-        guard let entry else { throw VolumeError("this node has \(Self.certificatesMax) certificates of pods already") }
+        guard let entry else { throw VolumeError("this node has reached its limit of \(Self.certificatesMax) pod certificates") }
         return entry
     }
 
     /// Updates an entry, unless its pod has been forgotten meanwhile.
-    private func remember(_ place: Place, _ entry: Entry) {
-        entries.withLock { if $0[place] != nil { $0[place] = entry } }
+    private func store(_ projection: ProjectionID, _ entry: Entry) {
+        entries.withLock { if $0[projection] != nil { $0[projection] = entry } }
     }
 
     // MARK: the request
@@ -124,12 +125,12 @@ package final class PodCertificates: Sendable {
         let account = pod["spec", "serviceAccountName"]?.string?.nonEmpty ?? "default"
         let accountUID = try await client.get(.serviceAccounts, namespace: pod.namespace, name: account).uid
         let nodeUID = try await client.get(.nodes, namespace: nil, name: nodeName).uid
-        let made = try await TimedFileOperation.run("make", "a key") { try type.make() }
+        let keyMaterial = try await TimedFileOperation.run("make", "a key") { try type.make() }
         var spec: JSON = [
             "signerName": source["signerName"] ?? "", "podName": .string(pod.name), "podUID": .string(pod.uid),
             "serviceAccountName": .string(account), "serviceAccountUID": .string(accountUID),
             "nodeName": .string(nodeName), "nodeUID": .string(nodeUID),
-            "stubPKCS10Request": .string(Base64.encode(made.request))
+            "stubPKCS10Request": .string(Base64.encode(keyMaterial.request))
         ]
         spec["maxExpirationSeconds"] = source["maxExpirationSeconds"]
         spec["unverifiedUserAnnotations"] = source["userAnnotations"]
@@ -142,35 +143,38 @@ package final class PodCertificates: Sendable {
                     "generateName": "req-", "namespace": .string(pod.namespace), "ownerReferences": [owner]
                 ], "spec": spec
             ])
-        return Pending(name: request.name, key: made.keyPEM, since: Clock.steady())
+        return Pending(name: request.name, key: keyMaterial.keyPEM, createdAt: Clock.steady())
     }
 
     // MARK: the signer's response
 
-    /// Returns the entry, updated with the signer's response if there is one. With `waits`, it waits up to `patience`.
-    private func answered(_ entry: Entry, _ pending: Pending, _ pod: JSON, waits: Bool) async -> Entry {
-        let end = ContinuousClock.now + (waits ? Self.patience : .zero)
+    /// Returns the entry, updated with the signer's response if there is one. With `shouldWait`, it waits up to
+    /// `signerTimeout` for one.
+    private func pollSigner(_ entry: Entry, _ pending: Pending, _ pod: JSON, shouldWait: Bool) async -> Entry {
+        let deadline = ContinuousClock.now + (shouldWait ? Self.signerTimeout : .zero)
         var entry = entry
         while true {
             let request = requests.get("\(pod.namespace)/\(pending.name)")
-            if let request, let condition = Self.verdict(request) {
+            if let request, let condition = Self.finalCondition(request) {
                 entry.pending = nil
-                take(condition, request, pending, pod, &entry)
+                applyResult(condition, request, pending, pod, &entry)
                 return entry
             }
-            if request == nil && Clock.steady() &- pending.since > Self.forgottenAfter { entry.pending = nil }
-            guard ContinuousClock.now < end else { return entry }
+            if request == nil && Clock.steady() &- pending.createdAt > Self.missingRequestTimeout { entry.pending = nil }
+            guard ContinuousClock.now < deadline else { return entry }
             do { try await Task.sleep(for: .milliseconds(50)) } catch { return entry }
         }
     }
 
-    private static func verdict(_ request: JSON) -> JSON? {
+    /// Returns the condition with which the signer has completed the request; nil if it has not yet.
+    private static func finalCondition(_ request: JSON) -> JSON? {
         (request["status", "conditions"]?.elements ?? []).first {
             ["Issued", "Denied", "Failed"].contains($0["type"]?.string ?? "")
         }
     }
 
-    private func take(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry) {
+    /// Stores the issued certificate in the entry, or else the denial or failure.
+    private func applyResult(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry) {
         let type = condition["type"]?.string ?? ""
         guard type != "Issued" else {
             let blocks = PEMBlock.all(in: request["status", "certificateChain"]?.string ?? "")
@@ -178,35 +182,36 @@ package final class PodCertificates: Sendable {
                 request["status", member]?.string.flatMap(TimeText.parse) ?? .max
             }
             // Adds jitter, so that a node's pods do not all renew at once.
-            let pause = Nanoseconds.random(in: 0..<Nanoseconds.seconds(300))
+            let jitter = Nanoseconds.random(in: 0..<Nanoseconds.seconds(300))
+            let refreshAt = min(time("beginRefreshAt"), .max - jitter) + jitter
             entry.issued = Issued(
                 credentials: Credentials(key: pending.key, chain: blocks.map(\.text).joined()),
-                refreshAt: min(min(time("beginRefreshAt"), .max - pause) + pause, time("notAfter")),
-                endsAt: time("notAfter"))
+                refreshAt: min(refreshAt, time("notAfter")),
+                expiresAt: time("notAfter"))
             return
         }
         let (reason, message) = (condition["reason"]?.string ?? "", condition["message"]?.string ?? "")
         let verb = type == "Denied" ? "denied" : "failed"
-        entry.refusal = "PodCertificateRequest was permanently \(verb): reason=\"\(reason)\" message=\"\(message)\""
-        tell(
+        entry.permanentError = "PodCertificateRequest was permanently \(verb): reason=\"\(reason)\" message=\"\(message)\""
+        recordWarning(
             pod, type,
             "PodCertificateRequest \(pod.namespace)/\(pending.name) \(type == "Denied" ? "was denied" : "failed"), "
                 + "reason=\"\(reason)\", message=\"\(message)\"")
     }
 
     /// Records a warning event, once each, when the certificate's renewal is overdue and when it has expired.
-    private func note(_ place: Place, _ entry: Entry, _ issued: Issued, _ pod: JSON) {
+    private func warnIfStale(_ projection: ProjectionID, _ entry: Entry, _ issued: Issued, _ pod: JSON) {
         var (entry, issued) = (entry, issued)
         let now = Clock.now()
-        if issued.refreshAt != .max, now > issued.refreshAt &+ .seconds(600), !issued.isOverdueTold {
-            issued.isOverdueTold = true
-            tell(pod, "CertificateOverdueForRefresh", "PodCertificate refresh overdue")
+        if issued.refreshAt != .max, now > issued.refreshAt &+ .seconds(600), !issued.isOverdueReported {
+            issued.isOverdueReported = true
+            recordWarning(pod, "CertificateOverdueForRefresh", "PodCertificate refresh overdue")
         }
-        if now > issued.endsAt, !issued.isEndTold {
-            issued.isEndTold = true
-            tell(pod, "CertificateExpired", "PodCertificate expired")
+        if now > issued.expiresAt, !issued.isExpiryReported {
+            issued.isExpiryReported = true
+            recordWarning(pod, "CertificateExpired", "PodCertificate expired")
         }
         entry.issued = issued
-        remember(place, entry)
+        store(projection, entry)
     }
 }

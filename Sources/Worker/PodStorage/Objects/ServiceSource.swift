@@ -7,7 +7,7 @@ import Synchronization
 import System
 
 package final class ServiceSource: Sendable {
-    static let freshFor: Nanoseconds = .seconds(5)
+    static let timeToLive: Nanoseconds = .seconds(5)
     static let namespacesMax = 1024
 
     private struct Entry {
@@ -20,22 +20,22 @@ package final class ServiceSource: Sendable {
     package init(client: any ObjectClient) { self.client = client }
 
     package func variables(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
-        guard StaticPod.source(of: pod) != nil else { return try await found(for: pod) }
+        guard StaticPod.source(of: pod) != nil else { return try await fetchVariables(for: pod) }
         // A static pod must start even if the API is unreachable, in which case it gets no Service variables.
-        do throws(StatusError) { return try await found(for: pod) } catch { return [] }
+        do throws(StatusError) { return try await fetchVariables(for: pod) } catch { return [] }
     }
 
-    private func found(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
+    private func fetchVariables(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
         let isLinked = pod["spec", "enableServiceLinks"]?.bool ?? true
         let kubernetes = try await services(in: "default").first { $0.name == "kubernetes" }
-        let own = isLinked ? try await services(in: pod.namespace) : []
-        return ServiceEnvironment.variables(services: own, kubernetes: kubernetes, isLinked: isLinked)
+        let namespaceServices = isLinked ? try await services(in: pod.namespace) : []
+        return ServiceEnvironment.variables(services: namespaceServices, kubernetes: kubernetes, isLinked: isLinked)
     }
 
     private func services(in namespace: String) async throws(StatusError) -> [JSON] {
         let now = Clock.steady()
-        let known = entries.withLock { $0[namespace] }
-        if let known, now &- known.readAt < Self.freshFor { return known.services }
+        let cached = entries.withLock { $0[namespace] }
+        if let cached, now &- cached.readAt < Self.timeToLive { return cached.services }
         do throws(StatusError) {
             let list = try await client.list(.services, namespace: namespace, ListOptions(resourceVersion: "0")).items
             entries.withLock { entries in
@@ -43,7 +43,7 @@ package final class ServiceSource: Sendable {
             }
             return list
         } catch {
-            if let known { return known.services }
+            if let cached { return cached.services }
             throw error
         }
     }

@@ -28,25 +28,25 @@ package final class TokenSource: Sendable {
 
     /// Returns a valid token. If renewing fails, the cached token is used until it expires.
     package func token(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> [UInt8] {
-        try await valid(for: pod, audience, seconds).bytes
+        try await validToken(for: pod, audience, seconds).bytes
     }
 
     /// A token with its expiry time, in the form of a TokenRequest's status.
     package func status(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> JSON {
-        let token = try await valid(for: pod, audience, seconds)
-        let end = Clock.now() &+ (token.expiresAt &- Clock.steady())
+        let token = try await validToken(for: pod, audience, seconds)
+        let expiry = Clock.now() &+ (token.expiresAt &- Clock.steady())
         return [
             "token": .string(String(decoding: token.bytes, as: UTF8.self)),
-            "expirationTimestamp": .string(TimeText.text(end))
+            "expirationTimestamp": .string(TimeText.text(expiry))
         ]
     }
 
-    private func valid(for pod: JSON, _ audience: String, _ seconds: Int64) async throws(StatusError) -> Token {
+    private func validToken(for pod: JSON, _ audience: String, _ seconds: Int64) async throws(StatusError) -> Token {
         let account = pod["spec", "serviceAccountName"]?.string?.nonEmpty ?? "default"
         let key = Key(podUID: pod.uid, account: account, audience: audience, seconds: seconds)
         let now = Clock.steady()
-        let known = tokens.withLock { $0[key] }
-        if let known, now < known.renewAt { return known }
+        let cached = tokens.withLock { $0[key] }
+        if let cached, now < cached.renewAt { return cached }
         do throws(StatusError) {
             let token = try await request(pod, account, audience, seconds, now)
             tokens.withLock { tokens in
@@ -55,7 +55,7 @@ package final class TokenSource: Sendable {
             }
             return token
         } catch {
-            if let known, now < known.expiresAt { return known }
+            if let cached, now < cached.expiresAt { return cached }
             throw error
         }
     }
@@ -67,6 +67,7 @@ package final class TokenSource: Sendable {
         return tokens.withLock { tokens in
             let count = tokens.count
             tokens = tokens.filter { _, token in
+                // The JWT header, before the first dot, names the signing key. Keep a token that cannot be decoded.
                 let header = String(decoding: token.bytes.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
                 return Base64URL.decode(header).map { String(decoding: $0, as: UTF8.self).contains("\"\(keyID)\"") }
                     ?? true
@@ -94,16 +95,17 @@ package final class TokenSource: Sendable {
                 ]
             ]
         ]
-        let answer = try await client.create(
+        let response = try await client.create(
             .serviceAccounts, namespace: pod.namespace, name: account, subresource: "token", body)
-        guard let token = answer["status", "token"]?.string else {
+        guard let token = response["status", "token"]?.string else {
             throw StatusError(status: [
                 "code": 500, "reason": "InternalError", "message": "the token request was answered without a token"
             ])
         }
-        let end = answer["status", "expirationTimestamp"]?.string.flatMap(TimeText.parse)
-        let life = max(.second, end.map { $0 &- Clock.now() } ?? .seconds(seconds))
-        return Token(
-            bytes: Array(token.utf8), renewAt: now &+ min(life / 5 * 4, .seconds(86400)), expiresAt: now &+ life)
+        let expiry = response["status", "expirationTimestamp"]?.string.flatMap(TimeText.parse)
+        let lifetime = max(.second, expiry.map { $0 &- Clock.now() } ?? .seconds(seconds))
+        // Renew after 80 % of the lifetime, and at least once a day.
+        let renewAfter = min(lifetime / 5 * 4, .seconds(86400))
+        return Token(bytes: Array(token.utf8), renewAt: now &+ renewAfter, expiresAt: now &+ lifetime)
     }
 }

@@ -6,7 +6,7 @@ import Synchronization
 
 package final class TrustBundles: Sendable {
     /// How long a pod waits for the first list of bundles.
-    private static let patience: Duration = .seconds(10)
+    private static let syncTimeout: Duration = .seconds(10)
 
     private struct Bundle: Sendable {
         var name: String
@@ -40,27 +40,26 @@ package final class TrustBundles: Sendable {
             throw VolumeError("ClusterTrustBundle projection requires either name or signerName to be set")
         }
         let selector = MatchSelector(source["labelSelector"])
-        let found = bundles.all.filter { $0.signer == signer && selector.matches($0.labels) }
-        if found.isEmpty && !isOptional {
+        let matching = bundles.all.filter { $0.signer == signer && selector.matches($0.labels) }
+        if matching.isEmpty && !isOptional {
             throw VolumeError("combination of signerName and labelSelector matched zero ClusterTrustBundles")
         }
-        return Self.joined(found)
+        return Self.joined(matching)
     }
 
     private func waitForSync() async throws(VolumeError) {
         if bundles.hasSynced { return }
-        if isStarted.withLock({ isStarted in
+        let isFirstUse = isStarted.withLock { isStarted in
             defer { isStarted = true }
             return !isStarted
-        }) {
-            bundles.start()
         }
-        let end = ContinuousClock.now + Self.patience
+        if isFirstUse { bundles.start() }
+        let deadline = ContinuousClock.now + Self.syncTimeout
         while !bundles.hasSynced {
-            guard ContinuousClock.now < end else {
+            guard ContinuousClock.now < deadline else {
                 throw VolumeError("ClusterTrustBundle informer has not yet synced")
             }
-            do { try await Task.sleep(for: .milliseconds(20)) } catch { throw VolumeError("the pod is not needed") }
+            do { try await Task.sleep(for: .milliseconds(20)) } catch { throw VolumeError("cancelled while waiting for ClusterTrustBundles") }
         }
     }
 

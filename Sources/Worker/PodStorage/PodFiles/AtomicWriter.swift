@@ -20,6 +20,7 @@ package struct ProjectedFile: Sendable, Equatable {
 
 package enum AtomicWriter {
     /// Makes `directory` contain exactly `files`, and writes nothing if it already does. Returns whether it changed.
+    /// `stamp` names the new version's directory, and `group` is the pod's `fsGroup`.
     @discardableResult
     package static func write(
         _ files: [String: ProjectedFile], to directory: String, group: gid_t?, stamp: Nanoseconds
@@ -28,24 +29,26 @@ package enum AtomicWriter {
     {
         for name in files.keys { guard isSafe(name) else { throw FileError("project", name, EINVAL) } }
         let volume = try TenantDirectory(directory)
-        let old = volume.readLink("..data")
-        if let old, isSame(files, volume, old) { return false }
+        let oldVersion = volume.readLink("..data")
+        if let oldVersion, hasSameContent(files, volume, oldVersion) { return false }
         let version = "..\(stamp)"
         let target = try volume.directory(version, links: .refused, making: 0o755)
-        for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeOne(name, file, target, group) }
+        for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeFile(name, file, target, group) }
         try volume.link(version, at: "..data")
-        try linkTops(files.keys, volume)
-        if let old, old.hasPrefix(".."), old != "..", !old.contains("/"), old != version { try volume.remove(old) }
+        try linkTopLevelNames(files.keys, volume)
+        // The pod may have changed the link, so remove its target only if that is the name of an older version.
+        if let oldVersion, oldVersion.hasPrefix(".."), oldVersion != "..", !oldVersion.contains("/"), oldVersion != version { try volume.remove(oldVersion) }
         return true
     }
 
+    /// Whether `name` is a relative path that stays inside its directory and does not begin with `..`.
     package static func isSafe(_ name: String) -> Bool {
         let parts = name.split(separator: "/", omittingEmptySubsequences: false)
         return !name.isEmpty && !name.hasPrefix("..")
             && parts.allSatisfy { !$0.isEmpty && $0 != ".." && $0 != "." && !$0.utf8.contains(0) }
     }
 
-    private static func writeOne(
+    private static func writeFile(
         _ name: String, _ file: ProjectedFile, _ target: TenantDirectory, _ group: gid_t?
     )
         throws(FileError)
@@ -56,29 +59,29 @@ package enum AtomicWriter {
     }
 
     /// Links each top-level name to its counterpart under `..data`, and removes names that are no longer projected.
-    private static func linkTops(_ names: some Sequence<String>, _ volume: TenantDirectory) throws(FileError) {
-        let tops = Set(names.map { String($0.prefix { $0 != "/" }) })
-        for top in tops.sorted() where volume.readLink(top) != "..data/" + top {
-            try volume.link("..data/" + top, at: top)
+    private static func linkTopLevelNames(_ names: some Sequence<String>, _ volume: TenantDirectory) throws(FileError) {
+        let topLevelNames = Set(names.map { String($0.prefix { $0 != "/" }) })
+        for topLevelName in topLevelNames.sorted() where volume.readLink(topLevelName) != "..data/" + topLevelName {
+            try volume.link("..data/" + topLevelName, at: topLevelName)
         }
-        for name in try volume.names() where !name.hasPrefix("..") && !tops.contains(name) { try volume.remove(name) }
+        for name in try volume.names() where !name.hasPrefix("..") && !topLevelNames.contains(name) { try volume.remove(name) }
     }
 
     /// Whether the directory `version` contains exactly `files`. An unreadable file counts as a difference.
-    private static func isSame(_ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String) -> Bool {
+    private static func hasSameContent(_ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String) -> Bool {
         do throws(FileError) {
-            let shown = try volume.directory(version, links: .refused)
+            let versionDirectory = try volume.directory(version, links: .refused)
             var count = 0
-            try shown.forEachFile { entry throws(FileError) in
+            try versionDirectory.forEachFile { entry throws(FileError) in
                 if !entry.status.isDirectory { count += 1 }
                 return count <= files.count
             }
             guard count == files.count else { return false }
             for (name, file) in files {
-                let found = try shown.open(name, links: .refused)
-                guard let status = found.status, status.permissions == file.mode,
-                    status.user == file.user ?? status.user,
-                    try Files.read(found.reading(), limit: file.bytes.count + 1) == file.bytes
+                let opened = try versionDirectory.open(name, links: .refused)
+                guard let status = opened.status, status.permissions == file.mode,
+                    status.user == (file.user ?? status.user),
+                    try Files.read(opened.reading(), limit: file.bytes.count + 1) == file.bytes
                 else { return false }
             }
             return true

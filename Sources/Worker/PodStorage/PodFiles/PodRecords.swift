@@ -33,24 +33,24 @@ package struct PodRecords: Sendable {
     /// Returns the allocations of all pods, by UID. An unreadable record is skipped, so that pod's spec is used
     /// instead.
     package func read() throws(FileError) -> [String: PodAllocation] {
-        var found: [String: PodAllocation] = [:]
+        var allocations: [String: PodAllocation] = [:]
         for uid in try uids() {
-            guard let record = tree(uid), let allocation = PodAllocation(json: record) else { continue }
-            found[uid] = allocation
+            guard let record = readRecord(uid), let allocation = PodAllocation(json: record) else { continue }
+            allocations[uid] = allocation
         }
-        return found
+        return allocations
     }
 
     /// Returns the UIDs of the pods whose directory has a record of this node.
     package func uids() throws(FileError) -> [String] {
         guard Files.isDirectory(podsDirectory) else { return [] }
-        var found: [String] = []
-        for uid in try Files.list(podsDirectory) where tree(uid)?["node"]?.string == nodeName { found.append(uid) }
-        return found
+        var ownUIDs: [String] = []
+        for uid in try Files.list(podsDirectory) where readRecord(uid)?["node"]?.string == nodeName { ownUIDs.append(uid) }
+        return ownUIDs
     }
 
     /// A pod's record; nil if it is missing or damaged, so that a damaged one does not hide those of other pods.
-    private func tree(_ uid: String) -> JSON? {
+    private func readRecord(_ uid: String) -> JSON? {
         do { return try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax)) } catch { return nil }
     }
 }

@@ -7,20 +7,20 @@ package struct ReadyVolume: Sendable, Equatable {
     /// Whether the volume is always mounted read-only, regardless of the container's `volumeMounts`.
     package var isReadOnly = false
     /// Whether the volume's files belong to this pod alone, so that they may carry the pod's SELinux label.
-    package var isOwn = true
+    package var isPodExclusive = true
     /// An image that the runtime mounts instead of a path.
     package var image = ""
     /// Whether the volume's content never changes, so that a missing subPath cannot appear later.
-    package var isFixed = false
+    package var isImmutable = false
     /// A raw device, for `volumeDevices` of containers.
     package var isDevice = false
-    package init(path: String, isReadOnly: Bool = false, isOwn: Bool = true) {
+    package init(path: String, isReadOnly: Bool = false, isPodExclusive: Bool = true) {
         self.path = path
         self.isReadOnly = isReadOnly
-        self.isOwn = isOwn
+        self.isPodExclusive = isPodExclusive
     }
     package init(image: String) {
-        self.init(path: "", isReadOnly: true, isOwn: false)
+        self.init(path: "", isReadOnly: true, isPodExclusive: false)
         self.image = image
     }
 }

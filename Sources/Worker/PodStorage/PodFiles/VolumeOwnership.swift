@@ -6,16 +6,16 @@ import System
 
 enum VolumeOwnership {
     /// The time limit for changing a volume's ownership, which takes long for a large volume. The pod waits meanwhile.
-    private static let secondsMax: Int64 = 24 * 3600
+    private static let timeoutSeconds: Int64 = 24 * 3600
 
-    /// Sets the group of a volume's files. With `unlessRootHasIt`, a volume whose root directory has the right group
+    /// Sets the group of a volume's files. With `skipIfRootMatches`, a volume whose root directory has the right group
     /// and mode is skipped.
-    static func setGroup(_ path: String, to group: gid_t, unlessRootHasIt: Bool) async throws {
-        try await TimedFileOperation.run("chown", path, seconds: secondsMax) {
+    static func setGroup(_ path: String, to group: gid_t, skipIfRootMatches: Bool) async throws {
+        try await TimedFileOperation.run("chown", path, seconds: timeoutSeconds) {
             let volume = try TenantDirectory(path)
             let root = try volume.open(".")
-            if unlessRootHasIt, let found = root.status, found.group == group,
-                found.permissions & mode(of: found) == mode(of: found)
+            if skipIfRootMatches, let fileStatus = root.status, fileStatus.group == group,
+                (fileStatus.permissions & requiredMode(of: fileStatus)) == requiredMode(of: fileStatus)
             {
                 return
             }
@@ -29,11 +29,11 @@ enum VolumeOwnership {
     }
 
     /// The permission bits to add: read and write for owner and group, plus execute and setgid for a directory.
-    private static func mode(of found: FileStatus) -> UInt32 { found.isDirectory ? 0o2770 : 0o660 }
+    private static func requiredMode(of fileStatus: FileStatus) -> UInt32 { fileStatus.isDirectory ? 0o2770 : 0o660 }
 
     private static func setGroup(_ file: OpenFile, _ group: gid_t) throws(FileError) {
-        guard let found = file.status, !found.isKind(S_IFLNK) else { return }
+        guard let fileStatus = file.status, !fileStatus.isKind(S_IFLNK) else { return }
         try file.changeOwner(group: group)
-        try file.changeMode(mode_t(found.permissions | mode(of: found)))
+        try file.changeMode(mode_t(fileStatus.permissions | requiredMode(of: fileStatus)))
     }
 }

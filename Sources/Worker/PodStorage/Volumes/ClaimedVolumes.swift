@@ -14,7 +14,7 @@ package struct ClaimedVolumes {
     private let programs: ProgramRunner
     /// Mounts a directory of an NFS server with these options.
     private let mountShare: (JSON, [String]) async throws -> ReadyVolume
-    private let uses: LocalVolumeUses
+    private let usage: LocalVolumeUsage
     /// Serializes the `fsGroup` changes of a volume.
     private static let turns = Turns()
 
@@ -30,7 +30,7 @@ package struct ClaimedVolumes {
         self.drivers = drivers
         self.programs = programs
         self.mountShare = mountShare
-        uses = LocalVolumeUses(rootDirectory: rootDirectory)
+        usage = LocalVolumeUsage(rootDirectory: rootDirectory)
     }
 
     /// Returns the name of the claim behind a `persistentVolumeClaim` or `ephemeral` volume; nil for other volumes.
@@ -39,6 +39,7 @@ package struct ClaimedVolumes {
         return volume["ephemeral"] == nil ? nil : "\(pod.name)-\(volume["name"]?.string ?? "")"
     }
 
+    /// Prepares the volume that is bound to the claim. `volume` is the entry in the pod's spec, `group` its `fsGroup`.
     package func prepare(
         _ volume: JSON, claim name: String, _ pod: JSON, group: gid_t?
     ) async throws -> ReadyVolume {
@@ -49,26 +50,26 @@ package struct ClaimedVolumes {
         guard claim["status", "phase"] == "Bound", let volumeName = claim["spec", "volumeName"]?.string?.nonEmpty else {
             throw VolumeError("persistentvolumeclaim \"\(name)\" is not bound")
         }
-        let bound = try await client.get(.persistentVolumes, namespace: nil, name: volumeName)
-        guard bound["spec", "claimRef", "uid"]?.string == claim.uid else {
+        let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volumeName)
+        guard persistentVolume["spec", "claimRef", "uid"]?.string == claim.uid else {
             throw VolumeError("volume \"\(volumeName)\" belongs to another claim")
         }
         let isReadOnly = volume["persistentVolumeClaim", "readOnly"]?.bool ?? false
-        if let drivers, let found = DriverVolume(persistent: bound, isReadOnly: isReadOnly) {
-            return try await drivers.mount(found, claim: name, for: pod, group: group)
+        if let drivers, let driverVolume = DriverVolume(persistent: persistentVolume, isReadOnly: isReadOnly) {
+            return try await drivers.mount(driverVolume, claim: name, for: pod, group: group)
         }
-        if let share = bound["spec", "nfs"] {
-            let options = (bound["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
+        if let share = persistentVolume["spec", "nfs"] {
+            let options = (persistentVolume["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
             var ready = try await mountShare(share, options)
             ready.isReadOnly = ready.isReadOnly || isReadOnly
             return ready
         }
-        if bound["spec", "volumeMode"] == "Block" { return try await rawDevice(of: bound, isReadOnly: isReadOnly) }
-        let path = try await path(of: bound, for: pod.uid, group, isReadOnly: isReadOnly)
-        if bound["spec", "local"] != nil && !isProvisioned(bound) {
-            try await own(path, bound.name, pod, isReadOnly ? nil : group)
+        if persistentVolume["spec", "volumeMode"] == "Block" { return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly) }
+        let path = try await prepareDirectory(of: persistentVolume, for: pod.uid, group, isReadOnly: isReadOnly)
+        if persistentVolume["spec", "local"] != nil && !isProvisioned(persistentVolume) {
+            try await recordUseAndSetGroup(path, persistentVolume.name, pod, isReadOnly ? nil : group)
         }
-        return ReadyVolume(path: path, isReadOnly: isReadOnly, isOwn: false)
+        return ReadyVolume(path: path, isReadOnly: isReadOnly, isPodExclusive: false)
     }
 
     /// Whether Tern's built-in provisioner created the PersistentVolume.
@@ -83,25 +84,26 @@ package struct ClaimedVolumes {
         guard let device = try await LocalDevice.find(local) else {
             throw VolumeError("\(local) of the raw block volume \(volume.name) is not a block device")
         }
-        var ready = ReadyVolume(path: device, isReadOnly: isReadOnly, isOwn: false)
+        var ready = ReadyVolume(path: device, isReadOnly: isReadOnly, isPodExclusive: false)
         ready.isDevice = true
         return ready
     }
 
-    private func path(of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool) async throws -> String {
+    /// Returns the directory of a provisioned, hostPath or local volume, after creating or mounting it if necessary.
+    private func prepareDirectory(of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool) async throws -> String {
         if isProvisioned(volume) {
-            let path = try LocalVolumeKeeper.path(volume.name, below: rootDirectory)
+            let path = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
             // Record the use first, so that the directory is not deleted before the pod's containers have stopped.
-            try uses.begin(volume.name, by: uid)
+            try usage.addUser(volume.name, by: uid)
             return try await TimedFileOperation.run("mkdir", path) { [rootDirectory] in
-                LocalVolumeKeeper.closeFolder(below: rootDirectory)
-                return try Self.make(path, group)
+                LocalVolumeCleaner.restrictParentDirectory(below: rootDirectory)
+                return try Self.makeDirectory(path, group)
             }
         }
-        if let host = volume["spec", "hostPath"] { return try await PodVolumes.checked(host) }
+        if let host = volume["spec", "hostPath"] { return try await PodVolumes.validatedHostPath(host) }
         if let local = volume["spec", "local", "path"] {
             guard let device = try await LocalDevice.find(local.string ?? "") else {
-                return try await PodVolumes.checked(["path": local, "type": "Directory"])
+                return try await PodVolumes.validatedHostPath(["path": local, "type": "Directory"])
             }
             let path = "\(rootDirectory)/pods/\(uid)/volumes/kubernetes.io~local-device/\(volume.name)"
             try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
@@ -113,27 +115,27 @@ package struct ClaimedVolumes {
 
     /// Records the pod as a user of a local volume, and applies its `fsGroup` if it is the only user. A volume that
     /// another pod already uses keeps its ownership.
-    private func own(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
-        guard let group else { return try uses.begin(volume, by: pod.uid) }
-        try await Self.turns.pass("\(rootDirectory) \(volume)") { [uses] in
-            guard try uses.beginOwning(volume, by: pod.uid) else { return }
+    private func recordUseAndSetGroup(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
+        guard let group else { return try usage.addUser(volume, by: pod.uid) }
+        try await Self.turns.pass("\(rootDirectory) \(volume)") { [usage] in
+            guard try usage.beginOwnershipChange(volume, by: pod.uid) else { return }
             try await VolumeOwnership.setGroup(
                 path, to: group,
-                unlessRootHasIt: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
-            try uses.endOwning(volume, by: pod.uid)
+                skipIfRootMatches: pod["spec", "securityContext", "fsGroupChangePolicy"] == "OnRootMismatch")
+            try usage.endOwnershipChange(volume, by: pod.uid)
         }
     }
 
     /// Creates a volume's directory. It is world-writable, because the users that its pods run as are not known. An
     /// existing directory keeps its mode, which a pod may have changed.
-    private static func make(_ path: String, _ group: gid_t?) throws(FileError) -> String {
+    private static func makeDirectory(_ path: String, _ group: gid_t?) throws(FileError) -> String {
         if Files.isRealDirectory(path) { return path }
-        let new = path + ".new"
+        let temporaryPath = path + ".new"
         try Files.makeDirectory(Files.parent(of: path), mode: 0o700)
-        try Files.makeDirectory(new, exactMode: 0o700)
-        if let group { try Files.changeOwner(new, group: group) }
-        try Files.changeMode(new, group == nil ? 0o777 : 0o2777)
-        try Files.rename(new, to: path)
+        try Files.makeDirectory(temporaryPath, exactMode: 0o700)
+        if let group { try Files.changeOwner(temporaryPath, group: group) }
+        try Files.changeMode(temporaryPath, group == nil ? 0o777 : 0o2777)
+        try Files.rename(temporaryPath, to: path)
         return path
     }
 }

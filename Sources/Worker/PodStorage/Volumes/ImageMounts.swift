@@ -12,7 +12,7 @@ package struct ImageMounts: Sendable {
     private let runtime: any ContainerRuntime
     private let podsDirectory: String
     /// Serializes mounts, so that containers of a pod that start together share one.
-    private static let turn = Mutex(())
+    private static let mountLock = Mutex(())
 
     package init(runtime: any ContainerRuntime, rootDirectory: String) {
         self.runtime = runtime
@@ -20,23 +20,23 @@ package struct ImageMounts: Sendable {
     }
 
     private func directory(_ uid: String) -> String { "\(podsDirectory)/\(uid)/volumes/kubernetes.io~image" }
-    private static func key(_ uid: String, _ volume: String) -> String { "tern-volume/\(uid)/\(volume)" }
+    private static func snapshotKey(_ uid: String, _ volume: String) -> String { "tern-volume/\(uid)/\(volume)" }
 
     /// Mounts the image and returns the path of its files.
     package func mount(_ image: String, volume: String, uid: String) async throws -> String {
         guard AtomicWriter.isSafe(volume), !volume.contains("/") else {
-            throw VolumeError("volume name \(volume) is no name")
+            throw VolumeError("invalid volume name \(volume)")
         }
         let path = "\(directory(uid))/\(volume)"
-        let parts = try await runtime.viewImage(image, key: Self.key(uid, volume))
-        guard parts.count == 1, let files = parts.first else {
-            throw VolumeError("image \(image) consists of \(parts.count) file systems")
+        let snapshotMounts = try await runtime.viewImage(image, key: Self.snapshotKey(uid, volume))
+        guard snapshotMounts.count == 1, let snapshot = snapshotMounts.first else {
+            throw VolumeError("image \(image) consists of \(snapshotMounts.count) file systems")
         }
         try await TimedFileOperation.run("mount", path) {
-            try Self.turn.withLock { _ throws(FileError) in
+            try Self.mountLock.withLock { _ throws(FileError) in
                 try Files.makeDirectory(path)
                 if try !Files.mountPoints(below: directory(uid)).contains(path) {
-                    try ImageFiles(files).mount(at: path)
+                    try ImageFiles(snapshot).mount(at: path)
                 }
             }
         }
@@ -49,7 +49,7 @@ package struct ImageMounts: Sendable {
         guard AtomicWriter.isSafe(uid), Files.isDirectory(directory) else { return }
         for volume in try Files.list(directory) {
             try Files.unmount("\(directory)/\(volume)")
-            do throws(RuntimeError) { try await runtime.removeView(Self.key(uid, volume)) } catch {
+            do throws(RuntimeError) { try await runtime.removeView(Self.snapshotKey(uid, volume)) } catch {
                 guard error.isNotFound else { throw error }
             }
             try Files.removeTree("\(directory)/\(volume)")
@@ -65,21 +65,21 @@ package struct ImageFiles: Sendable, Equatable {
     /// The common parent directory of the layers. The paths in `options` are relative to it.
     package var base = "/"
     package var options: String
-    private static let layers = "lowerdir="
+    private static let layersPrefix = "lowerdir="
 
-    package init(_ files: SnapshotMount) {
-        (type, source) = (files.type, files.source)
-        let own = files.options.filter { !["ro", "rw", "bind", "rbind"].contains($0) }
-        options = own.joined(separator: ",")
-        guard let list = own.first(where: { $0.hasPrefix(Self.layers) }) else { return }
-        let paths = list.dropFirst(Self.layers.count).split(separator: ":").map { $0.split(separator: "/") }
-        guard var shared = paths.first?.dropLast(), !paths.isEmpty else { return }
+    package init(_ snapshot: SnapshotMount) {
+        (type, source) = (snapshot.type, snapshot.source)
+        let keptOptions = snapshot.options.filter { !["ro", "rw", "bind", "rbind"].contains($0) }
+        options = keptOptions.joined(separator: ",")
+        guard let layersOption = keptOptions.first(where: { $0.hasPrefix(Self.layersPrefix) }) else { return }
+        let paths = layersOption.dropFirst(Self.layersPrefix.count).split(separator: ":").map { $0.split(separator: "/") }
+        guard var commonPrefix = paths.first?.dropLast(), !paths.isEmpty else { return }
         for path in paths {
-            while !path.starts(with: shared) || path.count == shared.count { shared = shared.dropLast() }
+            while !path.starts(with: commonPrefix) || path.count == commonPrefix.count { commonPrefix = commonPrefix.dropLast() }
         }
-        base = "/" + shared.joined(separator: "/")
-        let short = paths.map { $0.dropFirst(shared.count).joined(separator: "/") }.joined(separator: ":")
-        options = ([Self.layers + short] + own.filter { $0 != list }).joined(separator: ",")
+        base = "/" + commonPrefix.joined(separator: "/")
+        let relativeLayers = paths.map { $0.dropFirst(commonPrefix.count).joined(separator: "/") }.joined(separator: ":")
+        options = ([Self.layersPrefix + relativeLayers] + keptOptions.filter { $0 != layersOption }).joined(separator: ",")
     }
 
     /// Mounts the image read-only. Changes the calling thread's working directory.

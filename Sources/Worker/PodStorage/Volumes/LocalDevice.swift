@@ -8,12 +8,12 @@ import System
 
 struct LocalDevice: Sendable {
     /// The time limit for formatting or checking a disk, which takes long on a large one. Its pod waits.
-    private static let secondsMax = 24 * 3600
+    private static let longTimeoutSeconds = 24 * 3600
     /// The scan for data reads this much per call. Each call has its own timeout, so that a dead disk is detected.
     private static let sliceBytes = 64 << 20
     private static let blockBytes = 1 << 20
     /// The bit of fsck's exit status for errors that it left uncorrected.
-    private static let uncorrected: Int32 = 4
+    private static let fsckUncorrectedBit: Int32 = 4
     /// Serializes the preparation of each device, so that only one pod at a time formats or checks it.
     private static let turns = Turns()
 
@@ -40,7 +40,7 @@ struct LocalDevice: Sendable {
 
     /// Mounts the file system at `path`, unless it is there already.
     func mount(at path: String, isReadOnly: Bool) async throws {
-        guard type.allSatisfy({ $0.isLetter || $0.isNumber }) else { throw VolumeError("fsType \(type) is no name") }
+        guard type.allSatisfy({ $0.isLetter || $0.isNumber }) else { throw VolumeError("invalid fsType \(type)") }
         let isReadOnly = isReadOnly || options.contains("ro")
         try await Self.turns.pass(device) {
             if try Files.mountPoints(below: Files.parent(of: path)).contains(path) { return }
@@ -57,26 +57,27 @@ struct LocalDevice: Sendable {
 
     /// Mounts the device. With `access` set to `-w`, mount fails instead of falling back to read-only.
     private func mount(_ path: String, access: String) async throws -> ProgramRunner.Outcome {
-        let list = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
-        return try await run(["mount", "-t", type] + list + [access, "--", device, path])
+        let optionArguments = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
+        return try await run(["mount", "-t", type] + optionArguments + [access, "--", device, path])
     }
 
     /// Runs fsck on the file system, or formats the device if it is empty.
     private func prepare(isReadOnly: Bool) async throws {
         let probe = try await run(["blkid", "-p", "-s", "TYPE", "-o", "value", device])
+        // blkid exits with 2 if it recognizes no file system.
         guard probe.status == 0 || probe.status == 2 else { throw failure("blkid", probe) }
-        let found = String(decoding: probe.output, as: UTF8.self).filter { !$0.isWhitespace }
-        if found.isEmpty {
+        let detectedType = String(decoding: probe.output, as: UTF8.self).filter { !$0.isWhitespace }
+        if detectedType.isEmpty {
             guard !isReadOnly else { throw VolumeError("\(device) has no file system, and the volume is read-only") }
             return try await format()
         }
-        guard found == type || (type == "ext4" && ["ext2", "ext3"].contains(found)) else {
-            throw VolumeError("\(device) contains \(found), but the volume's fsType is \(type)")
+        guard detectedType == type || (type == "ext4" && ["ext2", "ext3"].contains(detectedType)) else {
+            throw VolumeError("\(device) contains \(detectedType), but the volume's fsType is \(type)")
         }
         if isReadOnly { return }
         // Fail only for uncorrected errors, as Kubernetes does, because not every file system has a checker.
-        let check = try await run(["fsck", "-a", device], seconds: Self.secondsMax)
-        guard check.status & Self.uncorrected == 0 else { throw failure("fsck", check) }
+        let check = try await run(["fsck", "-a", device], seconds: Self.longTimeoutSeconds)
+        guard (check.status & Self.fsckUncorrectedBit) == 0 else { throw failure("fsck", check) }
     }
 
     private func format() async throws {
@@ -87,7 +88,7 @@ struct LocalDevice: Sendable {
         }
         // Reserve no blocks for root, as in Kubernetes.
         let flags = ["ext3", "ext4"].contains(type) ? ["-m0"] : []
-        let outcome = try await run(["mkfs.\(type)"] + flags + [device], seconds: Self.secondsMax)
+        let outcome = try await run(["mkfs.\(type)"] + flags + [device], seconds: Self.longTimeoutSeconds)
         guard outcome.status == 0 else { throw failure("mkfs.\(type)", outcome) }
     }
 
@@ -102,7 +103,7 @@ struct LocalDevice: Sendable {
 
 // Reading the device.
 extension LocalDevice {
-    private enum Slice { case zeros, zerosToEnd, data }
+    private enum SliceContent { case zeros, zerosToEnd, data }
 
     /// Whether the device is mounted, or held by RAID, LVM or a program.
     private func isInUse() async throws -> Bool {
@@ -119,16 +120,16 @@ extension LocalDevice {
         var offset = 0
         while true {
             try Task.checkCancellation()
-            switch try await slice(at: offset) {
+            switch try await scanSlice(at: offset) {
             case .data: return false
             case .zeros: offset += Self.sliceBytes
             // Read the start again, because an administrator may have formatted the device during the scan.
-            case .zerosToEnd: return try await slice(at: 0) != .data
+            case .zerosToEnd: return try await scanSlice(at: 0) != .data
             }
         }
     }
 
-    private func slice(at start: Int) async throws -> Slice {
+    private func scanSlice(at start: Int) async throws -> SliceContent {
         try await TimedFileOperation.run("read", device) {
             let file = open(device, O_RDONLY | O_CLOEXEC)
             guard file >= 0 else { throw FileError("open", device) }

@@ -37,20 +37,20 @@ package struct PodVolumes: Sendable {
     /// Prepares the pod's volumes and returns them by name. Image volumes are skipped; they are prepared per container.
     package func prepare(_ pod: JSON, _ facts: PodFacts) async throws(VolumeError) -> [String: ReadyVolume] {
         guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
-            throw VolumeError("pod uid \(pod.uid) is no name")
+            throw VolumeError("invalid pod UID \(pod.uid)")
         }
         var ready: [String: ReadyVolume] = [:]
         for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
             let name = volume["name"]?.string ?? ""
             guard AtomicWriter.isSafe(name), !name.contains("/") else {
-                throw VolumeError("volume name \(name) is no name")
+                throw VolumeError("invalid volume name \(name)")
             }
-            let began = Clock.steady()
-            var isGood = false
-            defer { times?.mounted(Self.kind(volume), isGood: isGood, since: began) }
+            let startedAt = Clock.steady()
+            var didSucceed = false
+            defer { times?.mounted(Self.kind(volume), isGood: didSucceed, since: startedAt) }
             do {
                 ready[name] = try await prepare(volume, name, pod, facts)
-                isGood = true
+                didSucceed = true
             } catch let error as FileError {
                 throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
             } catch let error as VolumeError {
@@ -67,22 +67,22 @@ package struct PodVolumes: Sendable {
 
     private func prepare(_ volume: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts) async throws -> ReadyVolume {
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
-        if let empty = volume["emptyDir"] {
-            return ReadyVolume(path: try emptyDirectory(empty, name, pod, facts, group))
+        if let emptyDir = volume["emptyDir"] {
+            return ReadyVolume(path: try prepareEmptyDir(emptyDir, name, pod, facts, group))
         }
-        if let host = volume["hostPath"] { return ReadyVolume(path: try await Self.checked(host), isOwn: false) }
-        if let share = volume["nfs"] { return try await shared(share, name, pod.uid) }
+        if let host = volume["hostPath"] { return ReadyVolume(path: try await Self.validatedHostPath(host), isPodExclusive: false) }
+        if let share = volume["nfs"] { return try await mountNFS(share, name, pod.uid) }
         if let drivers, volume["csi"] != nil {
             return try await drivers.mount(DriverVolume(inline: volume, of: pod), for: pod, group: group)
         }
         if let claim = ClaimedVolumes.claimName(volume, of: pod) {
             let claimed = ClaimedVolumes(
                 rootDirectory: rootDirectory, client: client, drivers: drivers, programs: programs,
-                mountShare: { try await shared($0, name, pod.uid, options: $1) })
+                mountShare: { try await mountNFS($0, name, pod.uid, options: $1) })
             return try await claimed.prepare(volume, claim: claim, pod, group: group)
         }
         guard let kind = VolumeFiles.kind(of: volume) else {
-            throw VolumeError("this kind of volume is not supported: \(Self.kinds(volume))")
+            throw VolumeError("this kind of volume is not supported: \(Self.sourceFieldNames(volume))")
         }
         let path = directory(pod.uid, kind, name)
         try Files.makeDirectory(path)
@@ -93,47 +93,48 @@ package struct PodVolumes: Sendable {
         return ReadyVolume(path: path, isReadOnly: true)
     }
 
+    /// Writes the volume's files. With an `fsGroup` (`group`), they are also made readable for that group.
     private func project(_ volume: JSON, at path: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?) async throws
     {
         let content = try await files.content(of: volume, pod, facts)
-        let readable =
+        let readableFiles =
             group == nil
             ? content
             : content.mapValues { ProjectedFile(bytes: $0.bytes, mode: $0.mode | 0o440, user: $0.user) }
         try Files.changeMode(path, group == nil ? 0o755 : 0o2775)
         if let group { try Files.changeOwner(path, group: group) }
-        try AtomicWriter.write(readable, to: path, group: group, stamp: Clock.now())
+        try AtomicWriter.write(readableFiles, to: path, group: group, stamp: Clock.now())
     }
 
-    private static func kinds(_ volume: JSON) -> String {
+    private static func sourceFieldNames(_ volume: JSON) -> String {
         (volume.object?.keys ?? []).filter { $0 != "name" }.joined(separator: ", ")
     }
 
     /// Updates the projected volumes and returns the errors. A volume whose sources cannot be read now stays unchanged.
     package func refresh(_ pod: JSON, _ facts: PodFacts) async -> [VolumeError] {
-        var problems: [VolumeError] = []
+        var errors: [VolumeError] = []
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
         for volume in pod["spec", "volumes"]?.elements ?? [] {
             guard let kind = VolumeFiles.kind(of: volume), let name = volume["name"]?.string else { continue }
             let path = directory(pod.uid, kind, name)
             guard Files.isDirectory(path) else { continue }
             do { try await project(volume, at: path, pod, facts, group) } catch {
-                problems.append(VolumeError("volume \"\(name)\": \(error)"))
+                errors.append(VolumeError("volume \"\(name)\": \(error)"))
             }
         }
-        if let drivers { problems += await drivers.refresh(pod, group: group) }
-        return problems
+        if let drivers { errors += await drivers.refresh(pod, group: group) }
+        return errors
     }
 
-    private func emptyDirectory(
-        _ empty: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?
+    private func prepareEmptyDir(
+        _ emptyDir: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?
     ) throws -> String {
         let path = directory(pod.uid, "empty-dir", name)
         let mode: mode_t = group == nil ? 0o777 : 0o2777
-        let medium = empty["medium"]?.string ?? ""
+        let medium = emptyDir["medium"]?.string ?? ""
         if medium.hasPrefix("HugePages") {
             try Files.makeDirectory(path)
-            let page = try Self.hugePage(medium, pod)
+            let page = try Self.hugePageBytes(medium, pod)
             if !Files.isMountPoint(path) {
                 try Files.mountHugePages(at: path, pageBytes: page, mode: mode, group: group)
             }
@@ -145,49 +146,50 @@ package struct PodVolumes: Sendable {
             if !Files.isMountPoint(path) {
                 // Set the sticky bit, as Kubernetes does, so that the pod's users cannot remove each other's files.
                 let mode = mode | 0o1000
-                try Files.mountTmpfs(at: path, sizeBytes: Self.memoryBytes(empty, pod, facts), mode: mode, group: group)
+                try Files.mountTmpfs(at: path, sizeBytes: Self.memoryBytes(emptyDir, pod, facts), mode: mode, group: group)
             }
             return path
         }
         // Create the directory under a temporary name, so that it appears with its final owner and mode. An existing
         // one keeps the mode that the pod has set, because some databases insist on a particular mode.
         guard !Files.isDirectory(path) else { return path }
-        let new = path + ".new"
+        let temporaryPath = path + ".new"
         try Files.makeDirectory(Files.parent(of: path))
-        try Files.makeDirectory(new, exactMode: 0o700)
-        if let group { try Files.changeOwner(new, group: group) }
-        try Files.changeMode(new, mode)
-        try Files.rename(new, to: path)
+        try Files.makeDirectory(temporaryPath, exactMode: 0o700)
+        if let group { try Files.changeOwner(temporaryPath, group: group) }
+        try Files.changeMode(temporaryPath, mode)
+        try Files.rename(temporaryPath, to: path)
         return path
     }
 
     /// Returns the size of a memory-backed emptyDir: the smallest of its `sizeLimit`, the pod's memory limit and the
     /// node's allocatable memory. Returns nil if none of them is set.
-    private static func memoryBytes(_ empty: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
-        let own = Amount.units(empty["sizeLimit"]) ?? 0
-        return [own, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()
+    private static func memoryBytes(_ emptyDir: JSON, _ pod: JSON, _ facts: PodFacts) -> Int64? {
+        let sizeLimit = Amount.units(emptyDir["sizeLimit"]) ?? 0
+        return [sizeLimit, Resources.pod(pod).memoryLimitBytes, facts.allocatableMemoryBytes].filter { $0 > 0 }.min()
     }
 
     /// Returns the page size for a huge page emptyDir. The medium `HugePages-2Mi` names the size; plain `HugePages`
     /// means the only size that the pod requests.
-    static func hugePage(_ medium: String, _ pod: JSON) throws(VolumeError) -> Int64 {
-        let asked = Set(PodRequests(pod).hugePages.keys.compactMap(HugePages.pageBytes))
+    static func hugePageBytes(_ medium: String, _ pod: JSON) throws(VolumeError) -> Int64 {
+        let requestedSizes = Set(PodRequests(pod).hugePages.keys.compactMap(HugePages.pageBytes))
         guard medium != "HugePages" else {
-            guard asked.count < 2 else { throw VolumeError("medium \(medium) has pages of several sizes: name one") }
-            guard let page = asked.first else { throw VolumeError("no container of the pod asks for huge pages") }
+            guard requestedSizes.count < 2 else { throw VolumeError("medium \(medium) has pages of several sizes: name one") }
+            guard let page = requestedSizes.first else { throw VolumeError("no container of the pod asks for huge pages") }
             return page
         }
-        guard let page = HugePages.pageBytes("hugepages-" + medium.dropFirst("HugePages-".count)), asked.contains(page)
+        guard let page = HugePages.pageBytes("hugepages-" + medium.dropFirst("HugePages-".count)), requestedSizes.contains(page)
         else { throw VolumeError("no container of the pod asks for huge pages of the medium \(medium)") }
         return page
     }
 
     /// Validates a hostPath and returns it. It runs on a separate thread, because a network file system may hang.
-    static func checked(_ host: JSON) async throws -> String {
-        try await TimedFileOperation.run("stat", host["path"]?.string ?? "") { try hostPath(host) }
+    static func validatedHostPath(_ host: JSON) async throws -> String {
+        try await TimedFileOperation.run("stat", host["path"]?.string ?? "") { try checkHostPath(host) }
     }
 
-    static func hostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {
+    /// Creates the path if its `type` asks for that, checks that it has this type, and returns it.
+    static func checkHostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {
         let path = host["path"]?.string ?? ""
         guard path.hasPrefix("/"), !path.split(separator: "/").contains("..") else {
             throw .volume(VolumeError("invalid host path \(path)"))
@@ -199,34 +201,34 @@ package struct PodVolumes: Sendable {
         } catch {
             throw .file(error)
         }
-        let wanted: [String: (mode_t, String)] = [
+        let expectedKinds: [String: (mode_t, String)] = [
             "DirectoryOrCreate": (S_IFDIR, "directory"), "Directory": (S_IFDIR, "directory"),
             "FileOrCreate": (S_IFREG, "file"),
             "File": (S_IFREG, "file"), "Socket": (S_IFSOCK, "socket file"), "CharDevice": (S_IFCHR, "character device"),
             "BlockDevice": (S_IFBLK, "block device")
         ]
-        guard let (mode, title) = wanted[type] else { return path }
-        guard let found = Files.status(path), found.isKind(mode) else {
-            throw .volume(VolumeError("hostPath type check failed: \(path) is not a \(title)"))
+        guard let (mode, kindName) = expectedKinds[type] else { return path }
+        guard let fileStatus = Files.status(path), fileStatus.isKind(mode) else {
+            throw .volume(VolumeError("hostPath type check failed: \(path) is not a \(kindName)"))
         }
         return path
     }
 
     /// Mounts an NFS share with the machine's `mount` program. An existing mount is reused without accessing it,
     /// because the server may be unreachable.
-    private func shared(
+    private func mountNFS(
         _ share: JSON, _ name: String, _ uid: String, options: [String] = []
     ) async throws -> ReadyVolume {
         let path = directory(uid, "nfs", name)
         let isReadOnly = share["readOnly"]?.bool ?? false
-        let ready = ReadyVolume(path: path, isReadOnly: isReadOnly, isOwn: false)
+        let ready = ReadyVolume(path: path, isReadOnly: isReadOnly, isPodExclusive: false)
         if try Files.mountPoints(below: podDirectory(uid)).contains(path) { return ready }
         try Files.makeDirectory(path, mode: 0o750)
         let server = share["server"]?.string ?? ""
-        let place = (server.contains(":") ? "[\(server)]" : server) + ":" + (share["path"]?.string ?? "")
-        let all = options + (isReadOnly ? ["ro"] : [])
+        let remotePath = (server.contains(":") ? "[\(server)]" : server) + ":" + (share["path"]?.string ?? "")
+        let mountOptions = options + (isReadOnly ? ["ro"] : [])
         let call = ProgramRunner.Call(
-            ["mount", "-t", "nfs"] + (all.isEmpty ? [] : ["-o", all.joined(separator: ",")]) + ["--", place, path],
+            ["mount", "-t", "nfs"] + (mountOptions.isEmpty ? [] : ["-o", mountOptions.joined(separator: ",")]) + ["--", remotePath, path],
             seconds: 110)
         let outcome = try await programs.run(call)
         guard outcome.status == 0 else {

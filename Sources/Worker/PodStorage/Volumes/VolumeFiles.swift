@@ -28,87 +28,88 @@ package struct VolumeFiles: Sendable {
 
     package func content(of volume: JSON, _ pod: JSON, _ facts: PodFacts) async throws -> [String: ProjectedFile] {
         if let source = volume["configMap"] {
-            return try await keyed(.configMap, source["name"]?.string ?? "", source, Self.mode(source), pod)
+            return try await objectFiles(.configMap, source["name"]?.string ?? "", source, Self.defaultMode(source), pod)
         }
         if let source = volume["secret"] {
-            return try await keyed(.secret, source["secretName"]?.string ?? "", source, Self.mode(source), pod)
+            return try await objectFiles(.secret, source["secretName"]?.string ?? "", source, Self.defaultMode(source), pod)
         }
-        if let source = volume["downwardAPI"] { return try downward(source, Self.mode(source), pod, facts) }
+        if let source = volume["downwardAPI"] { return try downwardAPIFiles(source, Self.defaultMode(source), pod, facts) }
         var files: [String: ProjectedFile] = [:]
         let projected = volume["projected"] ?? .null
         for (i, source) in (projected["sources"]?.elements ?? []).enumerated() {
-            let found =
+            let sourceFiles =
                 if let certificate = source["podCertificate"] {
-                    credentials(
+                    certificateFiles(
                         certificate,
                         try await certificates.credentials(
-                            certificate, at: i, of: volume["name"]?.string ?? "", for: pod), Self.mode(projected), pod)
-                } else { try await projection(source, Self.mode(projected), pod, facts) }
-            files.merge(found) { $1 }
+                            certificate, at: i, of: volume["name"]?.string ?? "", for: pod), Self.defaultMode(projected), pod)
+                } else { try await projectedFiles(source, Self.defaultMode(projected), pod, facts) }
+            files.merge(sourceFiles) { $1 }
         }
         return files
     }
 
-    private static func mode(_ source: JSON) -> UInt32 {
+    private static func defaultMode(_ source: JSON) -> UInt32 {
         UInt32(truncatingIfNeeded: source["defaultMode"]?.int ?? 0o644) & 0o777
     }
 
-    private func projection(
+    private func projectedFiles(
         _ source: JSON, _ mode: UInt32, _ pod: JSON, _ facts: PodFacts
     ) async throws -> [String:
         ProjectedFile]
     {
         if let map = source["configMap"] {
-            return try await keyed(.configMap, map["name"]?.string ?? "", map, mode, pod)
+            return try await objectFiles(.configMap, map["name"]?.string ?? "", map, mode, pod)
         }
         if let secret = source["secret"] {
-            return try await keyed(.secret, secret["name"]?.string ?? "", secret, mode, pod)
+            return try await objectFiles(.secret, secret["name"]?.string ?? "", secret, mode, pod)
         }
-        if let fields = source["downwardAPI"] { return try downward(fields, mode, pod, facts) }
+        if let fields = source["downwardAPI"] { return try downwardAPIFiles(fields, mode, pod, facts) }
         if let bundle = source["clusterTrustBundle"] {
             let text = try await bundles.text(for: bundle)
-            return [bundle["path"]?.string ?? "": Self.owned(Array(text.utf8), mode, pod)]
+            return [bundle["path"]?.string ?? "": Self.credentialFile(Array(text.utf8), mode, pod)]
         }
         guard let token = source["serviceAccountToken"] else { throw VolumeError("this projection is not supported") }
         let bytes = try await tokens.token(
             for: pod, audience: token["audience"]?.string ?? "", seconds: token["expirationSeconds"]?.int ?? 3600)
-        return [token["path"]?.string ?? "token": Self.owned(bytes, mode, pod)]
+        return [token["path"]?.string ?? "token": Self.credentialFile(bytes, mode, pod)]
     }
 
     /// Builds a file for a token or certificate. If the pod has a common user or an `fsGroup`, the mode is 0600 instead
     /// of `mode`, so that other users cannot read it.
-    private static func owned(_ bytes: [UInt8], _ mode: UInt32, _ pod: JSON) -> ProjectedFile {
-        let user = user(of: pod)
-        let isOwned = user != nil || pod["spec", "securityContext", "fsGroup"]?.int != nil
-        return ProjectedFile(bytes: bytes, mode: isOwned ? 0o600 : mode, user: user)
+    private static func credentialFile(_ bytes: [UInt8], _ mode: UInt32, _ pod: JSON) -> ProjectedFile {
+        let user = commonUser(of: pod)
+        let isRestricted = user != nil || pod["spec", "securityContext", "fsGroup"]?.int != nil
+        return ProjectedFile(bytes: bytes, mode: isRestricted ? 0o600 : mode, user: user)
     }
 
-    private func credentials(
+    private func certificateFiles(
         _ source: JSON, _ credentials: PodCertificates.Credentials, _ mode: UInt32, _ pod: JSON
     ) -> [String: ProjectedFile] {
-        let texts = [
+        let contentByPathField = [
             "credentialBundlePath": credentials.key + credentials.chain, "keyPath": credentials.key,
             "certificateChainPath": credentials.chain
         ]
         var files: [String: ProjectedFile] = [:]
-        for (member, text) in texts {
+        for (member, text) in contentByPathField {
             guard let path = source[member]?.string?.nonEmpty else { continue }
-            files[path] = Self.owned(Array(text.utf8), mode, pod)
+            files[path] = Self.credentialFile(Array(text.utf8), mode, pod)
         }
         return files
     }
 
     /// Returns the `runAsUser` that all the pod's containers share, or nil if they differ or one has none.
-    static func user(of pod: JSON) -> UInt32? {
+    static func commonUser(of pod: JSON) -> UInt32? {
         let spec = pod["spec"] ?? .null
         let containers = (spec["initContainers"]?.elements ?? []) + (spec["containers"]?.elements ?? [])
-        let shared = spec["securityContext", "runAsUser"]?.int
-        let users = Set(containers.map { $0["securityContext", "runAsUser"]?.int ?? shared })
+        let podUser = spec["securityContext", "runAsUser"]?.int
+        let users = Set(containers.map { $0["securityContext", "runAsUser"]?.int ?? podUser })
         guard users.count == 1, let user = users.first ?? nil else { return nil }
         return UInt32(exactly: user)
     }
 
-    private func keyed(
+    /// Returns a file for each key of a ConfigMap or Secret, or only for the keys that `source` lists as `items`.
+    private func objectFiles(
         _ kind: ObjectName.Kind, _ name: String, _ source: JSON, _ mode: UInt32, _ pod: JSON
     )
         async throws -> [String: ProjectedFile]
@@ -128,13 +129,13 @@ package struct VolumeFiles: Sendable {
                 if isOptional { continue }
                 throw VolumeError("references non-existent \(kind == .configMap ? "config" : "secret") key: \(key)")
             }
-            let own = item["mode"]?.int.map { UInt32(truncatingIfNeeded: $0) & 0o777 } ?? mode
-            files[item["path"]?.string ?? key] = ProjectedFile(bytes: value, mode: own)
+            let itemMode = item["mode"]?.int.map { UInt32(truncatingIfNeeded: $0) & 0o777 } ?? mode
+            files[item["path"]?.string ?? key] = ProjectedFile(bytes: value, mode: itemMode)
         }
         return files
     }
 
-    private func downward(
+    private func downwardAPIFiles(
         _ source: JSON, _ mode: UInt32, _ pod: JSON, _ facts: PodFacts
     ) throws -> [String:
         ProjectedFile]
@@ -150,8 +151,8 @@ package struct VolumeFiles: Sendable {
             } else {
                 text = try DownwardFields.resource(item["resourceFieldRef"] ?? .null, pod, container: nil, facts)
             }
-            let own = item["mode"]?.int.map { UInt32(truncatingIfNeeded: $0) & 0o777 } ?? mode
-            files[item["path"]?.string ?? ""] = ProjectedFile(bytes: Array(text.utf8), mode: own)
+            let itemMode = item["mode"]?.int.map { UInt32(truncatingIfNeeded: $0) & 0o777 } ?? mode
+            files[item["path"]?.string ?? ""] = ProjectedFile(bytes: Array(text.utf8), mode: itemMode)
         }
         return files
     }

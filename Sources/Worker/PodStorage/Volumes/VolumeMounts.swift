@@ -9,18 +9,18 @@ import System
 package struct VolumeMounts: Sendable {
     package let podDirectory: String
     /// Whether the runtime supports recursive read-only mounts.
-    private let canRecurse: Bool
+    private let supportsRecursiveReadOnly: Bool
 
     package init(podDirectory: String, canRecurse: Bool = false) {
         self.podDirectory = podDirectory
-        self.canRecurse = canRecurse
+        self.supportsRecursiveReadOnly = canRecurse
     }
 
     private func isRecursive(_ mount: JSON, _ name: String) throws(ConfigurationError) -> Bool {
         switch mount["recursiveReadOnly"]?.string {
-        case "IfPossible": return canRecurse
+        case "IfPossible": return supportsRecursiveReadOnly
         case "Enabled":
-            guard canRecurse else {
+            guard supportsRecursiveReadOnly else {
                 throw ConfigurationError(
                     "volume \"\(name)\" requested recursive read-only mode, but it is not supported by the runtime")
             }
@@ -34,8 +34,8 @@ package struct VolumeMounts: Sendable {
     package func mounts(
         _ container: JSON, volumes: [String: ReadyVolume], environment: [EnvironmentVariable]
     ) throws(ConfigurationError) -> [ContainerMount] {
-        var list: [ContainerMount] = []
-        let known = Dictionary(environment.map { ($0.name, $0.value) }, uniquingKeysWith: { $1 })
+        var results: [ContainerMount] = []
+        let variables = Dictionary(environment.map { ($0.name, $0.value) }, uniquingKeysWith: { $1 })
         for (i, mount) in (container["volumeMounts"]?.elements ?? []).enumerated() {
             let name = mount["name"]?.string ?? ""
             guard let volume = volumes[name] else {
@@ -45,19 +45,19 @@ package struct VolumeMounts: Sendable {
             guard !volume.isDevice else {
                 throw ConfigurationError("volume \(name) has volumeMode Block, but is specified in volumeMounts")
             }
-            let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { known[$0] } }
+            let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { variables[$0] } }
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression
             var result = ContainerMount(
                 containerPath: mount["mountPath"]?.string ?? "", hostPath: volume.path,
-                isReadOnly: volume.isReadOnly || mount["readOnly"]?.bool ?? false)
-            result.isRelabelled = volume.isOwn && Self.hasSELinux
+                isReadOnly: volume.isReadOnly || (mount["readOnly"]?.bool ?? false))
+            result.isRelabelled = volume.isPodExclusive && Self.hasSELinux
             result.isReadOnlyRecursively = try isRecursive(mount, name)
             if !volume.image.isEmpty {
                 (result.image, result.imageSubPath) = (volume.image, subPath ?? "")
             } else if let subPath {
-                let reason = volume.isFixed ? "CreateContainerError" : ConfigurationError.reasonDefault
+                let reason = volume.isImmutable ? "CreateContainerError" : ConfigurationError.reasonDefault
                 do throws(ConfigurationError) {
-                    result.hostPath = try pinned(volume.path, subPath, name, container["name"]?.string ?? "", i)
+                    result.hostPath = try bindSubPath(volume.path, subPath, name, container["name"]?.string ?? "", i)
                 } catch { throw ConfigurationError(error.message, reason: reason) }
             }
             switch mount["mountPropagation"]?.string {
@@ -65,31 +65,32 @@ package struct VolumeMounts: Sendable {
             case "Bidirectional": result.propagation = .bidirectional
             default: break
             }
-            list.append(result)
+            results.append(result)
         }
-        return list
+        return results
     }
 
     /// Returns the raw block devices of one container (`volumeDevices`).
     package static func devices(
         _ container: JSON, volumes: [String: ReadyVolume]
     ) throws(ConfigurationError) -> [(container: String, host: String, permissions: String)] {
-        var list: [(container: String, host: String, permissions: String)] = []
+        var results: [(container: String, host: String, permissions: String)] = []
         for device in container["volumeDevices"]?.elements ?? [] {
             let name = device["name"]?.string ?? ""
             guard let volume = volumes[name], volume.isDevice else {
                 throw ConfigurationError(
                     "cannot find volume \"\(name)\" to pass into container \"\(container["name"]?.string ?? "")\"")
             }
-            list.append((device["devicePath"]?.string ?? "", volume.path, volume.isReadOnly ? "r" : "mrw"))
+            // The cgroup permissions are: r for read, w for write and m for mknod.
+            results.append((device["devicePath"]?.string ?? "", volume.path, volume.isReadOnly ? "r" : "mrw"))
         }
-        return list
+        return results
     }
 
     private static let hasSELinux = Files.exists("/sys/fs/selinux/enforce")
 
     /// Bind-mounts a subPath of the volume under the pod's directory, and returns the path of that mount.
-    private func pinned(
+    private func bindSubPath(
         _ volume: String, _ subPath: String, _ name: String, _ container: String, _ index: Int
     )
         throws(ConfigurationError) -> String

@@ -6,12 +6,12 @@ import Logging
 import NodeHost
 import System
 
-package final class LocalVolumeKeeper: Sendable {
+package final class LocalVolumeCleaner: Sendable {
     private let configuration: KubeletConfiguration
     private let client: any ObjectClient
     private let logger: Logger
-    private let uses: LocalVolumeUses
-    private static let retryAfter = Duration.seconds(5)
+    private let usage: LocalVolumeUsage
+    private static let retryDelay = Duration.seconds(5)
     /// The time limit for deleting a volume, which takes long for a large one.
     private static let removalSecondsMax: Int64 = 24 * 3600
 
@@ -19,13 +19,13 @@ package final class LocalVolumeKeeper: Sendable {
         self.configuration = configuration
         self.client = client
         self.logger = logger
-        uses = LocalVolumeUses(rootDirectory: configuration.rootDirectory)
+        usage = LocalVolumeUsage(rootDirectory: configuration.rootDirectory)
     }
 
     /// Returns the directory of a provisioned volume. Throws for a name that is unsafe or not the provisioner's.
     package static func path(_ name: String, below root: String) throws(VolumeError) -> String {
         guard name.hasPrefix("pvc-"), AtomicWriter.isSafe(name), !name.contains("/") else {
-            throw VolumeError("volume \(name) has no directory of ours")
+            throw VolumeError("volume \(name) is not a volume of the built-in provisioner")
         }
         return "\(root)/\(LocalStorage.folder)/\(name)"
     }
@@ -33,11 +33,11 @@ package final class LocalVolumeKeeper: Sendable {
     /// Restricts the parent directory of all volumes to root, because the volumes themselves are world-writable.
     /// Returns the error if that fails, as it can on a network file system.
     @discardableResult
-    static func closeFolder(below root: String) -> FileError? {
+    static func restrictParentDirectory(below root: String) -> FileError? {
         let folder = "\(root)/\(LocalStorage.folder)"
         // Earlier releases created the directory with a wider mode. A symbolic link is left alone, because its target
         // belongs to the administrator.
-        if let found = Files.linkStatus(folder), found.isDirectory, found.permissions != 0o700 {
+        if let status = Files.linkStatus(folder), status.isDirectory, status.permissions != 0o700 {
             do throws(FileError) { try Files.changeMode(folder, 0o700) } catch { return error }
         }
         return nil
@@ -45,25 +45,25 @@ package final class LocalVolumeKeeper: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        if let error = Self.closeFolder(below: configuration.rootDirectory) {
-            logger.warning("volumes are open to the machine's users", metadata: ["error": "\(error)"])
+        if let error = Self.restrictParentDirectory(below: configuration.rootDirectory) {
+            logger.warning("failed to restrict access to the directory of local volumes", metadata: ["error": "\(error)"])
         }
         let scope = InformerScope(.nodes, fieldSelector: "metadata.name=\(configuration.nodeName)")
-        let (asked, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        let own = Informer(client, scope) { LocalStorage.removals($0) }
-        own.onChange { change in
+        let (triggers, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let nodeInformer = Informer(client, scope) { LocalStorage.removals($0) }
+        nodeInformer.onChange { change in
             switch change {
             case .added(_, let names), .updated(_, _, let names): if !names.isEmpty { continuation.yield() }
             case .deleted: break
             }
         }
-        own.start()
-        for await _ in asked {
+        nodeInformer.start()
+        for await _ in triggers {
             if await removeAll() { continue }
-            do { try await Task.sleep(for: Self.retryAfter) } catch { break }
+            do { try await Task.sleep(for: Self.retryDelay) } catch { break }
             continuation.yield()
         }
-        own.stop()
+        nodeInformer.stop()
     }
 
     /// Removes the volumes that the Node lists for removal. Returns false if any remain.
@@ -72,30 +72,31 @@ package final class LocalVolumeKeeper: Sendable {
             let node = try await client.get(.nodes, namespace: nil, name: configuration.nodeName)
             let names = LocalStorage.removals(node)
             if names.isEmpty { return true }
-            var rest: [String] = []
-            for name in names where await !remove(name) { rest.append(name) }
-            guard rest.count < names.count else { return false }
-            let left: JSON = rest.isEmpty ? .null : .string(rest.joined(separator: ","))
+            var remaining: [String] = []
+            for name in names where await !remove(name) { remaining.append(name) }
+            guard remaining.count < names.count else { return false }
+            let annotationValue: JSON = remaining.isEmpty ? .null : .string(remaining.joined(separator: ","))
             let patch: JSON = [
                 "metadata": [
-                    "resourceVersion": .string(node.resourceVersion), "annotations": [LocalStorage.removalList: left]
+                    "resourceVersion": .string(node.resourceVersion), "annotations": [LocalStorage.removalList: annotationValue]
                 ]
             ]
             _ = try await client.patch(
                 .nodes, namespace: nil, name: configuration.nodeName, subresource: nil, type: .merge, patch)
-            return rest.isEmpty
+            return remaining.isEmpty
         } catch {
-            logger.debug("volumes to remove are not known", metadata: ["error": "\(error)"])
+            logger.debug("failed to read or update the list of volumes to remove", metadata: ["error": "\(error)"])
             return false
         }
     }
 
+    /// Deletes a volume's directory. Returns true if its name can leave the list, which an invalid name can too.
     private func remove(_ name: String) async -> Bool {
         do {
             let path = try Self.path(name, below: configuration.rootDirectory)
-            let users = try uses.users(of: name)
+            let users = try usage.users(of: name)
             guard users.isEmpty else {
-                logger.debug("a volume waits for its pods", metadata: ["volume": "\(name)", "pods": "\(users)"])
+                logger.debug("not removing a volume that pods still use", metadata: ["volume": "\(name)", "pods": "\(users)"])
                 return false
             }
             try await TimedFileOperation.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }

@@ -4,38 +4,39 @@
 import API
 import System
 
-struct LocalVolumeUses: Sendable {
+struct LocalVolumeUsage: Sendable {
     private let podsDirectory: String
     /// The name of the marker that exists while a pod's `fsGroup` is being applied to the volume.
-    private static let unfinished = "unfinished"
+    private static let ownershipChangeMarker = "unfinished"
 
     init(rootDirectory: String) { podsDirectory = rootDirectory + "/pods" }
 
-    private func mark(_ volume: String, _ uid: String) -> String {
+    private func markerPath(_ volume: String, _ uid: String) -> String {
         "\(podsDirectory)/\(uid)/volumes/kubernetes.io~local-volume/\(volume)"
     }
 
     /// The uids of the pods that use the volume.
     func users(of volume: String) throws(FileError) -> [String] {
         guard Files.isDirectory(podsDirectory) else { return [] }
-        return try Files.list(podsDirectory).filter { Files.isDirectory(mark(volume, $0)) }
+        return try Files.list(podsDirectory).filter { Files.isDirectory(markerPath(volume, $0)) }
     }
 
-    func begin(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(mark(volume, uid)) }
+    func addUser(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(markerPath(volume, uid)) }
 
     /// Records that the pod uses the volume. Returns whether it must set the files' group: if it is the first user, or
     /// if a previous kubelet process ended before that was done.
-    func beginOwning(_ volume: String, by uid: String) throws(FileError) -> Bool {
-        let (mark, users) = (mark(volume, uid), try users(of: volume))
-        guard users.isEmpty || Files.isDirectory("\(mark)/\(Self.unfinished)") else {
-            try begin(volume, by: uid)
+    func beginOwnershipChange(_ volume: String, by uid: String) throws(FileError) -> Bool {
+        let marker = markerPath(volume, uid)
+        let users = try users(of: volume)
+        guard users.isEmpty || Files.isDirectory("\(marker)/\(Self.ownershipChangeMarker)") else {
+            try addUser(volume, by: uid)
             return false
         }
-        try Files.makeDirectory("\(mark)/\(Self.unfinished)")
+        try Files.makeDirectory("\(marker)/\(Self.ownershipChangeMarker)")
         return true
     }
 
-    func endOwning(_ volume: String, by uid: String) throws(FileError) {
-        try Files.removeTree("\(mark(volume, uid))/\(Self.unfinished)")
+    func endOwnershipChange(_ volume: String, by uid: String) throws(FileError) {
+        try Files.removeTree("\(markerPath(volume, uid))/\(Self.ownershipChangeMarker)")
     }
 }
