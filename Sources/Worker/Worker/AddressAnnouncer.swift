@@ -44,9 +44,11 @@ package final class AddressAnnouncer: Sendable {
                 if let raw { Unmanaged<AnnouncerLoop>.fromOpaque(raw).takeRetainedValue().run() }
                 return nil
             }, loop.toOpaque())
-        guard code != 0 else { return self.thread.withLock { $0 = thread } }
-        loop.release()
-        throw WorkerError("load balancers: no thread: \(String(cString: strerror(code)))")
+        guard code == 0 else {
+            loop.release()
+            throw WorkerError("load balancers: no thread: \(String(cString: strerror(code)))")
+        }
+        self.thread.withLock { $0 = thread }
     }
 
     package func set(_ addresses: AnnouncedAddresses) { mailbox.change { $0.addresses = addresses } }
@@ -96,6 +98,7 @@ private final class Mailbox: Sendable {
         _ = write(writer, &byte, 1)
     }
 
+    /// Empties the pipe and returns the current content.
     func take() -> Content {
         var bytes = [UInt8](repeating: 0, count: 64)
         while read(reader, &bytes, bytes.count) > 0 {}
@@ -106,13 +109,16 @@ private final class Mailbox: Sendable {
 /// The loop of the announcer's thread. No other thread accesses its state.
 private final class AnnouncerLoop {
     /// How often the node's devices are listed again, because one may have been recreated with a different address.
-    static let lookMilliseconds: Int64 = 5_000
+    static let deviceRefreshMilliseconds: Int64 = 5_000
     static let conflictsMax = 100
     /// A conflict is reported only after this long, because a worker's announcement may arrive before its first beacon.
-    static let conflictMilliseconds: Int64 = 1_000
+    static let conflictGraceMilliseconds: Int64 = 1_000
 
+    /// The network on one of the node's devices.
     private struct Network {
+        /// The raw sockets on the device.
         let port: LinkPort
+        /// The election among the workers on this network, which decides who answers for each address.
         var group: AddressGroup
     }
 
@@ -120,8 +126,8 @@ private final class AnnouncerLoop {
     private let nodeAddress: IPAddress
     private let logger: Logger
     private var networks: [NetworkDevice: Network] = [:]
-    private var arranged = AnnouncedAddresses()
-    private var nextCheck: Int64 = 0
+    private var currentAddresses = AnnouncedAddresses()
+    private var nextDeviceRefresh: Int64 = 0
     private var lastError = ""
     /// The addresses that another machine also uses, each with the time at which that was first seen, or nil once it
     /// has been reported.
@@ -135,38 +141,40 @@ private final class AnnouncerLoop {
         UrgentLoop.preferThread()
         while true {
             let content = mailbox.take()
-            if content.isStopped { return leave() }
-            let now = Self.milliseconds()
-            if content.addresses != arranged || (now >= nextCheck && !arranged.known.isEmpty) {
-                arrange(content.addresses, now)
+            if content.isStopped { return handOverAddresses() }
+            let now = Self.nowMilliseconds()
+            if content.addresses != currentAddresses || (now >= nextDeviceRefresh && !currentAddresses.known.isEmpty) {
+                reconcileDevices(content.addresses, now)
             }
-            for device in networks.keys { work(device) }
-            wait()
+            for device in networks.keys { processDevice(device) }
+            waitForEvent()
         }
     }
 
-    private static func milliseconds() -> Int64 { Int64(monotonicMilliseconds()) }
+    private static func nowMilliseconds() -> Int64 { Int64(monotonicMilliseconds()) }
 
-    private func wait() {
+    /// Blocks until a frame arrives, the mailbox changes or the next deadline passes.
+    private func waitForEvent() {
         let ports = networks.values.flatMap { $0.port.descriptors }
-        var waits = ([mailbox.reader] + ports).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        let dues = networks.values.compactMap(\.group.due) + (arranged.known.isEmpty ? [] : [nextCheck])
-        let pause = dues.min().map { Int32(clamping: max(0, $0 - Self.milliseconds())) } ?? -1
-        poll(&waits, nfds_t(waits.count), pause)
+        var pollDescriptors = ([mailbox.reader] + ports).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        let deadlines = networks.values.compactMap(\.group.due) + (currentAddresses.known.isEmpty ? [] : [nextDeviceRefresh])
+        // A timeout of -1 makes `poll` wait indefinitely.
+        let timeout = deadlines.min().map { Int32(clamping: max(0, $0 - Self.nowMilliseconds())) } ?? -1
+        poll(&pollDescriptors, nfds_t(pollDescriptors.count), timeout)
     }
 
     /// Opens and closes the sockets of devices as the addresses require, and passes the addresses that this node can
     /// serve to each device's election.
-    private func arrange(_ wanted: AnnouncedAddresses, _ now: Int64) {
-        arranged = wanted
-        nextCheck = now + Self.lookMilliseconds
+    private func reconcileDevices(_ wanted: AnnouncedAddresses, _ now: Int64) {
+        currentAddresses = wanted
+        nextDeviceRefresh = now + Self.deviceRefreshMilliseconds
         do {
-            let places = try NetworkDevices.carrying(wanted.known, nodeAddress: nodeAddress)
-            for (device, network) in networks where places[device] == nil {
+            let addressesByDevice = try NetworkDevices.carrying(wanted.known, nodeAddress: nodeAddress)
+            for (device, network) in networks where addressesByDevice[device] == nil {
                 Self.send(network.group.farewell(), network)
                 networks[device] = nil
             }
-            for (device, addresses) in places {
+            for (device, addresses) in addressesByDevice {
                 if networks[device] == nil {
                     networks[device] = Network(
                         port: try LinkPort(device), group: AddressGroup(link: device.link, now: now))
@@ -181,33 +189,36 @@ private final class AnnouncerLoop {
         }
     }
 
-    private func work(_ device: NetworkDevice) {
+    /// Handles the frames that a device has received, then advances its election and sends what is due.
+    private func processDevice(_ device: NetworkDevice) {
         guard var network = networks[device] else { return }
         network.port.receive { frame in
+            // Bytes 6..<12 of an Ethernet frame are the source address.
             if let beacon = Beacon(frame: frame), let source = LinkAddress(frame[6..<12]) {
-                network.group.hear(beacon, from: source, now: Self.milliseconds())
+                network.group.hear(beacon, from: source, now: Self.nowMilliseconds())
             } else if let packet = NeighbourPacket(frame: frame) {
                 if let answer = network.group.answer(to: packet) { network.port.send(answer) }
-                if network.group.isConflict(packet) { report(packet) }
+                if network.group.isConflict(packet) { recordConflict(packet) }
             }
         }
-        let ready = network.group.advance(now: Self.milliseconds())
+        let actions = network.group.advance(now: Self.nowMilliseconds())
         networks[device] = network
-        Self.send(ready.beacons, network)
-        for address in ready.announced {
+        Self.send(actions.beacons, network)
+        for address in actions.announced {
             for frame in NeighbourPacket.announcement(address, at: device.link) { network.port.send(frame) }
         }
-        for address in ready.taken {
-            hear(address, true, network)
+        for address in actions.taken {
+            setListening(true, for: address, on: network)
             logger.notice("load balancers: this node answers for \(address)")
         }
-        for address in ready.released {
-            hear(address, false, network)
+        for address in actions.released {
+            setListening(false, for: address, on: network)
             logger.notice("load balancers: another node answers for \(address)")
         }
     }
 
-    private func hear(_ address: IPAddress, _ isHeld: Bool, _ network: Network) {
+    /// Starts or stops receiving neighbour solicitations for an address, depending on whether this node holds it.
+    private func setListening(_ isHeld: Bool, for address: IPAddress, on network: Network) {
         do { try network.port.hear(address, isHeld) } catch { logger.error("load balancers: \(error)") }
     }
 
@@ -215,18 +226,19 @@ private final class AnnouncerLoop {
         for beacon in beacons { network.port.send(beacon.frame(from: network.group.link)) }
     }
 
-    private func report(_ packet: NeighbourPacket) {
-        let (address, now) = (packet.senderAddress, Self.milliseconds())
-        guard let known = conflicts[address] else {
+    /// Notes that another machine uses an address, and warns once if it still does after the grace period.
+    private func recordConflict(_ packet: NeighbourPacket) {
+        let (address, now) = (packet.senderAddress, Self.nowMilliseconds())
+        guard let entry = conflicts[address] else {
             if conflicts.count < Self.conflictsMax { conflicts[address] = .some(now) }
             return
         }
-        guard let since = known, now - since >= Self.conflictMilliseconds else { return }
+        guard let since = entry, now - since >= Self.conflictGraceMilliseconds else { return }
         conflicts[address] = .some(nil)
         logger.warning("load balancers: \(packet.sender) also uses \(address); take the address out of the pool")
     }
 
-    private func leave() {
+    private func handOverAddresses() {
         for network in networks.values { Self.send(network.group.farewell(), network) }
     }
 }

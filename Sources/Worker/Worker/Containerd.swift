@@ -9,7 +9,7 @@ package struct Containerd: Sendable {
     package static let socket = "/run/tern/containerd.sock"
     /// Seconds to wait for the socket after a start.
     static let startSecondsMax = 20
-    private static let lookNanoseconds: UInt64 = 500_000_000
+    private static let checkIntervalNanoseconds: UInt64 = 500_000_000
 
     package var dataDirectory: String
     var logFile: String
@@ -33,8 +33,8 @@ package struct Containerd: Sendable {
     package func ensureRunning(_ logger: Logger) throws -> pid_t? {
         var child: pid_t?
         let configuration = configuration(logger)
-        try endOutdated(configuration, logger)
-        if !answers() {
+        try stopIfOutdated(configuration, logger)
+        if !isListening() {
             child = try start(configuration)
             try waitForSocket()
         }
@@ -52,49 +52,48 @@ package struct Containerd: Sendable {
 
     /// Returns the generated configuration, merged with the operator's drop-in files.
     private func configuration(_ logger: Logger) -> String {
-        let (text, problems) = RuntimeAdditions(folder: "\(dataDirectory)/containerd/conf.d")
-            .merged(into: configurationText(plugins: NetworkPlugins().gather(logger)))
-        for problem in problems { logger.error("an addition to containerd is left out: \(problem)") }
+        let (text, problems) = ContainerdDropIns(folder: "\(dataDirectory)/containerd/conf.d")
+            .merged(into: configurationText(plugins: CNIPlugins().linkIntoOneDirectory(logger)))
+        for problem in problems { logger.error("ignoring a containerd drop-in file: \(problem)") }
         return text
     }
 
     /// Stops a containerd that an earlier worker started with a different configuration. Its containers keep running.
-    private func endOutdated(_ configuration: String, _ logger: Logger) throws {
-        guard answers(), Files.exists(configurationFile), try Files.text(configurationFile) != configuration else {
+    private func stopIfOutdated(_ configuration: String, _ logger: Logger) throws {
+        guard isListening(), Files.exists(configurationFile), try Files.text(configurationFile) != configuration else {
             return
         }
-        logger.notice("containerd has another configuration and is started again")
-        for process in ProcessTable.read().entries
-        where process.arguments.first.map(Files.lastComponent) == "containerd"
-            && process.arguments.contains(configurationFile)
-        {
-            kill(process.pid, SIGTERM)
+        logger.notice("restarting containerd because its configuration has changed")
+        for process in ProcessTable.read().entries {
+            let isContainerd = process.arguments.first.map(Files.lastComponent) == "containerd"
+            if isContainerd, process.arguments.contains(configurationFile) { kill(process.pid, SIGTERM) }
         }
         let deadline = monotonicMilliseconds() + Self.startSecondsMax * 1000
-        while answers(), monotonicMilliseconds() < deadline { usleep(10_000) }
+        while isListening(), monotonicMilliseconds() < deadline { usleep(10_000) }
     }
 
     /// Restarts containerd whenever it has exited, until the task is cancelled. Containers keep running meanwhile,
-    /// because their shims are separate processes. A containerd that is only slow is never killed.
+    /// because their shims are separate processes. A containerd that is only slow is never killed. `started` is the
+    /// result of `ensureRunning`.
     package func keepRunning(_ started: pid_t?, logger: Logger) async {
         var child = started
         var retryAt = 0
         while !Task.isCancelled {
-            do { try await Task.sleep(nanoseconds: Self.lookNanoseconds) } catch { return }
-            if let known = child, Subprocess.hasEnded(known) { (child, retryAt) = (nil, 0) }
-            guard child == nil, !answers(), monotonicMilliseconds() >= retryAt else { continue }
+            do { try await Task.sleep(nanoseconds: Self.checkIntervalNanoseconds) } catch { return }
+            if let pid = child, Subprocess.hasEnded(pid) { (child, retryAt) = (nil, 0) }
+            guard child == nil, !isListening(), monotonicMilliseconds() >= retryAt else { continue }
             retryAt = monotonicMilliseconds() + Self.startSecondsMax * 1000
             do {
                 child = try start(configuration(logger))
-                logger.warning("containerd had ended and was started again")
+                logger.warning("containerd exited and was restarted")
             } catch {
-                logger.error("containerd does not start", metadata: ["error": "\(error)"])
+                logger.error("cannot start containerd", metadata: ["error": "\(error)"])
             }
         }
     }
 
     /// Whether a process listens on the socket.
-    package func answers() -> Bool {
+    package func isListening() -> Bool {
         let descriptor = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
@@ -103,6 +102,7 @@ package struct Containerd: Sendable {
         withUnsafeMutableBytes(of: &address.sun_path) { path in
             for (i, byte) in Self.socket.utf8.enumerated() { path[i] = byte }
         }
+        // EAGAIN means that the listener's backlog is full, so there is a listener.
         return withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size)) == 0 || errno == EAGAIN
@@ -112,7 +112,7 @@ package struct Containerd: Sendable {
 
     private func waitForSocket() throws {
         let deadline = monotonicMilliseconds() + Self.startSecondsMax * 1000
-        while !answers() {
+        while !isListening() {
             guard monotonicMilliseconds() < deadline else {
                 throw SubprocessError.timedOut(command: "containerd (see \(logFile))", seconds: Self.startSecondsMax)
             }
@@ -120,12 +120,13 @@ package struct Containerd: Sendable {
         }
     }
 
+    /// Imports the built-in pause image unless containerd has it. Any other sandbox image is pulled by containerd.
     private func ensureSandboxImage() throws {
         guard sandboxImage == PauseImage.reference else { return }
-        let present = try Subprocess.run([
+        let listing = try Subprocess.run([
             "ctr", "-a", Self.socket, "-n", "k8s.io", "images", "ls", "-q", "name==\(sandboxImage)"
         ])
-        if present.contains(sandboxImage) { return }
+        if listing.contains(sandboxImage) { return }
         let path = "\(dataDirectory)/containerd/pause.tar"
         try Files.write(PauseImage.archive(), to: path)
         try Subprocess.run(["ctr", "-a", Self.socket, "-n", "k8s.io", "images", "import", path])
@@ -139,12 +140,12 @@ package struct Containerd: Sendable {
             "internal.v1.opt",
             "tracing.processor.v1.otlp"
         ].map { "\"io.containerd.\($0)\"" }.joined(separator: ", ")
-        let abilities = HostAbilities.read()
+        let capabilities = HostCapabilities.read()
         return """
             version = 2
             root = "\(dataDirectory)/containerd/root"
             state = "/run/tern/containerd/state"
-            oom_score = \(abilities.mayLowerScores ? -999 : 0)
+            oom_score = \(capabilities.canLowerOOMScores ? -999 : 0)
             disabled_plugins = [\(disabled)]
             [grpc]
               address = "\(Self.socket)"
@@ -152,9 +153,9 @@ package struct Containerd: Sendable {
               address = "\(Self.socket).ttrpc"
             [plugins."io.containerd.grpc.v1.cri"]
               sandbox_image = "\(sandboxImage)"
-              restrict_oom_score_adj = \(!abilities.mayLowerScores)
-              disable_apparmor = \(!abilities.hasAppArmor)
-              enable_selinux = \(abilities.hasSELinux)
+              restrict_oom_score_adj = \(!capabilities.canLowerOOMScores)
+              disable_apparmor = \(!capabilities.hasAppArmor)
+              enable_selinux = \(capabilities.hasSELinux)
               netns_mounts_under_state_dir = true
               enable_cdi = true
               stream_server_address = "127.0.0.1"

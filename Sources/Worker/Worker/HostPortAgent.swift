@@ -8,12 +8,15 @@ import Proxy
 import Synchronization
 
 final class HostPortAgent: Sendable {
-    static let retryAfter: Duration = .seconds(1)
-    private let wanted = Mutex<[HostPort]?>(nil)
-    private let mustRepair = Mutex(false)
-    private let wake: AsyncStream<Void>
-    private let waker: AsyncStream<Void>.Continuation
+    static let retryDelay: Duration = .seconds(1)
+    /// The host ports of all pods on the node; nil until the kubelet has reported them.
+    private let desiredPorts = Mutex<[HostPort]?>(nil)
+    private let isRepairRequested = Mutex(false)
+    private let wakeUps: AsyncStream<Void>
+    /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
+    private let wakeUpSignal: AsyncStream<Void>.Continuation
     private let families: [IPFamily]
+    /// The addresses and ports that no host port may take over.
     private let reserved: ReservedPlaces
     private let logger: Logger
 
@@ -21,42 +24,43 @@ final class HostPortAgent: Sendable {
         self.families = families
         self.reserved = reserved
         self.logger = logger
-        (wake, waker) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
     /// Replaces the list of host ports. The table is updated asynchronously.
     func set(_ ports: [HostPort]) {
-        wanted.withLock { $0 = ports }
-        waker.yield()
+        desiredPorts.withLock { $0 = ports }
+        wakeUpSignal.yield()
     }
 
     /// Requests a rewrite of the table, because another program may have removed it.
     func repair() {
-        mustRepair.withLock { $0 = true }
-        waker.yield()
+        isRepairRequested.withLock { $0 = true }
+        wakeUpSignal.yield()
     }
 
     /// Runs until the task is cancelled.
     func run() async {
         var applied: [HostPort]?
-        for await _ in wake {
-            let isRepair = mustRepair.withLock { must in
-                defer { must = false }
-                return must
+        for await _ in wakeUps {
+            let needsRepair = isRepairRequested.withLock { isRequested in
+                defer { isRequested = false }
+                return isRequested
             }
-            guard let ports = wanted.withLock({ $0 }), ports != applied || isRepair else { continue }
+            guard let ports = desiredPorts.withLock({ $0 }), ports != applied || needsRepair else { continue }
             do {
                 try apply(ports)
                 applied = ports
             } catch {
                 logger.error("host ports: \(error)")
                 applied = nil
-                do { try await Task.sleep(for: Self.retryAfter) } catch { return }
-                waker.yield()
+                do { try await Task.sleep(for: Self.retryDelay) } catch { return }
+                wakeUpSignal.yield()
             }
         }
     }
 
+    /// Rewrites the table, then deletes the conntrack entries of UDP flows that would bypass the new rules.
     private func apply(_ ports: [HostPort]) throws {
         let rules = ports.compactMap(Self.rule)
         let scripts = families.map {
@@ -64,17 +68,17 @@ final class HostPortAgent: Sendable {
                 rules, family: $0, reserved: Array(reserved.addresses), ownPorts: Array(reserved.nodePorts))
         }
         try NFTables().run(scripts.joined())
-        for rule in rules where rule.isOnLoopback { try openLoopback(to: rule.podAddress) }
+        for rule in rules where rule.isOnLoopback { try allowLoopbackRouting(to: rule.podAddress) }
         for family in families {
             var stale = StaleFlows()
             for rule in rules where rule.family == family { stale.add(rule) }
-            ConnectionCleaner.run(stale, family, logger)
+            ConntrackCleaner.run(stale, family, logger)
         }
     }
 
     /// Enables `route_localnet` on the pod's link, without which the kernel does not forward packets from 127.0.0.1.
     /// This is safe because `NodeTable` drops loopback packets that arrive from outside.
-    private func openLoopback(to pod: IPAddress) throws {
+    private func allowLoopbackRouting(to pod: IPAddress) throws {
         guard let device = try LocalAddresses.device(towards: pod) else { return }
         try KernelSetting("net/ipv4/conf/\(device)/route_localnet").set(1)
     }

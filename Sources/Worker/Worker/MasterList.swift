@@ -9,10 +9,13 @@ import NetBalancer
 import NetHTTP
 
 package struct MasterList: Sendable {
-    static let path = "/tern/settings"
-    static let period: Duration = .seconds(20)
+    /// The path at which a master serves the cluster's settings, including the addresses of all masters.
+    static let settingsPath = "/tern/settings"
+    static let refreshInterval: Duration = .seconds(20)
     static let mastersMax = 64
+    /// The masters from the worker's flags.
     let configured: [Backend]
+    /// The file in which the fetched addresses are saved, one per line.
     let file: String
     let client: RESTClient
     let balancer: Balancer
@@ -21,7 +24,7 @@ package struct MasterList: Sendable {
     var onSettings: @Sendable (JSON) async -> Void = { _ in }
 
     /// The masters listed in a file; empty if it cannot be read.
-    package static func known(_ file: String) -> [Backend] {
+    package static func saved(_ file: String) -> [Backend] {
         guard Files.exists(file) else { return [] }
         do {
             return try Files.text(file).split(separator: "\n").prefix(mastersMax).compactMap { Backend(String($0)) }
@@ -30,30 +33,30 @@ package struct MasterList: Sendable {
 
     /// Refreshes the list periodically until the task is cancelled.
     func run() async {
-        var complaint = ""
+        var lastError = ""
         while !Task.isCancelled {
             do {
                 try await refresh()
-                complaint = ""
+                lastError = ""
             } catch {
-                if complaint != "\(error)" { logger.info("the masters' addresses are not known: \(error)") }
-                complaint = "\(error)"
+                if lastError != "\(error)" { logger.info("cannot fetch the masters' addresses: \(error)") }
+                lastError = "\(error)"
             }
-            do { try await Task.sleep(for: Self.period) } catch { return }
+            do { try await Task.sleep(for: Self.refreshInterval) } catch { return }
         }
     }
 
     private func refresh() async throws {
-        let answer = try await client.raw("GET", Self.path)
+        let response = try await client.raw("GET", Self.settingsPath)
         // Masters of earlier versions have no such path.
-        guard answer.status == 200 else { return }
-        let settings = try JSON.parse(Array(answer.body.readableBytesView))
+        guard response.status == 200 else { return }
+        let settings = try JSON.parse(Array(response.body.readableBytesView))
         await onSettings(settings)
-        let told = settings["masters"]?.elements.compactMap(\.string) ?? []
-        let masters = told.prefix(Self.mastersMax).compactMap { Backend($0) }.sorted()
-        guard !masters.isEmpty, masters != Self.known(file) else { return }
+        let published = settings["masters"]?.elements.compactMap(\.string) ?? []
+        let masters = published.prefix(Self.mastersMax).compactMap { Backend($0) }.sorted()
+        guard !masters.isEmpty, masters != Self.saved(file) else { return }
         try Files.write(masters.map { "\($0)\n" }.joined(), to: file, isDurable: true)
         balancer.replace(Array(Set(configured + masters)).sorted())
-        logger.notice("the cluster's masters", metadata: ["masters": "\(told.joined(separator: " "))"])
+        logger.notice("the cluster's masters", metadata: ["masters": "\(published.joined(separator: " "))"])
     }
 }

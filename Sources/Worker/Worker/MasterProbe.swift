@@ -17,8 +17,8 @@ package struct MasterProbe: Sendable {
         let endpoint = HTTPEndpoint(host: backend.host, port: backend.port, isSecure: true)
         do {
             let request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: timeout)
-            let answer = try await client.send(request)
-            return Self.health(status: answer.status) { answer.header($0) }
+            let response = try await client.send(request)
+            return Self.health(status: response.status) { response.header($0) }
         } catch {
             return .failed
         }

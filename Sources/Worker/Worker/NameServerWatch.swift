@@ -5,7 +5,7 @@ import DNSServer
 import Logging
 
 package struct NameServerWatch: Sendable {
-    private static let pause = Duration.seconds(2)
+    private static let checkInterval = Duration.seconds(2)
     private static let fileBytesMax = 1 << 20
     private let file: String
     /// The worker's own DNS addresses. They are never used as upstream servers, which would cause a loop.
@@ -19,25 +19,25 @@ package struct NameServerWatch: Sendable {
 
     /// Checks for changes periodically until the task is cancelled.
     package func run() async {
-        var text = look(after: nil)
+        var text = reload(ifChangedFrom: nil)
         while !Task.isCancelled {
-            do { try await Task.sleep(for: Self.pause) } catch { return }
-            text = look(after: text)
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
+            text = reload(ifChangedFrom: text)
         }
     }
 
     /// Reads the file and tells the DNS server when it has changed. Returns its text.
     @discardableResult
-    package func look(after last: String?) -> String? {
+    package func reload(ifChangedFrom previousText: String?) -> String? {
         let text: String
         do throws(FileError) { text = try Files.text(file, limit: Self.fileBytesMax) } catch {
             // Keep the current servers, because the file may be missing briefly while it is replaced.
             if !error.isMissing { logger.warning("dns: \(error)") }
-            return last
+            return previousText
         }
-        guard text != last else { return text }
+        guard text != previousText else { return text }
         let servers = Self.servers(text).filter { server in !own.contains { $0.description == server } }
-        if last != nil { logger.notice("dns: the machine's servers are \(servers.joined(separator: ", ")) now") }
+        if previousText != nil { logger.notice("dns: the machine's servers are \(servers.joined(separator: ", ")) now") }
         dns.use(upstreams: servers)
         return text
     }

@@ -6,7 +6,8 @@ import Network
 extension NetworkAgent {
     /// Returns the script for a table that accepts VXLAN packets only from `peers` and `others`, because decapsulated
     /// packets are trusted like pod traffic. `family` is that of the outer addresses. Only packets with the VNI
-    /// `number` are filtered, since other tunnels may share the port.
+    /// `number` are filtered, since other tunnels may share the port. `@th,96,24` is the VNI: the 24 bits at bit
+    /// 96 from the start of the UDP header.
     package static func tunnelScript(
         _ peers: Set<IPAddress>, _ family: IPFamily, others: [CIDR] = [],
         number: UInt32 = OverlayPeer.usualTunnelNumber
@@ -36,14 +37,14 @@ extension NetworkAgent {
 
     /// Returns the script for a table that masquerades traffic from `pods` to destinations outside that CIDR.
     package static func masqueradeScript(_ pods: CIDR) -> String {
-        let (ip, groups) = (pods.family.keyword, pods.family.multicast)
+        let (ip, multicast) = (pods.family.keyword, pods.family.multicast)
         return """
             table \(ip) tern-network {}
             delete table \(ip) tern-network
             table \(ip) tern-network {
               chain postrouting {
                 type nat hook postrouting priority srcnat; policy accept;
-                \(ip) saddr \(pods) \(ip) daddr != \(pods) \(ip) daddr != \(groups) masquerade fully-random
+                \(ip) saddr \(pods) \(ip) daddr != \(pods) \(ip) daddr != \(multicast) masquerade fully-random
               }
             }
 

@@ -16,10 +16,10 @@ package struct NodeNetwork: Hashable, Sendable {
     package init(
         nodeIP: String, clusterCIDR: String, serviceAddress: String, clusterDNS: String
     ) throws(WorkerError) {
-        nodeAddresses = try Self.addresses("--node-ip", nodeIP)
-        podNetworks = try Self.values("--cluster-cidr", clusterCIDR, "range") { CIDR($0) }
-        serviceAddresses = try Self.addresses("--service-address", serviceAddress)
-        dnsAddresses = try Self.addresses("--cluster-dns", clusterDNS)
+        nodeAddresses = try Self.parseAddresses("--node-ip", nodeIP)
+        podNetworks = try Self.parseList("--cluster-cidr", clusterCIDR, "range") { CIDR($0) }
+        serviceAddresses = try Self.parseAddresses("--service-address", serviceAddress)
+        dnsAddresses = try Self.parseAddresses("--cluster-dns", clusterDNS)
         guard podNetworks.firstOfEachFamily == podNetworks else {
             throw WorkerError("--cluster-cidr has two ranges of one family: \(clusterCIDR)")
         }
@@ -28,23 +28,23 @@ package struct NodeNetwork: Hashable, Sendable {
         }
     }
 
-    private static func addresses(_ flag: String, _ text: String) throws(WorkerError) -> [IPAddress] {
-        let found = try values(flag, text, "address") { IPAddress($0) }
-        guard found.firstOfEachFamily == found else {
+    private static func parseAddresses(_ flag: String, _ text: String) throws(WorkerError) -> [IPAddress] {
+        let parsed = try parseList(flag, text, "address") { IPAddress($0) }
+        guard parsed.firstOfEachFamily == parsed else {
             throw WorkerError("\(flag) has two addresses of one family: \(text)")
         }
-        return found
+        return parsed
     }
 
-    private static func values<Value>(
-        _ flag: String, _ text: String, _ what: String, _ read: (Substring) -> Value?
+    private static func parseList<Value>(
+        _ flag: String, _ text: String, _ noun: String, _ parse: (Substring) -> Value?
     ) throws(WorkerError) -> [Value] {
-        var found: [Value] = []
+        var parsed: [Value] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let value = read(part) else { throw WorkerError("\(flag): '\(part)' is no \(what)") }
-            found.append(value)
+            guard let value = parse(part) else { throw WorkerError("\(flag): '\(part)' is no \(noun)") }
+            parsed.append(value)
         }
-        return found
+        return parsed
     }
 
     package var families: [IPFamily] { podNetworks.map(\.family) }
@@ -55,18 +55,18 @@ package struct NodeNetwork: Hashable, Sendable {
     }
 
     /// The cluster's IP families in which the node has no address, although its pods do.
-    package var lackingFamilies: [IPFamily] {
+    package var familiesWithoutAddress: [IPFamily] {
         families.filter { family in !nodeAddresses.contains { $0.family == family } }
     }
 
     /// The node's addresses, with that of the cluster's primary family first. The overlay's tunnel uses the first.
     var tunnelAddresses: [IPAddress] {
-        let main = nodeAddresses.filter { $0.family == podNetworks[0].family }
-        return main + nodeAddresses.filter { !main.contains($0) }
+        let primary = nodeAddresses.filter { $0.family == podNetworks[0].family }
+        return primary + nodeAddresses.filter { !primary.contains($0) }
     }
 
     /// The wildcard address on which to listen in order to accept connections at all of the node's addresses.
-    package var everyAddress: String {
+    package var wildcardAddress: String {
         (families + nodeAddresses.map(\.family)).contains(.v6) ? "::" : "0.0.0.0"
     }
 }

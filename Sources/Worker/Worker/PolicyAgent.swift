@@ -8,17 +8,18 @@ import Proxy
 import Synchronization
 
 package final class PolicyAgent: Sendable {
-    static let retryAfter: Duration = .seconds(1)
+    static let retryDelay: Duration = .seconds(1)
 
-    private let firewall: Informer<PodFirewall>
+    private let compiledRules: Informer<PodFirewall>
     /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; in that case only the pods
-    /// that are listed in the compiled rules (`firewall`) are restricted.
-    private let isolations: Informer<PodIsolation>
-    private let pods = Mutex(NodeFirewall())
-    private let mustRepair = Mutex(false)
+    /// that are listed in the compiled rules (`compiledRules`) are restricted.
+    private let networkPolicies: Informer<PodIsolation>
+    private let localPods = Mutex(NodeFirewall())
+    private let isRepairRequested = Mutex(false)
     private let table: PolicyTable
-    private let wake: AsyncStream<Void>
-    private let waker: AsyncStream<Void>.Continuation
+    private let wakeUps: AsyncStream<Void>
+    /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
+    private let wakeUpSignal: AsyncStream<Void>.Continuation
     private let logger: Logger
 
     /// `load` runs an nftables script.
@@ -27,70 +28,70 @@ package final class PolicyAgent: Sendable {
         load: @escaping @Sendable (String) throws -> Void = { try NFTables().run($0) }
     ) {
         self.logger = logger
-        table = PolicyTable { wanted in
-            try load(families.map { PolicyScript.text(wanted, family: $0, services: services) }.joined())
+        table = PolicyTable { desiredRules in
+            try load(families.map { PolicyScript.text(desiredRules, family: $0, services: services) }.joined())
         }
         let scope = InformerScope(
             .configMaps, namespace: PodFirewall.namespace, fieldSelector: "metadata.name=\(PodFirewall.name(of: node))")
-        firewall = Informer(client, scope) { PodFirewall($0) }
-        isolations = Informer(client, InformerScope(.networkPolicies)) { PodIsolation($0) }
-        (wake, waker) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
-        firewall.onChange { [waker] _ in waker.yield() }
-        isolations.onChange { [waker] _ in waker.yield() }
+        compiledRules = Informer(client, scope) { PodFirewall($0) }
+        networkPolicies = Informer(client, InformerScope(.networkPolicies)) { PodIsolation($0) }
+        (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        compiledRules.onChange { [wakeUpSignal] _ in wakeUpSignal.yield() }
+        networkPolicies.onChange { [wakeUpSignal] _ in wakeUpSignal.yield() }
     }
 
     /// Requests a rewrite of the table, because another program may have removed it.
     package func repair() {
-        mustRepair.withLock { $0 = true }
-        waker.yield()
+        isRepairRequested.withLock { $0 = true }
+        wakeUpSignal.yield()
     }
 
     /// Replaces the list of this node's pods that have their own network namespace.
     package func set(_ all: [NetworkedPod]) {
-        pods.withLock { $0.set(all) }
-        waker.yield()
+        localPods.withLock { $0.set(all) }
+        wakeUpSignal.yield()
     }
 
     /// Waits until the pod's policies are enforced, so that its containers may start. If no master has sent the
     /// policies yet, a static pod starts anyway, whereas any other pod waits for them.
     package func admit(_ pod: NetworkedPod) async throws {
-        pods.withLock { $0.add(pod) }
-        if !firewall.hasSynced && pod.isStatic { return }
-        await firewall.waitForSync()
-        try await table.apply { self.wanted }
+        localPods.withLock { $0.add(pod) }
+        if !compiledRules.hasSynced && pod.isStatic { return }
+        await compiledRules.waitForSync()
+        try await table.apply { self.desiredRules }
     }
 
     /// Whether both informers have synced with a master.
-    package var knowsPolicies: Bool { firewall.hasSynced && isolations.hasSynced }
+    package var hasSyncedPolicies: Bool { compiledRules.hasSynced && networkPolicies.hasSynced }
 
-    private var wanted: PodFirewall {
-        let policies = isolations.hasSynced ? Set(isolations.all) : nil
-        let masters = firewall.all.first ?? PodFirewall()
-        return pods.withLock { $0.rules(masters, policies) }
+    private var desiredRules: PodFirewall {
+        let policies = networkPolicies.hasSynced ? Set(networkPolicies.all) : nil
+        let compiled = compiledRules.all.first ?? PodFirewall()
+        return localPods.withLock { $0.rules(compiled, policies) }
     }
 
     /// Runs until the task is cancelled.
     package func run() async {
-        isolations.start()
-        await firewall.startAndSync()
-        waker.yield()
-        for await _ in wake {
+        networkPolicies.start()
+        await compiledRules.startAndSync()
+        wakeUpSignal.yield()
+        for await _ in wakeUps {
             if Task.isCancelled { break }
-            let isRepair = mustRepair.withLock { must in
-                defer { must = false }
-                return must
+            let needsRepair = isRepairRequested.withLock { isRequested in
+                defer { isRequested = false }
+                return isRequested
             }
             do {
-                if isRepair { await table.forget() }
-                try await table.apply { self.wanted }
+                if needsRepair { await table.invalidate() }
+                try await table.apply { self.desiredRules }
             } catch {
                 logger.error("network policies: \(error)")
-                do { try await Task.sleep(for: Self.retryAfter) } catch { break }
-                waker.yield()
+                do { try await Task.sleep(for: Self.retryDelay) } catch { break }
+                wakeUpSignal.yield()
             }
         }
-        firewall.stop()
-        isolations.stop()
+        compiledRules.stop()
+        networkPolicies.stop()
     }
 }
 
@@ -102,13 +103,13 @@ private actor PolicyTable {
     init(_ load: @escaping @Sendable (PodFirewall) throws -> Void) { self.load = load }
 
     /// Forgets the applied table, because another program may have changed it.
-    func forget() { applied = nil }
+    func invalidate() { applied = nil }
 
-    func apply(_ newest: @Sendable () -> PodFirewall) throws {
-        let wanted = newest()
-        if wanted == applied { return }
+    func apply(_ currentRules: @Sendable () -> PodFirewall) throws {
+        let desiredRules = currentRules()
+        if desiredRules == applied { return }
         applied = nil
-        try load(wanted)
-        applied = wanted
+        try load(desiredRules)
+        applied = desiredRules
     }
 }

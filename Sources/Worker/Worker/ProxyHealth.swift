@@ -13,11 +13,12 @@ import System
 /// The state behind `/healthz`. Times are milliseconds since 1970.
 struct ProxyHealth: Sendable {
     /// The proxy is unhealthy if a change has been waiting for this long without being applied.
-    static let lateMilliseconds: Int64 = 60_000
+    static let pendingMillisecondsMax: Int64 = 60_000
 
     /// The time of the last update of the rules; nil before the first.
     var lastUpdated: Int64?
-    var oldestPending: Int64?
+    /// When the oldest change that is not applied yet was seen; nil if there is none.
+    var oldestPendingChangeAt: Int64?
     /// False if the node is being deleted, or the cluster autoscaler has marked it for deletion.
     var isNodeEligible = true
     /// The cluster's IP families. The response has an entry for each, all with the same status.
@@ -25,24 +26,26 @@ struct ProxyHealth: Sendable {
 
     init() {}
 
-    mutating func queued(at now: Int64) { oldestPending = oldestPending ?? now }
+    mutating func recordQueuedChange(at now: Int64) { oldestPendingChangeAt = oldestPendingChangeAt ?? now }
 
-    mutating func updated(at now: Int64) {
-        oldestPending = nil
+    mutating func recordUpdate(at now: Int64) {
+        oldestPendingChangeAt = nil
         lastUpdated = now
     }
 
     func isHealthy(at now: Int64) -> Bool {
-        lastUpdated != nil && oldestPending.map { now - $0 < Self.lateMilliseconds } ?? true
+        guard lastUpdated != nil else { return false }
+        guard let oldestPendingChangeAt else { return true }
+        return now - oldestPendingChangeAt < Self.pendingMillisecondsMax
     }
 
     /// Returns the response for a path, or nil for an unknown path. `started` is the process's start time.
-    func answer(_ path: String, at now: Int64, started: Int64? = nil) -> (status: Int, body: String)? {
+    func httpResponse(_ path: String, at now: Int64, started: Int64? = nil) -> (status: Int, body: String)? {
         guard ["/healthz", "/livez", "/readyz"].contains(path) else { return nil }
         let isHealthy = isHealthy(at: now)
-        let isGood = isHealthy && (path == "/livez" || isNodeEligible)
+        let isOK = isHealthy && (path == "/livez" || isNodeEligible)
         // A healthy proxy reports the current time, because it is up to date even if nothing has changed.
-        let updated = Timestamp.microseconds(isGood ? now : lastUpdated ?? 0)
+        let updated = Timestamp.microseconds(isOK ? now : (lastUpdated ?? 0))
         var status: JSON = [:]
         for family in families {
             status[family.rawValue] = ["lastUpdated": .string(updated), "healthy": .bool(isHealthy)]
@@ -53,7 +56,7 @@ struct ProxyHealth: Sendable {
         ]
         if path != "/livez" { body["nodeEligible"] = .bool(isNodeEligible) }
         if let started { body["startedAt"] = .string(Timestamp.seconds(started)) }
-        return (isGood ? 200 : 503, body.text)
+        return (isOK ? 200 : 503, body.text)
     }
 }
 
@@ -63,6 +66,7 @@ final class HealthCheckPorts: Sendable {
         var health: ServiceHealth
         var server: HTTPServer
     }
+    /// The open ports, by the Service's `namespace/name`.
     private let ports = Mutex<[String: Port]>([:])
     private let isHealthy: @Sendable () -> Bool
     private let group: any EventLoopGroup
@@ -78,12 +82,12 @@ final class HealthCheckPorts: Sendable {
     /// Opens and closes servers so that exactly the ports in `wanted` are served.
     func sync(_ wanted: [ServiceHealth]) async {
         let byKey = Dictionary(wanted.map { ("\($0.namespace)/\($0.name)", $0) }) { first, _ in first }
-        let closed = ports.withLock { ports in
-            let gone = ports.filter { byKey[$0.key]?.port != $0.value.health.port }
-            for key in gone.keys { ports[key] = nil }
-            return gone.values.map(\.server)
+        let obsoleteServers = ports.withLock { ports in
+            let obsolete = ports.filter { byKey[$0.key]?.port != $0.value.health.port }
+            for key in obsolete.keys { ports[key] = nil }
+            return obsolete.values.map(\.server)
         }
-        for server in closed { await server.stop(grace: .zero) }
+        for server in obsoleteServers { await server.stop(grace: .zero) }
         for (key, health) in byKey.sorted(by: { $0.key < $1.key }) {
             let isOpen = ports.withLock { ports in
                 ports[key]?.health = health
@@ -98,7 +102,7 @@ final class HealthCheckPorts: Sendable {
             guard let self, let health = self.ports.withLock({ $0[key]?.health }) else {
                 return response.send(status: 404, headers: [], body: ByteBuffer())
             }
-            let (status, body) = Self.answer(health, isProxyHealthy: self.isHealthy())
+            let (status, body) = Self.httpResponse(health, isProxyHealthy: self.isHealthy())
             response.send(
                 status: status,
                 headers: [
@@ -118,7 +122,7 @@ final class HealthCheckPorts: Sendable {
     }
 
     /// The response to a health check: 200 while the node has a ready endpoint and the proxy works, else 503.
-    static func answer(_ health: ServiceHealth, isProxyHealthy: Bool) -> (status: Int, body: String) {
+    static func httpResponse(_ health: ServiceHealth, isProxyHealthy: Bool) -> (status: Int, body: String) {
         let body = """
             {
             \t"service": {

@@ -38,8 +38,9 @@ struct WatchedSlice: Equatable {
 /// The fields of this worker's Node that the proxy uses.
 struct WatchedNode: Equatable {
     static let deletionTaint = "ToBeDeletedByClusterAutoscaler"
-    static let exclusion = "node.kubernetes.io/exclude-from-external-load-balancers"
+    static let exclusionLabel = "node.kubernetes.io/exclude-from-external-load-balancers"
     var zone: String
+    /// False if the node is being deleted, so that load balancers should stop sending traffic to it.
     var isEligible: Bool
     /// Whether the node is excluded from announcing load balancer addresses.
     var isExcluded: Bool
@@ -50,29 +51,33 @@ struct WatchedNode: Equatable {
         zone = node.labels["topology.kubernetes.io/zone"] ?? ""
         let taints = node["spec", "taints"]?.elements ?? []
         isEligible = !node.isBeingDeleted && !taints.contains { $0["key"]?.string == Self.deletionTaint }
-        isExcluded = node.labels[Self.exclusion] != nil
+        isExcluded = node.labels[Self.exclusionLabel] != nil
         isUnschedulable = node["spec", "unschedulable"]?.bool ?? false
     }
 }
 
 final class ServiceAgent: Sendable {
-    static let collectFor: Duration = .milliseconds(20)
-    static let retryAfter: Duration = .seconds(1)
+    static let batchInterval: Duration = .milliseconds(20)
+    static let retryDelay: Duration = .seconds(1)
 
     private let services: Informer<WatchedService>
     private let slices: Informer<WatchedSlice>
     private let node: Informer<WatchedNode>
+    /// The Services and endpoints of each IP family, with the changes that are not in the kernel yet.
     private let states: Mutex<[IPFamily: ServiceState]>
-    private let zone: SharedZone
+    /// The DNS zone, shared with the DNS server. It is unrelated to the node's topology zone.
+    private let dnsZone: SharedZone
+    /// The proxy's settings, one per IP family.
     private let places: [ProxyPlace]
-    private let wake: AsyncStream<Void>
-    private let waker: AsyncStream<Void>.Continuation
+    private let wakeUps: AsyncStream<Void>
+    /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
+    private let wakeUpSignal: AsyncStream<Void>.Continuation
     private let logger: Logger
     private let healthState: Mutex<ProxyHealth>
-    private let wantsRepair = Mutex(false)
+    private let isRepairRequested = Mutex(false)
     let metrics = ProxyMetrics()
     /// Whether this node is excluded from, or preferred for, announcing load balancer addresses.
-    private let role = Mutex((isExcluded: true, isPreferred: true))
+    private let announcerRole = Mutex((isExcluded: true, isPreferred: true))
     private let announcer: AddressAnnouncer?
 
     /// `places` describes the node `name` in each IP family of the cluster. `announcer` is nil if the node announces no
@@ -89,11 +94,11 @@ final class ServiceAgent: Sendable {
         var health = ProxyHealth()
         health.families = families
         healthState = Mutex(health)
-        self.zone = zone
+        dnsZone = zone
         self.places = places
         self.announcer = announcer
         self.logger = logger
-        (wake, waker) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (wakeUps, wakeUpSignal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         services.onChange { [weak self] in self?.serviceChanged($0) }
         slices.onChange { [weak self] in self?.sliceChanged($0) }
         node.onChange { [weak self] in self?.nodeChanged($0) }
@@ -103,8 +108,8 @@ final class ServiceAgent: Sendable {
 
     /// Requests a check that the table still exists, because another program may have removed it.
     func repair() {
-        wantsRepair.withLock { $0 = true }
-        waker.yield()
+        isRepairRequested.withLock { $0 = true }
+        wakeUpSignal.yield()
     }
 
     /// Runs until the task is cancelled; the rules stay in the kernel, so that services work while the worker restarts.
@@ -115,17 +120,17 @@ final class ServiceAgent: Sendable {
         node.start()
         await services.waitForSync()
         await slices.waitForSync()
-        zone.markComplete()
+        dnsZone.markComplete()
         await node.waitForSync()
-        waker.yield()
-        var (isFirst, next) = (true, ContinuousClock.now)
-        for await _ in wake {
-            do { try await Task.sleep(until: next) } catch { break }
-            if apply(keepers, isFirst: isFirst) {
-                isFirst = false
+        wakeUpSignal.yield()
+        var (isFirstSync, earliestNextSync) = (true, ContinuousClock.now)
+        for await _ in wakeUps {
+            do { try await Task.sleep(until: earliestNextSync) } catch { break }
+            if syncRules(keepers, isFirstSync: isFirstSync) {
+                isFirstSync = false
                 announce()
             }
-            next = .now + Self.collectFor
+            earliestNextSync = .now + Self.batchInterval
             await checks.sync(healthChecks)
         }
         services.stop()
@@ -149,95 +154,99 @@ final class ServiceAgent: Sendable {
         let addresses = states.withLock { states in
             places.flatMap { states[$0.family]?.announcedAddresses(except: $0.reserved).map { ($0, $1) } ?? [] }
         }
-        let role = role.withLock { $0 }
-        let served = role.isExcluded ? [] : addresses.filter(\.1).map(\.0)
-        announcer.set(
-            AnnouncedAddresses(known: Set(addresses.map(\.0)), served: Set(served), isPreferred: role.isPreferred))
+        let role = announcerRole.withLock { $0 }
+        let known = addresses.map { address, _ in address }
+        let served = role.isExcluded ? [] : addresses.filter { _, isServed in isServed }.map { address, _ in address }
+        announcer.set(AnnouncedAddresses(known: Set(known), served: Set(served), isPreferred: role.isPreferred))
     }
 
     /// Applies the pending changes of each IP family, even if another family fails. Returns whether all succeeded.
-    private func apply(_ keepers: [RuleKeeper], isFirst: Bool) -> Bool {
-        let needsRepair = wantsRepair.withLock { wants in
-            defer { wants = false }
-            return wants
+    private func syncRules(_ keepers: [RuleKeeper], isFirstSync: Bool) -> Bool {
+        let needsRepair = isRepairRequested.withLock { isRequested in
+            defer { isRequested = false }
+            return isRequested
         }
-        var isDone = true
-        let change = metrics.takeChange()
+        var allSucceeded = true
+        let oldestChangeTime = metrics.takeOldestChangeTime()
         for (keeper, place) in zip(keepers, places) {
             do {
-                try apply(keeper, place.family, isFirst: isFirst, needsRepair: needsRepair)
+                try syncFamily(keeper, place.family, isFirstSync: isFirstSync, needsRepair: needsRepair)
             } catch {
                 logger.error("proxy: \(place.family.rawValue): \(error)")
-                isDone = false
+                allSucceeded = false
             }
         }
-        if isDone { metrics.applied(change) }
-        if isDone { healthState.withLock { $0.updated(at: wallMilliseconds()) } }
-        if !isDone || keepers.contains(where: \.hasWork) { wakeLater() }
-        return isDone
+        if allSucceeded {
+            metrics.recordApplied(oldestChangeTime)
+            healthState.withLock { $0.recordUpdate(at: wallMilliseconds()) }
+        }
+        if !allSucceeded || keepers.contains(where: \.hasWork) { scheduleRetry() }
+        return allSucceeded
     }
 
-    private func apply(
-        _ keeper: RuleKeeper, _ family: IPFamily, isFirst: Bool, needsRepair: Bool
+    /// Updates the rules of one IP family and deletes the conntrack entries that have become stale. The first sync
+    /// checks the entries of all Services, because they may have changed while the worker was down.
+    private func syncFamily(
+        _ keeper: RuleKeeper, _ family: IPFamily, isFirstSync: Bool, needsRepair: Bool
     ) throws(NetlinkError) {
-        let (present, changed) = states.withLock { states in
+        let (state, changed) = states.withLock { states in
             let changed = states[family]?.takeChanges() ?? []
             return (states[family] ?? ServiceState(), changed)
         }
-        if needsRepair, try keeper.repair(present) { logger.notice("proxy: the table was missing and is restored") }
+        if needsRepair, try keeper.repair(state) { logger.notice("proxy: the table was missing and is restored") }
         if !changed.isEmpty || keeper.hasWork {
-            let began = ContinuousClock.now
-            try keeper.apply(present, changed: changed)
-            metrics.synced(family.rawValue, since: began)
+            let startedAt = ContinuousClock.now
+            try keeper.apply(state, changed: changed)
+            metrics.recordSync(family.rawValue, since: startedAt)
         }
         var stale = StaleFlows()
-        for key in isFirst ? present.keys : changed {
-            if let service = present.service(key) { stale.add(service, present) }
+        for key in isFirstSync ? state.keys : changed {
+            if let service = state.service(key) { stale.add(service, state) }
         }
-        ConnectionCleaner.run(stale, family, logger)
+        ConntrackCleaner.run(stale, family, logger)
     }
 
-    private func wakeLater() {
-        Task { [waker] in
-            do { try await Task.sleep(for: Self.retryAfter) } catch { return }
-            waker.yield()
+    private func scheduleRetry() {
+        Task { [wakeUpSignal] in
+            do { try await Task.sleep(for: Self.retryDelay) } catch { return }
+            wakeUpSignal.yield()
         }
     }
 
     private func serviceChanged(_ change: InformerChange<WatchedService>) {
         switch change {
-        case .added(_, let service): apply(service, isPresent: true)
-        case .updated(_, let old, let new): if old != new { apply(new, isPresent: true) }
-        case .deleted(_, let service): apply(service, isPresent: false)
+        case .added(_, let service): updateService(service, isPresent: true)
+        case .updated(_, let old, let new): if old != new { updateService(new, isPresent: true) }
+        case .deleted(_, let service): updateService(service, isPresent: false)
         }
     }
 
-    private func apply(_ service: WatchedService, isPresent: Bool) {
+    private func updateService(_ service: WatchedService, isPresent: Bool) {
         states.withLock { states in
             for family in places.map(\.family) {
                 let proxy = isPresent ? service.proxies.first { $0.clusterAddress.family == family } : nil
                 states[family]?.set(proxy, key: service.key)
             }
         }
-        zone.apply(isPresent ? service.dns : nil, serviceKey: service.key)
-        noteWork()
+        dnsZone.apply(isPresent ? service.dns : nil, serviceKey: service.key)
+        requestSync()
     }
 
     private func sliceChanged(_ change: InformerChange<WatchedSlice>) {
         switch change {
-        case .added(_, let slice): apply(nil, slice)
-        case .updated(_, let old, let new): if old != new { apply(old, new) }
-        case .deleted(_, let slice): apply(slice, nil)
+        case .added(_, let slice): updateSlice(old: nil, new: slice)
+        case .updated(_, let old, let new): if old != new { updateSlice(old: old, new: new) }
+        case .deleted(_, let slice): updateSlice(old: slice, new: nil)
         }
     }
 
-    private func apply(_ old: WatchedSlice?, _ new: WatchedSlice?) {
+    private func updateSlice(old: WatchedSlice?, new: WatchedSlice?) {
         states.withLock { states in
-            if let gone = old?.proxy, gone.service != new?.proxy?.service { states[gone.family]?.remove(gone) }
+            if let removed = old?.proxy, removed.service != new?.proxy?.service { states[removed.family]?.remove(removed) }
             if let slice = new?.proxy { states[slice.family]?.set(slice) }
         }
-        if let key = new?.key ?? old?.key { zone.apply(old: old?.dns, new: new?.dns, sliceKey: key) }
-        noteWork()
+        if let key = new?.key ?? old?.key { dnsZone.apply(old: old?.dns, new: new?.dns, sliceKey: key) }
+        requestSync()
     }
 
     private func nodeChanged(_ change: InformerChange<WatchedNode>) {
@@ -246,23 +255,24 @@ final class ServiceAgent: Sendable {
         case .added(_, let node), .updated(_, _, let node):
             states.withLock { states in for place in places { states[place.family]?.set(zone: node.zone) } }
             healthState.withLock { $0.isNodeEligible = node.isEligible }
-            role.withLock { $0 = (node.isExcluded, node.isEligible && !node.isUnschedulable) }
+            let isPreferred = node.isEligible && !node.isUnschedulable
+            announcerRole.withLock { $0 = (isExcluded: node.isExcluded, isPreferred: isPreferred) }
         case .deleted:
             healthState.withLock { $0.isNodeEligible = false }
-            role.withLock { $0 = (true, false) }
+            announcerRole.withLock { $0 = (isExcluded: true, isPreferred: false) }
         }
-        noteWork()
+        requestSync()
     }
 
-    private func noteWork() {
-        metrics.sawChange()
-        healthState.withLock { $0.queued(at: wallMilliseconds()) }
-        waker.yield()
+    private func requestSync() {
+        metrics.recordChange()
+        healthState.withLock { $0.recordQueuedChange(at: wallMilliseconds()) }
+        wakeUpSignal.yield()
     }
 }
 
 /// Deletes the conntrack entries of UDP flows whose endpoints no longer serve.
-enum ConnectionCleaner {
+enum ConntrackCleaner {
     static func run(_ stale: StaleFlows, _ family: IPFamily, _ logger: Logger) {
         guard !stale.isEmpty else { return }
         do {

@@ -7,7 +7,7 @@ import Logging
 import NIOCore
 
 /// An address on which a part of the worker listens.
-package struct ListeningPlace: Hashable, Sendable {
+package struct ListenEndpoint: Hashable, Sendable {
     package enum Transport: Sendable { case udp, tcp }
     package var transport: Transport
     package var address: SocketAddress
@@ -25,14 +25,14 @@ package struct SocketKeeper: Sendable {
     /// The size of the receive buffer, enough for a few thousand queries.
     private static let bufferBytes: Int32 = 4 << 20
     /// How long a holder that was killed may take to end.
-    private static let endMilliseconds = 2000
+    private static let killWaitMilliseconds = 2000
 
-    private let holder: OwnedProcess
+    private let holder: TrackedProcess
     private let logger: Logger
 
     /// `file` is the pid file of the process that holds the sockets.
     package init(file: String, logger: Logger) {
-        holder = OwnedProcess(pidFile: file)
+        holder = TrackedProcess(pidFile: file)
         self.logger = logger
     }
 
@@ -42,33 +42,34 @@ package struct SocketKeeper: Sendable {
     }
 
     /// Returns a listening socket for each address, reusing the previous worker's where possible. The caller owns them.
-    package func open(_ places: [ListeningPlace]) throws -> [ListeningPlace: Int32] {
-        let earlier = holder.pid
-        let found = earlier.map(take) ?? []
-        var sockets: [ListeningPlace: Int32] = [:]
-        for (place, socket) in found {
-            if places.contains(place), sockets[place] == nil { sockets[place] = socket } else { close(socket) }
+    package func open(_ endpoints: [ListenEndpoint]) throws -> [ListenEndpoint: Int32] {
+        let previousHolder = holder.pid
+        let inherited = previousHolder.map(copySockets) ?? []
+        var sockets: [ListenEndpoint: Int32] = [:]
+        for (endpoint, socket) in inherited {
+            if endpoints.contains(endpoint), sockets[endpoint] == nil { sockets[endpoint] = socket } else { close(socket) }
         }
-        if sockets.count == places.count, found.count == places.count { return sockets }
+        // The old holder can stay if it has exactly the requested sockets.
+        if sockets.count == endpoints.count, inherited.count == endpoints.count { return sockets }
         // Stop the old holder, because sockets that are no longer wanted or could not be copied would block their
         // ports.
-        if let earlier { end(earlier) }
+        if let previousHolder { killHolder(previousHolder) }
         do {
-            for place in places where sockets[place] == nil { sockets[place] = try Self.bind(place) }
+            for endpoint in endpoints where sockets[endpoint] == nil { sockets[endpoint] = try Self.bind(endpoint) }
         } catch {
             for socket in sockets.values { close(socket) }
             throw error
         }
-        hold(places.compactMap { sockets[$0] })
+        startHolder(endpoints.compactMap { sockets[$0] })
         return sockets
     }
 
     /// Kills the process that holds the sockets. Their ports become free once the caller has closed its own copies.
-    package func release() { if let pid = holder.pid { end(pid) } }
+    package func release() { if let pid = holder.pid { killHolder(pid) } }
 
     /// Starts a process that keeps the sockets open while the worker restarts. If that fails, only the restart is
     /// affected.
-    private func hold(_ sockets: [Int32]) {
+    private func startHolder(_ sockets: [Int32]) {
         do {
             // Pass a large number, because not every `sleep` supports "infinity".
             let pid = try Subprocess.launch(["sleep", "2147483647"], log: "/dev/null", keeping: sockets)
@@ -78,53 +79,53 @@ package struct SocketKeeper: Sendable {
         }
     }
 
-    private func end(_ pid: pid_t) {
+    private func killHolder(_ pid: pid_t) {
         kill(pid, SIGKILL)
-        let deadline = monotonicMilliseconds() + Self.endMilliseconds
+        let deadline = monotonicMilliseconds() + Self.killWaitMilliseconds
         while holder.pid != nil, monotonicMilliseconds() < deadline { usleep(1000) }
         // Reap the holder in case it is a child of this process.
         _ = Subprocess.hasEnded(pid)
     }
 
     /// Duplicates the listening sockets of the process `pid` into this process.
-    private func take(from pid: pid_t) -> [(ListeningPlace, Int32)] {
-        var found: [(ListeningPlace, Int32)] = []
+    private func copySockets(from pid: pid_t) -> [(ListenEndpoint, Int32)] {
+        var inherited: [(ListenEndpoint, Int32)] = []
         for number in 0..<Int32(Self.socketsMax) {
-            let socket = tern_take_descriptor(pid, Subprocess.firstKept + number)
+            let socket = tern_take_descriptor(pid, Subprocess.firstInheritedDescriptor + number)
             guard socket >= 0 else {
                 if errno != EBADF { logger.info("sockets of the last worker: \(String(cString: strerror(errno)))") }
                 break
             }
-            guard let place = Self.place(of: socket) else {
+            guard let endpoint = Self.endpoint(of: socket) else {
                 close(socket)
                 continue
             }
-            found.append((place, socket))
+            inherited.append((endpoint, socket))
         }
-        return found
+        return inherited
     }
 
     // MARK: - Sockets
 
-    private static func bind(_ place: ListeningPlace) throws -> Int32 {
-        let isStream = place.transport == .tcp
+    private static func bind(_ endpoint: ListenEndpoint) throws -> Int32 {
+        let isStream = endpoint.transport == .tcp
         let kind = Int32((isStream ? SOCK_STREAM : SOCK_DGRAM).rawValue)
         let flags = Int32(SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue)
-        let family = place.address.protocol == .inet6 ? AF_INET6 : AF_INET
+        let family = endpoint.address.protocol == .inet6 ? AF_INET6 : AF_INET
         let socket = Glibc.socket(family, kind | flags, 0)
-        guard socket >= 0 else { throw FileError("socket", "\(place.address)") }
-        var yes: Int32 = 1
+        guard socket >= 0 else { throw FileError("socket", "\(endpoint.address)") }
+        var enabled: Int32 = 1
         let length = socklen_t(MemoryLayout<Int32>.size)
-        setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, length)
-        if family == AF_INET6 { setsockopt(socket, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &yes, length) }
+        setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &enabled, length)
+        if family == AF_INET6 { setsockopt(socket, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &enabled, length) }
         var size = bufferBytes
         // SO_RCVBUFFORCE may exceed `net.core.rmem_max`, but needs privileges. Fall back to SO_RCVBUF without them.
         if !isStream, setsockopt(socket, SOL_SOCKET, SO_RCVBUFFORCE, &size, length) != 0 {
             setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &size, length)
         }
-        let isBound = place.address.withSockAddr { Glibc.bind(socket, $0, socklen_t($1)) } == 0
+        let isBound = endpoint.address.withSockAddr { Glibc.bind(socket, $0, socklen_t($1)) } == 0
         guard isBound, !isStream || listen(socket, backlog) == 0 else {
-            let error = FileError("listen on", "\(place.address)")
+            let error = FileError("listen on", "\(endpoint.address)")
             close(socket)
             throw error
         }
@@ -132,7 +133,7 @@ package struct SocketKeeper: Sendable {
     }
 
     /// The address that a socket listens on; nil unless it is an IP socket.
-    private static func place(of socket: Int32) -> ListeningPlace? {
+    private static func endpoint(of socket: Int32) -> ListenEndpoint? {
         var (storage, kind) = (sockaddr_storage(), Int32(0))
         var (size, kindSize) = (socklen_t(MemoryLayout<sockaddr_storage>.size), socklen_t(MemoryLayout<Int32>.size))
         guard getsockopt(socket, SOL_SOCKET, SO_TYPE, &kind, &kindSize) == 0 else { return nil }
@@ -152,6 +153,6 @@ package struct SocketKeeper: Sendable {
         }
         let isStream = kind == Int32(SOCK_STREAM.rawValue)
         guard let host, isStream || kind == Int32(SOCK_DGRAM.rawValue) else { return nil }
-        do { return try ListeningPlace(isStream ? .tcp : .udp, host: host, port: Int(port)) } catch { return nil }
+        do { return try ListenEndpoint(isStream ? .tcp : .udp, host: host, port: Int(port)) } catch { return nil }
     }
 }

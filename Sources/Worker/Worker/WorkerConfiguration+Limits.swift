@@ -8,20 +8,20 @@ extension WorkerConfiguration {
     /// Sets the node's labels from `key=value,...`. Throws for labels that a node may not set on itself.
     package mutating func setLabels(_ texts: [String]) throws(WorkerError) {
         var labels: [String: String] = [:]
-        for word in texts.flatMap({ $0.split(separator: ",") }) {
-            let sides = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            let value = sides.count > 1 ? sides[1] : ""
-            if let problem = (Names.qualifiedName(sides[0]) + Names.labelValue(value)).first {
-                throw WorkerError("\(word): \(problem)")
+        for pair in texts.flatMap({ $0.split(separator: ",") }) {
+            let keyAndValue = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            let value = keyAndValue.count > 1 ? keyAndValue[1] : ""
+            if let problem = (Names.qualifiedName(keyAndValue[0]) + Names.labelValue(value)).first {
+                throw WorkerError("\(pair): \(problem)")
             }
-            labels[sides[0]] = value
+            labels[keyAndValue[0]] = value
         }
-        let refused = KubeletLabels.restricted(labels.keys)
-        guard refused.isEmpty else {
-            let words = refused.map { "\($0)=\(labels[$0] ?? "")" }.joined(separator: " ")
+        let restricted = KubeletLabels.restricted(labels.keys)
+        guard restricted.isEmpty else {
+            let assignments = restricted.map { "\($0)=\(labels[$0] ?? "")" }.joined(separator: " ")
             throw WorkerError(
-                "a node may not give itself the label \(refused.joined(separator: ", ")); an administrator may: "
-                    + "kubectl label node \(name) \(words)")
+                "a node may not give itself the label \(restricted.joined(separator: ", ")); an administrator may: "
+                    + "kubectl label node \(name) \(assignments)")
         }
         self.labels = labels
     }
@@ -46,9 +46,9 @@ extension WorkerConfiguration {
             throw WorkerError("amounts are like cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000")
         }
         let machine = MachineFacts.read(rootDirectory: "/")
-        let all = system + worker
-        guard all.milliCPU < machine.milliCPU, all.memoryBytes < machine.memoryBytes,
-            all.processes < machine.processesMax
+        let total = system + worker
+        guard total.milliCPU < machine.milliCPU, total.memoryBytes < machine.memoryBytes,
+            total.processes < machine.processesMax
         else {
             let memory = Quantity(machine.memoryBytes, format: .binary).text
             throw WorkerError(

@@ -1,4 +1,5 @@
-// The validated configuration of a worker, which the executable builds from its flags.
+// The validated configuration of a worker, which the executable builds from its flags and passes to `WorkerNode`.
+// Settings that need parsing or validation have a `set...` method, which takes the text of the flag.
 import API
 import CRI
 import Glibc
@@ -13,6 +14,7 @@ import Proxy
 import Tracing
 
 package struct WorkerConfiguration: Sendable {
+    /// The name of the Node.
     package var name: String
     package var network: NodeNetwork
     package var dataDirectory: String
@@ -26,14 +28,15 @@ package struct WorkerConfiguration: Sendable {
     package var clusterDomain = "cluster.local"
     /// The unsafe sysctls that pods may set in addition to the safe ones.
     package private(set) var allowedSysctls = AllowedSysctls()
+    /// How pods reach pods on other nodes.
     package var overlay = OverlayBackend.vxlan
     /// The VXLAN network identifier (VNI) of this node, if the operator has chosen one.
     package var tunnelNumber: UInt32?
     /// Whether this worker enforces NetworkPolicies. Otherwise another program does.
-    package var hasPolicies = true
+    package var enforcesPolicies = true
     /// Whether this worker proxies Services. If not, another program does, and the worker handles only the Services
     /// `kubernetes` and `kube-dns`.
-    package var hasProxy = true
+    package var proxiesServices = true
     /// The sources other than nodes from which VXLAN packets are accepted, such as NAT routers between nodes.
     package var tunnelSources: [CIDR] = []
     /// Whether this worker answers ARP and neighbour discovery for the addresses that the masters gave to load
@@ -50,20 +53,25 @@ package struct WorkerConfiguration: Sendable {
     var kubeletPort = 10250
     /// The kubelet's health port on 127.0.0.1.
     var kubeletHealthPort = 10248
+    /// The TLS versions and cipher suites that the kubelet's server accepts.
     package var tlsRules = TLSRules()
+    /// The port of kube-proxy's `/healthz`, on all addresses.
     var proxyHealthPort = 10256
-    /// Port on 127.0.0.1 that answers `/proxyMode`.
+    /// The port of kube-proxy's `/metrics` and `/proxyMode`, on 127.0.0.1.
     var proxyStatusPort = 10249
-    /// An HTTP proxy for image pulls. `egressDirect` lists the hosts that bypass it.
+    /// An HTTP proxy for image pulls. `egressProxyBypass` lists the hosts that bypass it.
     package var egressProxy: String?
-    package var egressDirect: String?
+    package var egressProxyBypass: String?
+    /// The duration of the node's Lease.
     package var leaseSeconds: Int64 = 8
     /// The settings for tracing the starts of pods; nil disables it.
     package var tracing: TracerSettings?
     package var evictionThresholds = EvictionThresholds()
     /// The limits on how much of the machine may be used by pods, their logs and images.
     package var limits = NodeLimits()
+    /// The highest value that `--max-pods` may have.
     package static let podsMax = NodePods.podsMax
+    /// The node's provider ID, and whether a cloud controller initialises the node.
     package var cloud = CloudPlace()
     /// Labels to add to the Node, unless it already has them.
     package var labels: [String: String] = [:]
@@ -128,13 +136,14 @@ package struct WorkerConfiguration: Sendable {
     /// Sets the taints from `key=value:effect,...`. Returns false if the text is invalid.
     package mutating func setTaints(_ text: String) -> Bool {
         var taints: [(key: String, value: String, effect: String)] = []
-        for word in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let halves = word.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            let pair = halves[0].split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            guard halves.count == 2, ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(halves[1]),
-                !pair[0].isEmpty
-            else { return false }
-            taints.append((pair[0], pair.count > 1 ? pair[1] : "", halves[1]))
+        for taint in text.split(separator: ",", omittingEmptySubsequences: false) {
+            let parts = taint.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard parts.count == 2 else { return false }
+            let pair = parts[0].split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            let (key, effect) = (pair[0], parts[1])
+            let value = pair.count > 1 ? pair[1] : ""
+            guard !key.isEmpty, ["NoSchedule", "PreferNoSchedule", "NoExecute"].contains(effect) else { return false }
+            taints.append((key, value, effect))
         }
         self.taints = taints
         return true
@@ -143,9 +152,9 @@ package struct WorkerConfiguration: Sendable {
     /// Enables graceful node shutdown. Both arguments are Go durations such as `1m30s`, and `critical` is the final
     /// part of `period`. Returns false if they are invalid.
     package mutating func setShutdown(period: String, forCriticalPods critical: String) -> Bool {
-        guard let all = CredentialPluginSettings.duration(period), all > 0,
-            let last = CredentialPluginSettings.duration(critical),
-            let plan = ShutdownPlan(seconds: all / .second, criticalSeconds: last / .second)
+        guard let total = CredentialPluginSettings.duration(period), total > 0,
+            let criticalPart = CredentialPluginSettings.duration(critical),
+            let plan = ShutdownPlan(seconds: total / .second, criticalSeconds: criticalPart / .second)
         else { return false }
         shutdown = plan
         return true
@@ -154,15 +163,16 @@ package struct WorkerConfiguration: Sendable {
     /// Sets the CPU manager's policy and the reserved CPUs, a list such as `0,2-3`. With `static`, reserved CPUs are
     /// never assigned exclusively; if there is no list, their number follows from `limits`. With `none`, the list only
     /// reduces the allocatable CPU. Returns false for an unknown policy, or if no CPU or all CPUs would be reserved.
-    package mutating func setProcessors(policy: String, reserved text: String?) -> Bool {
+    package mutating func setCPUManager(policy: String, reserved text: String?) -> Bool {
         let machine = CPUTopology.read(topology.systemDirectory)
-        let amount = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
-        let set = text.map { CPUSet($0) } ?? CPULedger.reservation(Int((amount + 999) / 1000), of: machine)
-        let isPart = set.map { !$0.numbers.isEmpty && $0.numbers.isStrictSubset(of: machine.all) } ?? false
+        let reservedMilliCPU = limits.systemReserved.milliCPU + limits.kubeReserved.milliCPU
+        // Without a list, reserve that amount rounded up to whole CPUs.
+        let cpus = text.map { CPUSet($0) } ?? CPULedger.reservation(Int((reservedMilliCPU + 999) / 1000), of: machine)
+        let isValid = cpus.map { !$0.numbers.isEmpty && $0.numbers.isStrictSubset(of: machine.all) } ?? false
         switch policy {
         case "none" where text == nil: return true
-        case "none" where isPart: limits.reservedMilliCPU = set.map { Int64($0.numbers.count) * 1000 }
-        case "static" where isPart: reservedProcessors = set
+        case "none" where isValid: limits.reservedMilliCPU = cpus.map { Int64($0.numbers.count) * 1000 }
+        case "static" where isValid: reservedProcessors = cpus
         default: return false
         }
         return true
@@ -191,7 +201,7 @@ package struct WorkerConfiguration: Sendable {
     }
 
     /// Sets the cgroup driver. Returns false unless it is `systemd` or `cgroupfs`.
-    package mutating func setGroupDriver(_ text: String) -> Bool {
+    package mutating func setCgroupDriver(_ text: String) -> Bool {
         groupDriver = GroupDriver(rawValue: text)
         return groupDriver != nil
     }
@@ -244,12 +254,12 @@ extension WorkerConfiguration {
     /// Addresses and ports that no Service and no host port may take over: the masters' and this worker's own.
     var reservedPlaces: ReservedPlaces {
         let ports = [balancerPort, dnsPort, kubeletPort, kubeletHealthPort, proxyHealthPort, proxyStatusPort]
-        let own = ports.map { UInt16(clamping: $0) }
+        let ownPorts = ports.map { UInt16(clamping: $0) }
         var places: Set<ServiceTarget> = []
         for address in network.nodeAddresses {
-            for port in own + [Overlay.vxlanPort] { places.insert(ServiceTarget(address: address, port: port)) }
+            for port in ownPorts + [Overlay.vxlanPort] { places.insert(ServiceTarget(address: address, port: port)) }
         }
-        for master in masters + MasterList.known(mastersFile) {
+        for master in masters + MasterList.saved(mastersFile) {
             guard let address = IPAddress(master.host) else { continue }
             // A master's store listens on 2379 and 2380, also on a machine that is a worker too.
             for port in [master.port, 2379, 2380] {
@@ -257,12 +267,12 @@ extension WorkerConfiguration {
             }
         }
         return ReservedPlaces(
-            addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(own + [Overlay.vxlanPort]))
+            addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(ownPorts + [Overlay.vxlanPort]))
     }
 
     /// The proxy's settings for each of the cluster's IP families; empty if the proxy is disabled.
     var proxyPlaces: [ProxyPlace] {
-        guard hasProxy else { return [] }
+        guard proxiesServices else { return [] }
         let reserved = reservedPlaces
         return network.podNetworks.map { pods in
             ProxyPlace(
@@ -274,5 +284,5 @@ extension WorkerConfiguration {
 
 /// Detects whether the machine has swap enabled.
 package enum MachineSwap {
-    package static var isOn: Bool { MachineFacts.memory("SwapTotal:") ?? 0 > 0 }
+    package static var isOn: Bool { (MachineFacts.memory("SwapTotal:") ?? 0) > 0 }
 }

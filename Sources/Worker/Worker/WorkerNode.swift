@@ -25,13 +25,15 @@ package final class WorkerNode: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
     /// Runs the balancer and the node's lease, which must not wait for other work.
-    private let urgent = UrgentLoop()
+    private let urgentLoop = UrgentLoop()
     private let balancer: Balancer
     private let client: RESTClient
+    /// A separate client on `urgentLoop`, used only to renew the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
     private let servingTLS: ServerTLS
     private let services: ServiceAgent
+    /// Answers ARP and neighbour discovery for load balancer addresses; nil if that is disabled.
     private let announcer: AddressAnnouncer?
     private let network: NetworkAgent
     private let dns: DNSService
@@ -49,33 +51,33 @@ package final class WorkerNode: Sendable {
         clientTLS = tls
         servingTLS = try ServerTLS(
             identity: try configuration.files.servingIdentity(), clientCAPEM: authority, rules: configuration.tlsRules)
-        let prober = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: urgent.group, logger: logger)
+        let probeClient = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
         balancer = Balancer(
-            backends: configuration.masters + MasterList.known(configuration.mastersFile),
-            listenGroup: urgent.group, executor: urgent,
-            probe: MasterProbe(prober).check(_:within:), logger: logger)
-        var masters = RESTClientConfiguration(
+            backends: configuration.masters + MasterList.saved(configuration.mastersFile),
+            listenGroup: urgentLoop.group, executor: urgentLoop,
+            probe: MasterProbe(probeClient).check(_:within:), logger: logger)
+        var clientSettings = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
-        client = try RESTClient(masters, group: group, logger: logger)
+        client = try RESTClient(clientSettings, group: group, logger: logger)
         // Time out Lease requests after a quarter of the Lease's duration, which leaves time for retries.
-        masters.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
-        leaseClient = try RESTClient(masters, group: urgent.group, logger: logger)
+        clientSettings.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
+        leaseClient = try RESTClient(clientSettings, group: urgentLoop.group, logger: logger)
         let network = configuration.network
         let dnsAddresses = network.dnsAddresses.map(\.description)
         guard let zone = Zone(domain: configuration.clusterDomain, servers: dnsAddresses) else {
             throw WorkerError("not a domain name: \(configuration.clusterDomain)")
         }
-        let shared = SharedZone(zone)
+        let sharedZone = SharedZone(zone)
         announcer =
-            configuration.announcesAddresses && configuration.hasProxy
+            configuration.announcesAddresses && configuration.proxiesServices
             ? try AddressAnnouncer(nodeAddress: network.nodeAddresses[0], logger: logger) : nil
         services = ServiceAgent(
-            client: client, node: configuration.name, places: configuration.proxyPlaces, zone: shared,
+            client: client, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
             announcer: announcer, logger: logger.part("kube-proxy"))
         self.network = NetworkAgent(configuration: configuration, client: client, logger: logger)
         hostPorts = HostPortAgent(families: network.families, reserved: configuration.reservedPlaces, logger: logger)
         policies =
-            configuration.hasPolicies
+            configuration.enforcesPolicies
             ? PolicyAgent(
                 node: configuration.name, families: network.families, services: configuration.localServices,
                 client: client, logger: logger) : nil
@@ -83,14 +85,14 @@ package final class WorkerNode: Sendable {
             configuration: DNSConfiguration(
                 hosts: dnsAddresses, port: configuration.dnsPort, domain: configuration.clusterDomain,
                 upstreams: []),
-            zone: shared, group: group, logger: logger)
+            zone: sharedZone, group: group, logger: logger)
     }
 
     /// Runs until the task is cancelled or a component fails. `started` is called once the worker listens on its
     /// addresses and its own runtime is up.
     package func run(started: () -> Void = {}) async throws {
         let addresses = configuration.network
-        for family in addresses.lackingFamilies {
+        for family in addresses.familiesWithoutAddress {
             logger.warning(
                 """
                 the cluster has \(family.rawValue) addresses, this node has none: name one with --node-ip, or restart \
@@ -99,20 +101,20 @@ package final class WorkerNode: Sendable {
             )
         }
         try LocalAddresses.add((addresses.serviceAddresses + addresses.dnsAddresses).map(\.description))
-        nameServers.look(after: nil)
+        nameServerWatch.reload(ifChangedFrom: nil)
         try await listen()
-        NetworkSettings.loadTracking(logger)
+        NetworkSettings.loadConntrackModule(logger)
         NetworkSettings.apply(addresses.families, addresses.nodeAddresses, logger)
-        if MachineSettings.areOurs { try MachineSettings().apply(configuration.machineSettings, logger) }
+        if MachineSettings.isInHostNamespaces { try MachineSettings().apply(configuration.machineSettings, logger) }
         try loadNodeTables()
-        try foreign.makeWay()
+        try externalNetworking.removeOwnSetup()
         try announcer?.start()
-        let containerd = ownRuntime()
-        let child = try containerd?.ensureRunning(logger)
+        let containerd = makeOwnContainerd()
+        let containerdPID = try containerd?.ensureRunning(logger)
         let kubelet = try await makeKubelet()
-        let health = await startProxyHealth()
+        let healthServers = await startProxyHealth()
         let services = services
-        let checks = HealthCheckPorts(host: addresses.everyAddress, group: group, logger: logger) {
+        let healthChecks = HealthCheckPorts(host: addresses.wildcardAddress, group: group, logger: logger) {
             services.health.isHealthy(at: wallMilliseconds())
         }
         logger.info("worker started", metadata: ["name": "\(configuration.name)"])
@@ -120,16 +122,20 @@ package final class WorkerNode: Sendable {
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await kubelet.run() }
+                // `.foreign` means that another program provides the pod network (`--overlay none`).
                 if configuration.overlay != .foreign { group.addTask { await self.network.run() } }
                 group.addTask { await self.hostPorts.run() }
                 if let policies = self.policies { group.addTask { await policies.run() } }
-                group.addTask { await self.masters(kubelet).run() }
-                if configuration.rotatesCertificates { group.addTask { await self.rotation(kubelet.metrics).run() } }
-                group.addTask { try await self.services.run(checks) }
-                group.addTask { await self.tables.run(self.repair) }
-                group.addTask { await self.firewall.run() }
-                group.addTask { await self.nameServers.run() }
-                if let containerd { group.addTask { await containerd.keepRunning(child, logger: self.logger) } }
+                group.addTask { await self.makeMasterList(kubelet).run() }
+                if configuration.rotatesCertificates {
+                    group.addTask { await self.makeCertificateRotation(kubelet.metrics).run() }
+                }
+                group.addTask { try await self.services.run(healthChecks) }
+                group.addTask { await self.tableWatch.run(self.repair) }
+                group.addTask { await self.firewallAgent.run() }
+                group.addTask { await self.nameServerWatch.run() }
+                if let containerd { group.addTask { await containerd.keepRunning(containerdPID, logger: self.logger) } }
+                // The first component that ends, or throws, stops all the others.
                 try await group.next()
                 group.cancelAll()
             }
@@ -137,8 +143,8 @@ package final class WorkerNode: Sendable {
             logger.info("worker stopped")
         }
         announcer?.stop()
-        await checks.stop()
-        for server in health { await server.stop(grace: .seconds(1)) }
+        await healthChecks.stop()
+        for server in healthServers { await server.stop(grace: .seconds(1)) }
         await dns.stop()
         await balancer.stop()
     }
@@ -146,24 +152,25 @@ package final class WorkerNode: Sendable {
     /// Starts the API load balancer and the DNS server, on sockets that are handed over from one worker process to the
     /// next.
     private func listen() async throws {
-        let keeper = SocketKeeper(dataDirectory: configuration.dataDirectory, logger: logger)
+        let socketKeeper = SocketKeeper(dataDirectory: configuration.dataDirectory, logger: logger)
         let hosts = ["127.0.0.1"] + configuration.network.serviceAddresses.map(\.description)
-        let masters = try hosts.map { try ListeningPlace(.tcp, host: $0, port: configuration.balancerPort) }
-        let names = try configuration.network.dnsAddresses.map { address in
+        let apiEndpoints = try hosts.map { try ListenEndpoint(.tcp, host: $0, port: configuration.balancerPort) }
+        let dnsEndpoints = try configuration.network.dnsAddresses.map { address in
             let (host, port) = (address.description, configuration.dnsPort)
-            return (try ListeningPlace(.udp, host: host, port: port), try ListeningPlace(.tcp, host: host, port: port))
+            return (try ListenEndpoint(.udp, host: host, port: port), try ListenEndpoint(.tcp, host: host, port: port))
         }
-        let sockets = try keeper.open(masters + names.flatMap { [$0, $1] })
-        for (host, place) in zip(hosts, masters) {
-            _ = try await balancer.listen(host: host, port: configuration.balancerPort, socket: sockets[place])
+        let sockets = try socketKeeper.open(apiEndpoints + dnsEndpoints.flatMap { [$0, $1] })
+        for (host, endpoint) in zip(hosts, apiEndpoints) {
+            _ = try await balancer.listen(host: host, port: configuration.balancerPort, socket: sockets[endpoint])
         }
-        let pairs = names.compactMap { datagrams, streams in
-            sockets[datagrams].flatMap { first in sockets[streams].map { (first, $0) } }
+        let dnsSockets = dnsEndpoints.compactMap { udp, tcp in
+            sockets[udp].flatMap { udpSocket in sockets[tcp].map { tcpSocket in (udpSocket, tcpSocket) } }
         }
-        try await dns.start(pairs)
+        try await dns.start(dnsSockets)
     }
 
-    private func masters(_ kubelet: Kubelet) -> MasterList {
+    /// Returns the task that polls the masters for their addresses and for the cluster's current CAs and token key.
+    private func makeMasterList(_ kubelet: Kubelet) -> MasterList {
         let keys = KeyFollower(
             node: configuration.name, files: configuration.files, client: client, clientTLS: clientTLS,
             servingTLS: servingTLS, now: .now, logger: logger)
@@ -173,16 +180,16 @@ package final class WorkerNode: Sendable {
         ) { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } }
     }
 
-    private var foreign: ForeignParts { ForeignParts(configuration, logger: logger) }
+    private var externalNetworking: ExternalNetworking { ExternalNetworking(configuration, logger: logger) }
 
-    private var tables: TableWatch { TableWatch(NodeTable.families(configuration.localServices), logger) }
+    private var tableWatch: TableWatch { TableWatch(NodeTable.families(configuration.localServices), logger) }
 
-    private var nameServers: NameServerWatch {
+    private var nameServerWatch: NameServerWatch {
         NameServerWatch(
             file: configuration.resolvConf, own: configuration.localServices.map(\.address), dns: dns, logger: logger)
     }
 
-    private var firewall: FirewallAgent {
+    private var firewallAgent: FirewallAgent {
         FirewallAgent(
             checks: configuration.network.podNetworks.map {
                 FirewallCheck($0, services: configuration.localServices)
@@ -190,7 +197,7 @@ package final class WorkerNode: Sendable {
             opensFirewall: configuration.opensFirewall, logger: logger)
     }
 
-    private func rotation(_ metrics: MetricsRegistry) -> CertificateRotation {
+    private func makeCertificateRotation(_ metrics: MetricsRegistry) -> CertificateRotation {
         CertificateRotation(
             node: configuration.name, addresses: configuration.network.nodeAddresses.map(\.description),
             files: configuration.files, client: client,
@@ -198,16 +205,16 @@ package final class WorkerNode: Sendable {
     }
 
     /// Returns the worker's own containerd, or nil if the operator has configured an external runtime.
-    private func ownRuntime() -> Containerd? {
+    private func makeOwnContainerd() -> Containerd? {
         guard configuration.runtimeEndpoint == nil else {
             // Link the CNI plugins into /opt/cni/bin anyway, because most runtimes search only there.
-            _ = NetworkPlugins().gather(logger)
+            _ = CNIPlugins().linkIntoOneDirectory(logger)
             return nil
         }
         var environment = ["PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]
         if let proxy = configuration.egressProxy {
             for name in ["HTTP_PROXY", "HTTPS_PROXY"] { environment[name] = proxy }
-            environment["NO_PROXY"] = configuration.egressDirect ?? ""
+            environment["NO_PROXY"] = configuration.egressProxyBypass ?? ""
         }
         return Containerd(
             dataDirectory: configuration.dataDirectory, logFile: "\(configuration.dataDirectory)/containerd.log",
@@ -220,9 +227,9 @@ package final class WorkerNode: Sendable {
         var settings = KubeletConfiguration(
             nodeName: configuration.name, nodeIPs: addresses.nodeAddresses.map(\.description))
         settings.build = configuration.build
-        settings.listenHost = addresses.everyAddress
+        settings.listenHost = addresses.wildcardAddress
         settings.runtimeEndpoint = endpoint
-        settings.networkFile = NetworkFile(logger: logger).path
+        settings.networkFile = CNIConfigurationFile(logger: logger).path
         settings.clusterDNS = addresses.dnsAddresses.map(\.description)
         settings.clusterDomain = configuration.clusterDomain
         settings.allowedSysctls = configuration.allowedSysctls
@@ -259,16 +266,16 @@ package final class WorkerNode: Sendable {
         let metrics = MetricsRegistry()
         client.count(in: metrics)
         leaseClient.count(in: metrics)
-        let calls = RuntimeMetrics(metrics)
+        let runtimeMetrics = RuntimeMetrics(metrics)
         let runtime = RuntimeClient.connect(endpoint: endpoint, group: group).client.noting {
-            calls.note($0, seconds: $1 / .seconds(1), isGood: $2)
+            runtimeMetrics.note($0, seconds: $1 / .seconds(1), isGood: $2)
         }
         let (network, hostPorts, policies) = (network, hostPorts, policies)
-        let foreign = configuration.overlay == .foreign ? foreign : nil
-        settings.networkProblem = { foreign.map(\.problem) ?? network.problem }
+        let external = configuration.overlay == .foreign ? externalNetworking : nil
+        settings.networkProblem = { external.map(\.problem) ?? network.problem }
         return try Kubelet(
             configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
-            metrics: metrics, urgent: urgent, leaseClient: leaseClient, onPodCIDRs: { network.setPodRanges($0) },
+            metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },
             admitPod: { try await policies?.admit($0) })
     }
@@ -281,17 +288,19 @@ package final class WorkerNode: Sendable {
             return try UserRanges.delegated(users: try text("/etc/subuid"), groups: try text("/etc/subgid"))
                 ?? UserRanges.everything
         } catch {
-            logger.error("no pod gets a user namespace", metadata: ["error": "\(error)"])
+            logger.error(
+                "invalid /etc/subuid or /etc/subgid: pods cannot use user namespaces", metadata: ["error": "\(error)"])
             return 0...0
         }
     }
 
+    /// Loads the nftables tables for the Services that the node answers itself, and against address spoofing by pods.
     private func loadNodeTables() throws {
         try NFTables().run(NodeTable.text(configuration.localServices))
         // Skip the anti-spoofing rules if another network plugin creates the pods' links.
         guard configuration.overlay != .foreign else { return }
         do { try NFTables().run(NodeTable.origins(configuration.localServices)) } catch {
-            logger.warning("pods can send with any address: \(error)")
+            logger.warning("cannot load the anti-spoofing rules, so pods can use any source address: \(error)")
         }
     }
 
@@ -307,24 +316,26 @@ package final class WorkerNode: Sendable {
 
     /// Starts the proxy's health servers. If another program proxies Services, their ports stay free for it.
     private func startProxyHealth() async -> [HTTPServer] {
-        guard configuration.hasProxy else { return [] }
-        let places = [
-            (configuration.network.everyAddress, configuration.proxyHealthPort),
+        guard configuration.proxiesServices else { return [] }
+        let endpoints = [
+            (configuration.network.wildcardAddress, configuration.proxyHealthPort),
             ("127.0.0.1", configuration.proxyStatusPort)
         ]
         var servers: [HTTPServer] = []
-        for (host, port) in places {
-            if let server = await startProxyHealth(host, port) { servers.append(server) }
+        for (host, port) in endpoints {
+            if let server = await startProxyHealthServer(host, port) { servers.append(server) }
         }
         return servers
     }
 
     /// Serves `/healthz`, `/livez` and `/proxyMode` as kube-proxy does. If the port is in use, the worker logs that and
     /// continues.
-    private func startProxyHealth(_ host: String, _ port: Int) async -> HTTPServer? {
-        let (services, started, isOwn) = (services, wallMilliseconds(), port == configuration.proxyStatusPort)
+    private func startProxyHealthServer(_ host: String, _ port: Int) async -> HTTPServer? {
+        let services = services
+        let started = wallMilliseconds()
+        let servesMetrics = port == configuration.proxyStatusPort
         let service = HTTPClosureService { request, response in
-            if isOwn, request.path == "/metrics" {
+            if servesMetrics, request.path == "/metrics" {
                 return response.send(
                     status: 200, headers: [("content-type", MetricsRegistry.contentType)],
                     body: ByteBuffer(string: services.metrics.registry.render()))
@@ -334,8 +345,8 @@ package final class WorkerNode: Sendable {
                     status: 200, headers: [("content-type", "text/plain; charset=utf-8")],
                     body: ByteBuffer(string: "nftables"))
             }
-            guard let (status, body) = services.health.answer(request.path, at: wallMilliseconds(), started: started)
-            else {
+            let health = services.health.httpResponse(request.path, at: wallMilliseconds(), started: started)
+            guard let (status, body) = health else {
                 return response.send(
                     status: 404, headers: [("content-type", "text/plain; charset=utf-8")],
                     body: ByteBuffer(string: "404 page not found\n"))
@@ -351,7 +362,7 @@ package final class WorkerNode: Sendable {
             _ = try await server.start()
             return server
         } catch {
-            logger.error("proxy: cannot serve its health on \(host):\(port): \(error)")
+            logger.error("proxy: cannot start the health server on \(host):\(port): \(error)")
             return nil
         }
     }

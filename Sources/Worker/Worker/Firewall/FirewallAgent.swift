@@ -10,58 +10,60 @@ struct FirewallAgent {
     static let checkInterval: Duration = .seconds(60)
     /// While the rules are unchanged, probe packets are sent only at every this many checks. They are still needed,
     /// because the contents of sets can change without any rule changing.
-    private static let looksMax = 10
+    private static let checksPerProbe = 10
 
     var checks: [FirewallCheck]
     var opensFirewall: Bool
     var logger: Logger
 
     /// The result of the last check of one address family's firewall.
-    private struct Memory {
+    private struct CheckState {
         /// A hash of the firewall's rules, which shows whether they have changed.
         var fingerprint: Int?
-        /// The number of checks since probe packets were last sent.
-        var looks = 0
+        /// The number of checks since probe packets were last sent, including that one; 0 if a probe is due.
+        var checksSinceProbe = 0
         /// The last problem that was logged, so that it is not logged again.
-        var told: String?
+        var lastLogged: String?
     }
 
     /// Runs until the task is cancelled.
     func run() async {
-        var memories = [Memory](repeating: Memory(), count: checks.count)
+        var states = [CheckState](repeating: CheckState(), count: checks.count)
         while !Task.isCancelled {
             for (i, check) in checks.enumerated() {
-                let memory = memories[i]
+                let state = states[i]
                 do {
-                    memories[i] = try await TimedFileOperation.run("look at", "the firewall") {
-                        try look(check, memory)
+                    states[i] = try await TimedFileOperation.run("look at", "the firewall") {
+                        try runCheck(check, state)
                     }
                 } catch {
-                    let text = "it is not known whether the firewall passes packets of pods: \(error)"
-                    if memory.told != text { logger.warning("\(text)") }
-                    memories[i] = Memory(told: text)
+                    let text = "cannot determine whether the firewall lets pod traffic through: \(error)"
+                    if state.lastLogged != text { logger.warning("\(text)") }
+                    states[i] = CheckState(lastLogged: text)
                 }
             }
             do { try await Task.sleep(for: Self.checkInterval) } catch { return }
         }
     }
 
-    private func look(_ check: FirewallCheck, _ memory: Memory) throws -> Memory {
+    /// Probes the firewall unless its rules are unchanged and were probed recently. If it blocks pods, opens it or logs
+    /// how to. Returns the state for the next check.
+    private func runCheck(_ check: FirewallCheck, _ state: CheckState) throws -> CheckState {
         let fingerprint = try check.fingerprint()
-        if fingerprint == memory.fingerprint, memory.looks > 0, memory.looks < Self.looksMax {
-            return Memory(fingerprint: fingerprint, looks: memory.looks + 1, told: memory.told)
+        if fingerprint == state.fingerprint, state.checksSinceProbe > 0, state.checksSinceProbe < Self.checksPerProbe {
+            return CheckState(fingerprint: fingerprint, checksSinceProbe: state.checksSinceProbe + 1, lastLogged: state.lastLogged)
         }
-        guard let trouble = try check.look() else { return Memory(fingerprint: fingerprint, looks: 1) }
+        guard let blockage = try check.findBlockage() else { return CheckState(fingerprint: fingerprint, checksSinceProbe: 1) }
         if opensFirewall {
-            try check.open(trouble) { logger.notice("firewall: \($0)") }
-            return Memory(fingerprint: try check.fingerprint(), looks: 1)
+            try check.open(blockage) { logger.notice("firewall: \($0)") }
+            return CheckState(fingerprint: try check.fingerprint(), checksSinceProbe: 1)
         }
-        let text = "\(trouble) \(trouble.remedy)"
-        if text != memory.told {
+        let text = "\(blockage) \(blockage.remedy)"
+        if text != state.lastLogged {
             logger.warning(
-                "\(trouble); start with --open-firewall, or run these commands",
-                metadata: ["commands": "\(trouble.remedy)"])
+                "\(blockage); start with --open-firewall, or run these commands",
+                metadata: ["commands": "\(blockage.remedy)"])
         }
-        return Memory(fingerprint: fingerprint, looks: 1, told: text)
+        return CheckState(fingerprint: fingerprint, checksSinceProbe: 1, lastLogged: text)
     }
 }

@@ -23,21 +23,24 @@ package struct FirewallCheck: Sendable {
     }
 
     /// The directions in which a firewall drops packets of pods, and the commands that open it.
-    package struct Trouble: Hashable, Sendable, CustomStringConvertible {
+    package struct Blockage: Hashable, Sendable, CustomStringConvertible {
         package var drops: [FirewallDrop]
         /// The commands that open the firewall; another firewall may still drop the packets afterwards. A command that
         /// would replace one of the administrator's rules is left out.
         package var commands: [[String]]
 
         package var description: String {
-            let ways = PodWay.allCases.filter { way in drops.contains { $0.way == way } }.map {
+            let blocked = PodTrafficDirection.allCases.filter { direction in
+                drops.contains { $0.direction == direction }
+            }
+            let directions = blocked.map {
                 switch $0 {
                 case .toNode: "to the node's DNS server and API"
                 case .fromPods: "to other machines"
                 case .toPods: "from other machines"
                 }
             }
-            return "the firewall drops packets of pods " + ways.joined(separator: " and ")
+            return "the firewall drops packets of pods " + directions.joined(separator: " and ")
                 + (commands.isEmpty ? "; change its rules by hand" : "")
         }
 
@@ -51,8 +54,8 @@ package struct FirewallCheck: Sendable {
         guard state.hasFirewall else { return nil }
         var hasher = Hasher()
         hasher.combine(state.legacyRules)
-        hasher.combine(state.base)
-        let tables = Set(state.base.map { [$0.place.family, $0.place.table] })
+        hasher.combine(state.baseChains)
+        let tables = Set(state.baseChains.map { [$0.place.family, $0.place.table] })
         for table in tables.sorted(by: { $0.joined(separator: " ") < $1.joined(separator: " ") }) {
             hasher.combine(try NetfilterSocket().rules(table[0], table[1]))
         }
@@ -60,10 +63,10 @@ package struct FirewallCheck: Sendable {
     }
 
     /// Probes the firewall; nil if it lets the pods' packets pass.
-    package func look() throws -> Trouble? {
+    package func findBlockage() throws -> Blockage? {
         let state = try RuleState(range.family)
         guard state.hasFirewall else { return nil }
-        let drops = try FirewallProbe(range, services: services).run(state.base, hasLegacyRules: state.hasLegacyRules)
+        let drops = try FirewallProbe(range, services: services).run(state.baseChains, hasLegacyRules: state.hasLegacyRules)
         guard !drops.isEmpty else { return nil }
         let remedy = FirewallRemedy(
             chains: state.chains, legacyRules: state.legacyRules, legacyProgram: state.legacyProgram,
@@ -76,51 +79,53 @@ package struct FirewallCheck: Sendable {
             let added = try Subprocess.run(["ufw", "show", "added"])
             commands.removeAll { FirewallRemedy.replaces($0, added: added) }
         }
-        return Trouble(drops: drops, commands: commands)
+        return Blockage(drops: drops, commands: commands)
     }
 
-    /// Runs the commands until packets pass, and calls `ran` after each one. No command runs twice.
-    package func open(_ found: Trouble, _ ran: (String) -> Void) throws {
-        var (next, done): (Trouble?, Set<[String]>) = (found, [])
-        while let trouble = next {
-            let commands = trouble.commands.filter { !done.contains($0) }
+    /// Runs the commands until packets pass, and calls `didRun` after each one. No command runs twice.
+    package func open(_ initial: Blockage, _ didRun: (String) -> Void) throws {
+        var next: Blockage? = initial
+        var executed: Set<[String]> = []
+        while let blockage = next {
+            let commands = blockage.commands.filter { !executed.contains($0) }
             guard !commands.isEmpty else {
-                let ran = done.map { $0.joined(separator: " ") }.sorted().joined(separator: "; ")
-                throw WorkerError("\(trouble)" + (done.isEmpty ? "" : ", also after: \(ran)"))
+                let commandLines = executed.map { $0.joined(separator: " ") }.sorted().joined(separator: "; ")
+                throw WorkerError("\(blockage)" + (executed.isEmpty ? "" : ", also after: \(commandLines)"))
             }
             for command in commands {
                 try Subprocess.run(command)
-                ran(command.joined(separator: " "))
-                done.insert(command)
+                didRun(command.joined(separator: " "))
+                executed.insert(command)
             }
-            next = try look()
+            next = try findBlockage()
         }
     }
 }
 
-/// The nftables chains and legacy iptables rules of one IP family. `base` excludes Tern's own chains.
+/// The nftables chains and legacy iptables rules of one IP family. `baseChains` excludes Tern's own chains.
 private struct RuleState {
     var chains: [ChainPlace]
-    var base: [NetfilterSocket.BaseChain]
+    /// The chains that are attached to a netfilter hook, as opposed to those that are only jumped to.
+    var baseChains: [NetfilterSocket.BaseChain]
     /// Whether legacy iptables has a `filter` table. Only `legacyProgram` can list its rules.
     var hasLegacyRules = false
     var legacyProgram: String
     var legacyRules = ""
 
-    var hasFirewall: Bool { !base.isEmpty || hasLegacyRules }
+    var hasFirewall: Bool { !baseChains.isEmpty || hasLegacyRules }
 
     init(_ family: IPFamily) throws {
-        let seen = try NetfilterSocket().chains(family)
-        chains = seen.all
-        base = seen.base.filter { !$0.place.table.hasPrefix("tern-") }
+        let listing = try NetfilterSocket().chains(family)
+        chains = listing.all
+        baseChains = listing.base.filter { !$0.place.table.hasPrefix("tern-") }
         let (list, program) = family == .v4 ? ("ip_tables_names", "iptables") : ("ip6_tables_names", "ip6tables")
         // Where only legacy iptables is installed, its program has no `-legacy` suffix.
-        let found = ["\(program)-legacy", program].first { Subprocess.find($0) != nil }
-        legacyProgram = found ?? "\(program)-legacy"
+        let installedProgram = ["\(program)-legacy", program].first { Subprocess.find($0) != nil }
+        legacyProgram = installedProgram ?? "\(program)-legacy"
         // Read the calling thread's network namespace, which may differ from the process's.
         let path = "/proc/thread-self/net/\(list)"
         let names = Files.exists(path) ? try Files.text(path).split(separator: "\n") : []
         hasLegacyRules = names.contains("filter")
-        if hasLegacyRules, found != nil { legacyRules = try Subprocess.run([legacyProgram, "-w", "-S"]) }
+        if hasLegacyRules, installedProgram != nil { legacyRules = try Subprocess.run([legacyProgram, "-w", "-S"]) }
     }
 }

@@ -6,7 +6,7 @@ import Network
 import Proxy
 
 /// The directions of pod traffic that a firewall can block.
-package enum PodWay: Hashable, Sendable, CaseIterable {
+package enum PodTrafficDirection: Hashable, Sendable, CaseIterable {
     /// Traffic to the node itself, which serves DNS and the API.
     case toNode
     /// Traffic from pods to destinations beyond the node.
@@ -18,10 +18,10 @@ package enum PodWay: Hashable, Sendable, CaseIterable {
 /// A blocked direction, and the base chain at whose start an accept rule would open it. `place` is nil for a table of
 /// `iptables-legacy`.
 package struct FirewallDrop: Hashable, Sendable {
-    package var way: PodWay
+    package var direction: PodTrafficDirection
     package var place: ChainPlace?
 
-    package init(_ way: PodWay, _ place: ChainPlace?) { (self.way, self.place) = (way, place) }
+    package init(_ direction: PodTrafficDirection, _ place: ChainPlace?) { (self.direction, self.place) = (direction, place) }
 }
 
 struct FirewallProbe {
@@ -39,8 +39,9 @@ struct FirewallProbe {
     init(_ range: CIDR, services: [LocalService]) {
         family = range.family
         self.services = services.filter { $0.address.family == range.family }
-        let rest: UInt128 = (1 << UInt128(family.bits - range.prefix)) &- 1
-        pod = IPAddress(family, number: range.address.number | rest) ?? range.address
+        let hostMask: UInt128 = (1 << UInt128(family.bits - range.prefix)) &- 1
+        pod = IPAddress(family, number: range.address.number | hostMask) ?? range.address
+        // 192.0.2.0 or 2001:db8::
         let documentation = family == .v4 ? IPAddress(v4: 0xc000_0200) : IPAddress(v6: 0x2001_0db8 << 96)
         world = IPAddress(family, number: documentation.number + 1) ?? documentation
         local = IPAddress(family, number: documentation.number + 2) ?? documentation
@@ -48,15 +49,15 @@ struct FirewallProbe {
 
     /// Sends the probes and returns the directions that the firewall blocks. Throws if the kernel produces no trace,
     /// because that must not count as a pass.
-    func run(_ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
+    func run(_ baseChains: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in
-            try forward()
+            try enableForwarding()
             let tables = try NFTables()
             try tables.run(script)
-            let found = Result { try ask(link, base, hasLegacyRules) }
+            let drops = Result { try sendProbes(link, baseChains, hasLegacyRules) }
             try tables.run("delete table \(family.keyword) \(Self.table)")
-            return try found.get()
+            return try drops.get()
         }
         try ProbeLink.remove()
         return try result.get()
@@ -65,7 +66,7 @@ struct FirewallProbe {
     /// Ensures that the probe link forwards packets, which a machine may not do before its worker runs. For IPv4 it
     /// enables forwarding on the link alone. IPv6 has only a machine-wide setting that affects routes, so it throws if
     /// that is off.
-    private func forward() throws {
+    private func enableForwarding() throws {
         guard family == .v4 else {
             guard KernelSetting("net/ipv6/conf/all/forwarding").value != 0 else {
                 throw WorkerError("the machine does not forward IPv6 packets before its worker runs")
@@ -75,6 +76,8 @@ struct FirewallProbe {
         for end in ProbeLink.End.allCases { try KernelSetting("net/ipv4/conf/\(end.rawValue)/forwarding").set(1) }
     }
 
+    /// The temporary table. It turns on tracing for the probes before any other chain, forwards the probe from `world`
+    /// to the pod, and drops all probes after every other chain.
     private var script: String {
         let ip = family.keyword
         return """
@@ -102,15 +105,15 @@ struct FirewallProbe {
             """
     }
 
-    private func ask(
-        _ link: ProbeLink, _ base: [NetfilterSocket.BaseChain], _ hasLegacyRules: Bool
+    private func sendProbes(
+        _ link: ProbeLink, _ baseChains: [NetfilterSocket.BaseChain], _ hasLegacyRules: Bool
     ) throws -> [FirewallDrop] {
         var drops: [FirewallDrop] = []
-        for (way, packet) in try packets() {
+        for (direction, packet) in try packets() {
             let trace = try RuleTrace()
-            try link.send(packet, arrivingAt: way == .toPods ? .world : .pod)
+            try link.send(packet, arrivingAt: direction == .toPods ? .world : .pod)
             let steps = try trace.follow(from: ChainPlace(family.keyword, Self.table, "start"))
-            let drop = try Self.drop(way, steps, base, hasLegacyRules: hasLegacyRules)
+            let drop = try Self.findDrop(direction, steps, baseChains, hasLegacyRules: hasLegacyRules)
             if let drop, !drops.contains(drop) { drops.append(drop) }
         }
         return drops
@@ -118,7 +121,7 @@ struct FirewallProbe {
 
     /// Returns the probe packets for each direction. If the worker is not running, the node has no Service addresses
     /// yet, so a DNS query to `local` stands in for them.
-    private func packets() throws -> [(PodWay, ProbePacket)] {
+    private func packets() throws -> [(PodTrafficDirection, ProbePacket)] {
         let own = try LocalAddresses.all()
         var toNode = services.filter { own.contains($0.address) }.flatMap { service in
             service.transports.filter { $0 != .sctp }.map {
@@ -133,20 +136,21 @@ struct FirewallProbe {
     }
 
     /// Finds the firewall chain that dropped a traced packet. Returns nil if every firewall accepted it.
-    static func drop(
-        _ way: PodWay, _ steps: [TraceStep], _ base: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
+    static func findDrop(
+        _ direction: PodTrafficDirection, _ steps: [TraceStep], _ baseChains: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
     ) throws(WorkerError) -> FirewallDrop? {
         guard !steps.isEmpty else { throw WorkerError("the kernel does not tell the way of packets") }
         guard let last = steps.last, last.isDrop else {
-            if hasLegacyRules { return FirewallDrop(way, nil) }
+            if hasLegacyRules { return FirewallDrop(direction, nil) }
             throw WorkerError("a packet was lost, and no rule dropped it")
         }
         if last.place.table == table { return nil }
         // Find the last base chain in the trace, because the dropping rule may be in a chain that it jumps to.
         guard !last.place.table.hasPrefix("tern-"),
-            let chain = steps.compactMap({ step in base.first { $0.place == step.place } }).last
+            let chain = steps.compactMap({ step in baseChains.first { $0.place == step.place } }).last
         else { throw WorkerError("\(last.place.table) \(last.place.chain) dropped a packet") }
         // Ignore a drop of `world` in prerouting: many rule sets drop documentation addresses there, but not real ones.
-        return way == .toPods && chain.hook == 0 ? nil : FirewallDrop(way, chain.place)
+        let isPrerouting = chain.hook == 0
+        return direction == .toPods && isPrerouting ? nil : FirewallDrop(direction, chain.place)
     }
 }

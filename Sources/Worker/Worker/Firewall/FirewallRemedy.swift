@@ -6,10 +6,10 @@ import Network
 
 package struct FirewallRemedy: Hashable, Sendable {
     /// The program through which a chain must be changed.
-    package enum Keeper: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
+    package enum Manager: Hashable, Sendable { case firewalld, ufw, nft, iptables, iptablesLegacy }
 
     /// Marks Tern's rules in the firewall's listing.
-    private static let mark = "tern-pods"
+    private static let ruleComment = "tern-pods"
 
     /// All chains of the machine, in any program's tables.
     package var chains: [ChainPlace]
@@ -26,7 +26,9 @@ package struct FirewallRemedy: Hashable, Sendable {
         (self.legacyRules, self.legacyProgram) = (legacyRules, legacyProgram)
     }
 
-    package func keeper(of place: ChainPlace?) -> Keeper {
+    /// Identifies the program that manages a chain by the names of the chains around it. `place` is nil for a table of
+    /// `iptables-legacy`.
+    package func manager(of place: ChainPlace?) -> Manager {
         guard let place else {
             if legacyRules.contains("-N ufw") { return .ufw }
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy
@@ -35,32 +37,34 @@ package struct FirewallRemedy: Hashable, Sendable {
         // firewalld uses either its own table or chains in the iptables tables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
-        let isOfIptables = place.family != "inet" && place.table == "filter"
-        return hasNft || !isOfIptables ? .nft : .iptables
+        let isIptablesTable = place.family != "inet" && place.table == "filter"
+        return hasNft || !isIptablesTable ? .nft : .iptables
     }
 
+    /// Returns the commands, each as a list of arguments, that let the dropped traffic of the pod CIDR `range` pass.
     package func commands(_ drop: FirewallDrop, _ range: CIDR) -> [[String]] {
-        let (source, pods) = (drop.way != .toPods, range.description)
-        let keeper = keeper(of: drop.place)
-        switch keeper {
+        let matchesSource = drop.direction != .toPods
+        let pods = range.description
+        let manager = manager(of: drop.place)
+        switch manager {
         case .firewalld:
             // Return two commands: one saves the setting, and the other applies it immediately.
             let zone = ["--zone=trusted", "--add-source=\(pods)"]
             return [["firewall-cmd", "--permanent"] + zone, ["firewall-cmd"] + zone]
         case .ufw:
-            let route = drop.way == .toNode ? [] : ["route"]
-            return [["ufw"] + route + ["allow", source ? "from" : "to", pods, "comment", Self.mark]]
+            let route = drop.direction == .toNode ? [] : ["route"]
+            return [["ufw"] + route + ["allow", matchesSource ? "from" : "to", pods, "comment", Self.ruleComment]]
         case .nft:
             guard let place = drop.place else { return [] }
-            let match = [range.family.keyword, source ? "saddr" : "daddr", pods]
+            let match = [range.family.keyword, matchesSource ? "saddr" : "daddr", pods]
             return [
                 ["nft", "insert", "rule", place.family, place.table, place.chain] + match
-                    + ["accept", "comment", Self.mark]
+                    + ["accept", "comment", Self.ruleComment]
             ]
         case .iptables, .iptablesLegacy:
-            let program = keeper == .iptablesLegacy ? legacyProgram : "\(range.isV4 ? "iptables" : "ip6tables")-nft"
-            let chain = drop.place?.chain ?? (drop.way == .toNode ? "INPUT" : "FORWARD")
-            let rule = [chain, source ? "-s" : "-d", pods, "-m", "comment", "--comment", Self.mark, "-j", "ACCEPT"]
+            let program = manager == .iptablesLegacy ? legacyProgram : "\(range.isV4 ? "iptables" : "ip6tables")-nft"
+            let chain = drop.place?.chain ?? (drop.direction == .toNode ? "INPUT" : "FORWARD")
+            let rule = [chain, matchesSource ? "-s" : "-d", pods, "-m", "comment", "--comment", Self.ruleComment, "-j", "ACCEPT"]
             // If the rule already exists, something other than this table is dropping the packets.
             if legacyRules.contains("-A " + rule.joined(separator: " ")) { return [] }
             return [[program, "-w", "-I"] + rule]
@@ -70,11 +74,11 @@ package struct FirewallRemedy: Hashable, Sendable {
     /// Whether a ufw command would replace one of the administrator's blocking rules; ufw keeps only one rule per
     /// match. `added` is the output of `ufw show added`.
     package static func replaces(_ command: [String], added: String) -> Bool {
-        func packets(_ words: [String]) -> [String] {
+        func matchWords(_ words: [String]) -> [String] {
             Array(words.prefix { $0 != "comment" }).filter { !["allow", "deny", "reject", "limit"].contains($0) }
         }
         return added.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }.contains {
-            !$0.contains("allow") && packets($0) == packets(command)
+            !$0.contains("allow") && matchWords($0) == matchWords(command)
         }
     }
 }

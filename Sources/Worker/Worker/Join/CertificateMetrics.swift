@@ -21,18 +21,19 @@ struct CertificateMetrics: Sendable {
             "kubelet_certificate_manager_server_ttl_seconds",
             help: "Seconds until the kubelet's serving certificate ends.")
         registry.onCollect {
-            Self.show(files.certificate, client)
-            Self.show(files.isForBothUses ? files.certificate : files.servingCertificate, serving)
+            Self.setRemainingSeconds(files.certificate, client)
+            let servingPath = files.hasDualPurposeCertificate ? files.certificate : files.servingCertificate
+            Self.setRemainingSeconds(servingPath, serving)
         }
     }
 
     /// Sets the gauge to the certificate's remaining seconds, or removes the value if the certificate is unreadable.
-    private static func show(_ path: String, _ family: MetricFamily) {
+    private static func setRemainingSeconds(_ path: String, _ family: MetricFamily) {
         do throws(PKIError) {
-            let end = try ClientCertificate(pem: try PrivateFile.read(path)).notAfter
-            family.set(Double(end) - Timestamp.nowSeconds().rounded(.down))
+            let notAfter = try ClientCertificate(pem: try PrivateFile.read(path)).notAfter
+            family.set(Double(notAfter) - Timestamp.nowSeconds().rounded(.down))
         } catch { family.remove() }
     }
 
-    func failed(_ purpose: SigningRequest.Purpose) { (purpose == .serving ? servingFailures : clientFailures).add() }
+    func recordFailure(_ purpose: SigningRequest.Purpose) { (purpose == .serving ? servingFailures : clientFailures).add() }
 }

@@ -13,32 +13,35 @@ package struct Renewal: Sendable {
     package typealias Time = ContinuousClock.Instant
     /// The interval between checks of a certificate that is not due for renewal.
     static let checkInterval: Duration = .seconds(30)
-    /// The interval between checks of an undecided request, and the pause after the first failure.
-    static let pauseMin: Duration = .seconds(60)
-    /// The maximum back-off after an error (`silence`) and after a denied request (`refusal`).
-    private static let pausesMax: (silence: Duration, refusal: Duration) = (.seconds(600), .seconds(3600))
+    /// The interval between checks of a pending request, and the pause after the first failure.
+    static let backoffMin: Duration = .seconds(60)
+    /// The maximum back-off after an error and after a denied request.
+    private static let backoffMax: (afterError: Duration, afterDenial: Duration) = (.seconds(600), .seconds(3600))
     private static let reportInterval: Duration = .seconds(3600)
 
     let purpose: SigningRequest.Purpose
-    /// The request that was posted and was still undecided when last seen.
+    /// The request that was posted and was still pending when last seen.
     fileprivate var posted: PostedRequest?
     private var failures = 0
+    /// When `CertificateRotation.advance` next has work for this certificate; nil for immediately.
     package private(set) var nextAt: Time?
     private var nextReportAt: Time?
 
     package init(_ purpose: SigningRequest.Purpose) { self.purpose = purpose }
 
-    fileprivate mutating func rest(from now: Time) {
+    /// Forgets the request and the failures, and schedules the next regular check.
+    fileprivate mutating func reset(from now: Time) {
         self = Renewal(purpose)
         nextAt = now + Self.checkInterval
     }
 
-    fileprivate mutating func wait(from now: Time) { nextAt = now + Self.pauseMin }
+    /// Schedules the next look at a request that is still pending.
+    fileprivate mutating func scheduleRecheck(from now: Time) { nextAt = now + Self.backoffMin }
 
     /// Records a failure and schedules the next attempt with exponential back-off.
-    fileprivate mutating func fail(isRefusal: Bool, at now: Time) {
-        let longest = isRefusal ? Self.pausesMax.refusal : Self.pausesMax.silence
-        nextAt = now + min(longest, Self.pauseMin * (1 << min(failures, 10)))
+    fileprivate mutating func recordFailure(isDenial: Bool, at now: Time) {
+        let limit = isDenial ? Self.backoffMax.afterDenial : Self.backoffMax.afterError
+        nextAt = now + min(limit, Self.backoffMin * (1 << min(failures, 10)))
         failures += 1
     }
 
@@ -52,7 +55,7 @@ package struct Renewal: Sendable {
 
 package struct CertificateRotation: Sendable {
     /// How long a new request is polled at short intervals. Controllers normally sign within a second.
-    private static let patience: Duration = .seconds(10)
+    private static let signingWait: Duration = .seconds(10)
 
     private let node: String
     private let addresses: [String]
@@ -81,59 +84,59 @@ package struct CertificateRotation: Sendable {
 
     /// Runs until the task is cancelled.
     func run() async {
-        let chance = Double.random(in: 0..<1)
+        let jitter = Double.random(in: 0..<1)
         // Handle the serving certificate first, because a dual-purpose certificate is replaced by two separate ones.
         var renewals = [Renewal(.serving), Renewal(.client)]
         while !Task.isCancelled {
             for i in renewals.indices {
-                await advance(&renewals[i], chance: chance, now: .now, patience: Self.patience)
+                await advance(&renewals[i], jitter: jitter, now: .now, signingWait: Self.signingWait)
             }
-            let next = renewals.compactMap(\.nextAt).min() ?? .now + Renewal.pauseMin
+            let next = renewals.compactMap(\.nextAt).min() ?? .now + Renewal.backoffMin
             do { try await Task.sleep(until: next) } catch { return }
         }
     }
 
-    /// Takes the next step in renewing one certificate, if one is due. `chance` is a random number in 0..<1 that keeps
-    /// nodes from renewing at the same time.
+    /// Takes the next step in renewing one certificate, if one is due. `jitter` is a random number in 0..<1 that keeps
+    /// nodes from renewing at the same time. `signingWait` is how long to poll a new request.
     package func advance(
-        _ renewal: inout Renewal, chance: Double, now: Renewal.Time, patience: Duration
+        _ renewal: inout Renewal, jitter: Double, now: Renewal.Time, signingWait: Duration
     ) async {
         if let nextAt = renewal.nextAt, now < nextAt { return }
         do {
-            guard try isDue(renewal.purpose, chance) else { return renewal.rest(from: now) }
-            try await renew(&renewal, now, patience)
+            guard try isDue(renewal.purpose, jitter) else { return renewal.reset(from: now) }
+            try await renew(&renewal, now, signingWait)
         } catch {
             if Task.isCancelled { return }
-            renewal.fail(isRefusal: false, at: now)
-            metrics?.failed(renewal.purpose)
+            renewal.recordFailure(isDenial: false, at: now)
+            metrics?.recordFailure(renewal.purpose)
             logger.warning("a certificate is not renewed", metadata: ["error": "\(error)"])
         }
     }
 
-    private func renew(_ renewal: inout Renewal, _ now: Renewal.Time, _ patience: Duration) async throws {
+    private func renew(_ renewal: inout Renewal, _ now: Renewal.Time, _ signingWait: Duration) async throws {
         let isServing = renewal.purpose == .serving
         let request = SigningRequest(node: node, addresses: isServing ? addresses : [], purpose: renewal.purpose)
         let isNew = renewal.posted == nil
-        let posted = if let known = renewal.posted { known } else { try await request.post(through: client) }
+        let posted = if let existing = renewal.posted { existing } else { try await request.post(through: client) }
         renewal.posted = posted
-        switch try await posted.answer(through: client, within: isNew ? patience : .zero) {
+        switch try await posted.outcome(through: client, within: isNew ? signingWait : .zero) {
         case .issued(let issued):
-            do throws(PKIError) { try show(issued, isServing: isServing) } catch {
+            do throws(PKIError) { try activate(issued, isServing: isServing) } catch {
                 // Drop the request, because its certificate is unusable and a retry would fetch the same one.
                 renewal.posted = nil
                 throw error
             }
-            if !isServing { try files.keepForServing() }
+            if !isServing { try files.saveDualPurposeAsServing() }
             try files.write(issued, isServing: isServing)
-            renewal.rest(from: now)
-        case .refused(let why):
+            renewal.reset(from: now)
+        case .denied(let reason):
             renewal.posted = nil
-            renewal.fail(isRefusal: true, at: now)
-            metrics?.failed(renewal.purpose)
-            tell(&renewal, now, "the request was refused: \(why)")
-        case .undecided:
-            renewal.wait(from: now)
-            tell(
+            renewal.recordFailure(isDenial: true, at: now)
+            metrics?.recordFailure(renewal.purpose)
+            report(&renewal, now, "the request was refused: \(reason)")
+        case .pending:
+            renewal.scheduleRecheck(from: now)
+            report(
                 &renewal, now,
                 "no controller approves \(posted.name)"
                     + (isServing ? " for the addresses \(addresses.joined(separator: ", "))" : "")
@@ -142,7 +145,7 @@ package struct CertificateRotation: Sendable {
     }
 
     /// Uses the certificate for new connections. Call this before saving it: it throws if the certificate is unusable.
-    private func show(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
+    private func activate(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
         if isServing {
             try servingTLS.replace(identity: try TLSIdentity(issued))
             logger.notice("the kubelet's serving certificate is renewed")
@@ -153,7 +156,7 @@ package struct CertificateRotation: Sendable {
     }
 
     /// Reports a problem as a log line and as an event on the Node, at most once per `reportInterval`.
-    private func tell(_ renewal: inout Renewal, _ now: Renewal.Time, _ problem: String) {
+    private func report(_ renewal: inout Renewal, _ now: Renewal.Time, _ problem: String) {
         guard renewal.mayReport(at: now) else { return }
         let name = renewal.purpose == .serving ? "serving" : "client"
         let message = "The kubelet's \(name) certificate is not renewed: \(problem)"
@@ -166,21 +169,21 @@ package struct CertificateRotation: Sendable {
     // MARK: deciding when to renew
 
     /// Whether the certificate was issued by the current signing CA, which is the first one in the CA file.
-    private func isOfPresentAuthority(_ certificate: ClientCertificate) throws(PKIError) -> Bool {
+    private func isIssuedByCurrentAuthority(_ certificate: ClientCertificate) throws(PKIError) -> Bool {
         guard PrivateFile.exists(files.authority) else { return true }
         return try ClientCertificate(pem: try PrivateFile.read(files.authority)).commonName
             == certificate.issuerCommonName
     }
 
-    private func isDue(_ purpose: SigningRequest.Purpose, _ chance: Double) throws -> Bool {
+    private func isDue(_ purpose: SigningRequest.Purpose, _ jitter: Double) throws -> Bool {
         let isServing = purpose == .serving
-        let path = isServing && !files.isForBothUses ? files.servingCertificate : files.certificate
+        let path = isServing && !files.hasDualPurposeCertificate ? files.servingCertificate : files.certificate
         let certificate = try ClientCertificate(pem: try PrivateFile.read(path))
-        let renewAt = CertificateLife.renewAt(
-            notBefore: certificate.notBefore, notAfter: certificate.notAfter, chance: chance)
-        if try renewAt <= Int64(Timestamp.nowSeconds()) || !isOfPresentAuthority(certificate) { return true }
+        let renewAt = CertificateLifetime.renewAt(
+            notBefore: certificate.notBefore, notAfter: certificate.notAfter, jitter: jitter)
+        if try renewAt <= Int64(Timestamp.nowSeconds()) || !isIssuedByCurrentAuthority(certificate) { return true }
         // Also renew the serving certificate if it lacks one of the node's addresses.
-        let known = certificate.ipAddresses.map { IPAddress($0) }
-        return isServing && !addresses.map { IPAddress($0) }.allSatisfy(known.contains)
+        let certifiedAddresses = certificate.ipAddresses.map { IPAddress($0) }
+        return isServing && !addresses.map { IPAddress($0) }.allSatisfy(certifiedAddresses.contains)
     }
 }

@@ -9,7 +9,7 @@ import Synchronization
 package final class KeyFollower: Sendable {
     package typealias Time = ContinuousClock.Instant
     /// How long after old tokens were dropped all pods have new ones. Volumes are refreshed every minute.
-    static let tokensSettleIn: Duration = .seconds(90)
+    static let tokenRefreshTime: Duration = .seconds(90)
     /// The interval between checks of the Node, which may have been recreated.
     static let checkInterval: Duration = .seconds(600)
 
@@ -17,8 +17,8 @@ package final class KeyFollower: Sendable {
         /// When a token that was signed with an old key was last dropped.
         var droppedAt: Time
         /// The keys that were last reported in the Node's annotation.
-        var told: NodeKeys?
-        var toldAt: Time?
+        var reported: NodeKeys?
+        var reportedAt: Time?
     }
     private let node: String
     private let files: NodeFiles
@@ -47,29 +47,32 @@ package final class KeyFollower: Sendable {
         // Masters of the first release do not publish their CAs.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }
         do {
-            try trust(authorities)
+            try installAuthorities(authorities)
             let key = settings[NodeKeys.tokenKey]?.string ?? ""
             if dropTokens(key) { state.withLock { $0.droppedAt = now } }
-            let isSettled = state.withLock { now - $0.droppedAt >= Self.tokensSettleIn }
-            try await tell(try keys(tokens: isSettled ? key : ""), now)
-        } catch { logger.warning("the node does not follow the cluster's keys: \(error)") }
+            let areTokensRefreshed = state.withLock { now - $0.droppedAt >= Self.tokenRefreshTime }
+            try await report(try keysInUse(tokens: areTokensRefreshed ? key : ""), now)
+        } catch { logger.warning("cannot adopt the cluster's current keys: \(error)") }
     }
 
     /// Installs the CA bundle that a master sent. Throws if it has no CA in common with the current bundle.
-    private func trust(_ authorities: String) throws(PKIError) {
-        let present = try PrivateFile.read(files.authority)
-        guard authorities != present else { return }
-        let known = try Self.fingerprints(present)
-        guard !Set(known).isDisjoint(with: try Self.fingerprints(authorities)) else {
+    private func installAuthorities(_ authorities: String) throws(PKIError) {
+        let currentPEM = try PrivateFile.read(files.authority)
+        guard authorities != currentPEM else { return }
+        let currentFingerprints = try Self.fingerprints(currentPEM)
+        guard !Set(currentFingerprints).isDisjoint(with: try Self.fingerprints(authorities)) else {
             throw .untrusted("the masters' authorities have nothing in common with \(files.authority)")
         }
+        // Remember the outgoing CAs, so that a hash from before the rotation still identifies this cluster.
         let former = PrivateFile.exists(files.formerAuthorities) ? try PrivateFile.read(files.formerAuthorities) : ""
-        let new = known.filter { !former.contains($0) }
-        if !new.isEmpty { try PrivateFile.write(former + new.map { "\($0)\n" }.joined(), to: files.formerAuthorities) }
+        let unrecorded = currentFingerprints.filter { !former.contains($0) }
+        if !unrecorded.isEmpty {
+            try PrivateFile.write(former + unrecorded.map { "\($0)\n" }.joined(), to: files.formerAuthorities)
+        }
         try servingTLS.replace(identity: try files.servingIdentity(), clientCAPEM: authorities)
         try clientTLS.replace(trustRootsPEM: authorities)
         try PrivateFile.write(authorities, to: files.authority, mode: 0o644)
-        logger.notice("the node trusts the cluster's present authorities")
+        logger.notice("installed the cluster's current CA bundle")
     }
 
     private static func fingerprints(_ pem: String) throws(PKIError) -> [String] {
@@ -77,14 +80,16 @@ package final class KeyFollower: Sendable {
     }
 
     private static func authorities(_ pem: String) throws(PKIError) -> [ClientCertificate] {
-        var found: [ClientCertificate] = []
-        for der in try pemCertificates(pem) { found.append(try ClientCertificate(der: der)) }
-        return found
+        var certificates: [ClientCertificate] = []
+        for der in try pemCertificates(pem) { certificates.append(try ClientCertificate(der: der)) }
+        return certificates
     }
 
-    private func keys(tokens: String) throws(PKIError) -> NodeKeys {
+    /// Describes the CAs that the node trusts and those that issued its certificates. `tokens` identifies the key that
+    /// signed all pod tokens, and is empty while some may still be from an older key.
+    private func keysInUse(tokens: String) throws(PKIError) -> NodeKeys {
         let authorities = try Self.authorities(try PrivateFile.read(files.authority))
-        let serving = files.isForBothUses ? files.certificate : files.servingCertificate
+        let serving = files.hasDualPurposeCertificate ? files.certificate : files.servingCertificate
         var issuers: Set<String> = []
         for path in [files.certificate, serving] {
             let issuer = try ClientCertificate(pem: try PrivateFile.read(path)).issuerCommonName
@@ -93,14 +98,15 @@ package final class KeyFollower: Sendable {
         return NodeKeys(trusted: authorities.map(\.fingerprintSHA256), issuers: issuers.sorted(), tokens: tokens)
     }
 
-    private func tell(_ keys: NodeKeys, _ now: Time) async throws(StatusError) {
-        let isKnown = state.withLock { state in
-            state.told == keys && state.toldAt.map { now - $0 < Self.checkInterval } == true
+    /// Writes `keys` to the Node's annotation, unless they were reported within `checkInterval`.
+    private func report(_ keys: NodeKeys, _ now: Time) async throws(StatusError) {
+        let isRecentlyReported = state.withLock { state in
+            state.reported == keys && state.reportedAt.map { now - $0 < Self.checkInterval } == true
         }
-        if isKnown { return }
+        if isRecentlyReported { return }
         do throws(StatusError) {
-            let found = try await client.get(.nodes, namespace: nil, name: node)
-            if NodeKeys(found) != keys {
+            let nodeObject = try await client.get(.nodes, namespace: nil, name: node)
+            if NodeKeys(nodeObject) != keys {
                 let patch: JSON = ["metadata": ["annotations": [NodeKeys.annotation: .string(keys.text)]]]
                 _ = try await client.patch(.nodes, namespace: nil, name: node, subresource: nil, type: .merge, patch)
             }
@@ -109,6 +115,6 @@ package final class KeyFollower: Sendable {
             if error.isNotFound { return }
             throw error
         }
-        state.withLock { ($0.told, $0.toldAt) = (keys, now) }
+        state.withLock { ($0.reported, $0.reportedAt) = (keys, now) }
     }
 }

@@ -8,7 +8,7 @@ import NetHTTP
 import NetPKI
 
 package enum MasterClock {
-    private static let answerTime = TimeAmount.seconds(5)
+    private static let requestTimeout = TimeAmount.seconds(5)
 
     /// Returns the difference between this machine's clock and that of the first master that answers; nil if none does.
     package static func difference(
@@ -22,16 +22,16 @@ package enum MasterClock {
             logger.debug("the masters' time cannot be asked for: \(error)")
             return nil
         }
-        var found: ClockDifference?
-        for master in masters where found == nil {
+        var difference: ClockDifference?
+        for master in masters where difference == nil {
             let endpoint = HTTPEndpoint(host: master.host, port: master.port, isSecure: true)
             do {
-                let answer = try await http.send(
-                    HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: answerTime))
-                found = answer.header("date").flatMap { ClockDifference(date: $0, now: Timestamp.nowSeconds()) }
+                let response = try await http.send(
+                    HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/livez", timeout: requestTimeout))
+                difference = response.header("date").flatMap { ClockDifference(date: $0, now: Timestamp.nowSeconds()) }
             } catch { logger.debug("\(master) does not tell its time: \(error)") }
         }
         await http.shutdown()
-        return found
+        return difference
     }
 }

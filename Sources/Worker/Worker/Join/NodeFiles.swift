@@ -1,6 +1,6 @@
 // The files of a node's identity, in one directory: the cluster's CA, the client certificate for the API, and the
 // kubelet's serving certificate. A node that was set up directly from a master's `pki` directory has a single
-// dual-purpose certificate instead (`isForBothUses`).
+// dual-purpose certificate instead (`hasDualPurposeCertificate`).
 import NetPKI
 
 package struct NodeFiles: Sendable {
@@ -29,7 +29,8 @@ package struct NodeFiles: Sendable {
         return PostedRequest(name: String(parts[0]), keyPEM: String(parts[2]))
     }
 
-    package func keep(_ posted: PostedRequest, of node: String) throws {
+    /// Saves a request before it is posted, so that `request(of:)` finds it after an interruption.
+    package func save(_ posted: PostedRequest, of node: String) throws {
         try Files.write("\(posted.name)\n\(node)\n\(posted.keyPEM)", to: request, mode: 0o600)
     }
 
@@ -45,19 +46,20 @@ package struct NodeFiles: Sendable {
             certificatePEM: try PrivateFile.read(servingCertificate), keyPEM: try PrivateFile.read(servingKey))
     }
 
-    var isForBothUses: Bool { !Files.exists(servingCertificate) }
+    /// Whether the client certificate also serves as the serving certificate.
+    var hasDualPurposeCertificate: Bool { !Files.exists(servingCertificate) }
 
     /// Saves a dual-purpose certificate as the serving certificate. Call this before replacing the client certificate.
-    func keepForServing() throws(PKIError) {
-        guard isForBothUses else { return }
-        let present = IssuedCertificate(
+    func saveDualPurposeAsServing() throws(PKIError) {
+        guard hasDualPurposeCertificate else { return }
+        let current = IssuedCertificate(
             certificatePEM: try PrivateFile.read(certificate), keyPEM: try PrivateFile.read(key))
-        try write(present, isServing: true)
+        try write(current, isServing: true)
     }
 
     /// Removes the node's certificates if the client certificate has expired, so that the node joins again. `now` is in
     /// seconds since 1970. Returns whether they were removed.
-    package func removeEndedCertificates(now: Double) throws -> Bool {
+    package func removeExpiredCertificates(now: Double) throws -> Bool {
         guard Files.exists(certificate),
             Double(try ClientCertificate(pem: try PrivateFile.read(certificate)).notAfter) < now
         else { return false }
@@ -73,11 +75,12 @@ package struct NodeFiles: Sendable {
 }
 
 /// When a certificate is to be replaced. No I/O.
-package enum CertificateLife {
-    /// Returns the time at which to renew a certificate: after 70 to 90% of its lifetime, as in Kubernetes. `chance` is
+package enum CertificateLifetime {
+    /// Returns the time at which to renew a certificate: after 70 to 90% of its lifetime, as in Kubernetes. `jitter` is
     /// a random number in 0..<1 that selects the point in that interval.
-    package static func renewAt(notBefore: Int64, notAfter: Int64, chance: Double) -> Int64 {
-        let life = Double(max(0, notAfter &- notBefore))
-        return notBefore &+ Int64((life * (0.7 + 0.2 * min(max(chance, 0), 1))).rounded())
+    package static func renewAt(notBefore: Int64, notAfter: Int64, jitter: Double) -> Int64 {
+        let lifetime = Double(max(0, notAfter &- notBefore))
+        let fraction = 0.7 + 0.2 * min(max(jitter, 0), 1)
+        return notBefore &+ Int64((lifetime * fraction).rounded())
     }
 }

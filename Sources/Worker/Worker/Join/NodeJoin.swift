@@ -15,10 +15,10 @@ package struct NodeJoin: Sendable {
     /// The path at which a master serves the CA's certificate, which is public.
     static let authorityPath = "/tern/ca"
     static let authorityBytesMax = 64 << 10
-    package static let usualPort = 6443
+    package static let defaultPort = 6443
     private static let hashPrefix = "sha256:"
     /// The pause after a denied request before the next one, if `waitsForAdministrator` is set.
-    private static let deniedPause: Duration = .seconds(60)
+    private static let retryDelayAfterDenial: Duration = .seconds(60)
 
     package var node: String
     /// The node's address, or a comma-separated IPv4 and IPv6 address.
@@ -42,30 +42,37 @@ package struct NodeJoin: Sendable {
         self.files = files
     }
 
-    /// Whether a text has the form of a bootstrap token.
+    /// Whether a text has the form of a bootstrap token: `[a-z0-9]{6}.[a-z0-9]{16}`.
     package static func isToken(_ text: String) -> Bool {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         return parts.count == 2 && parts[0].utf8.count == 6 && parts[1].utf8.count == 16
-            && parts.joined().utf8.allSatisfy { ($0 >= 0x30 && $0 <= 0x39) || ($0 >= 0x61 && $0 <= 0x7a) }
+            && parts.joined().utf8.allSatisfy { isDigit($0) || isLowercaseLetter($0) }
     }
 
     /// Parses a comma-separated list of masters such as `10.0.0.1:6443`, `10.0.0.1` or `https://10.0.0.1:6443/`; nil if
     /// it is malformed.
     package static func servers(_ text: String) -> [Backend]? {
-        let found = text.split(separator: ",").map { part -> Backend? in
-            var place = String(part)
-            if place.hasPrefix("https://") { place = String(place.dropFirst(8)) }
-            if place.hasSuffix("/") { place.removeLast() }
-            if let whole = Backend(place) { return whole }
-            let isName = !place.isEmpty && place.utf8.allSatisfy { $0 == 0x2d || $0 == 0x2e || isAlphanumeric($0) }
-            if isName || IPAddress(place) != nil { return Backend(host: place, port: usualPort) }
-            return place.hasSuffix("]") ? Backend("\(place):\(usualPort)") : nil
+        let parsed = text.split(separator: ",").map { part -> Backend? in
+            var address = String(part)
+            if address.hasPrefix("https://") { address = String(address.dropFirst("https://".count)) }
+            if address.hasSuffix("/") { address.removeLast() }
+            if let withPort = Backend(address) { return withPort }
+            let isName = !address.isEmpty && address.utf8.allSatisfy { isHostNameByte($0) }
+            if isName || IPAddress(address) != nil { return Backend(host: address, port: defaultPort) }
+            return address.hasSuffix("]") ? Backend("\(address):\(defaultPort)") : nil
         }
-        return found.isEmpty || found.contains(nil) ? nil : found.compactMap(\.self)
+        return parsed.isEmpty || parsed.contains(nil) ? nil : parsed.compactMap(\.self)
     }
 
-    private static func isAlphanumeric(_ byte: UInt8) -> Bool {
-        (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)
+    private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
+
+    private static func isLowercaseLetter(_ byte: UInt8) -> Bool {
+        (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
+    }
+
+    private static func isHostNameByte(_ byte: UInt8) -> Bool {
+        // Setting bit 0x20 lowercases an ASCII letter.
+        isDigit(byte) || isLowercaseLetter(byte | 0x20) || byte == UInt8(ascii: "-") || byte == UInt8(ascii: ".")
     }
 
     /// The hash that pins a CA.
@@ -75,14 +82,14 @@ package struct NodeJoin: Sendable {
 
     /// Obtains the CA and the certificates that the node still lacks. It is safe to call repeatedly.
     package func run(group: any EventLoopGroup, logger: Logger) async throws {
-        do { try await complete(group, logger) } catch {
-            throw await clockTrouble(behind: error, group, logger) ?? error
+        do { try await obtainMissingFiles(group, logger) } catch {
+            throw await clockSkewError(behind: error, group, logger) ?? error
         }
     }
 
     /// The error to show if this machine's clock makes the masters' certificates invalid; nil if `error` has another
     /// cause.
-    package func clockTrouble(
+    package func clockSkewError(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {
         guard "\(error)".contains("CERTIFICATE_VERIFY_FAILED"),
@@ -93,25 +100,25 @@ package struct NodeJoin: Sendable {
                 + "'\(ClockDifference.remedy)', then repeat this")
     }
 
-    private func complete(_ group: any EventLoopGroup, _ logger: Logger) async throws {
+    private func obtainMissingFiles(_ group: any EventLoopGroup, _ logger: Logger) async throws {
         try Files.makeDirectory(files.folder, mode: 0o700)
         if !Files.exists(files.authority) {
             try PrivateFile.write(try await fetchAuthority(group, logger), to: files.authority, mode: 0o644)
         }
         let authority = try PrivateFile.read(files.authority)
-        guard try isOfThisCluster() else {
+        guard try savedAuthorityMatchesHash() else {
             throw WorkerError(
                 "\(files.authority) does not have the hash that was given; remove it to join another cluster")
         }
         if !Files.exists(files.certificate) {
             try Files.write(token, to: files.token, mode: 0o600)
-            let client = try client(authority, identity: nil, group, logger)
+            let client = try makeClient(authority, identity: nil, group, logger)
             let issued: IssuedCertificate
             do {
-                issued = try await certificate(
+                issued = try await obtainCertificate(
                     SigningRequest(node: node, addresses: [], purpose: .client), client, logger)
             } catch let error as StatusError where error.code == 401 || error.code == 403 {
-                throw WorkerError(Self.refusedToken(error))
+                throw WorkerError(Self.rejectedTokenMessage(error))
             }
             try files.write(issued, isServing: false)
             await client.shutdown()
@@ -119,9 +126,9 @@ package struct NodeJoin: Sendable {
         }
         for secret in [files.token, files.request] { try Files.remove(secret) }
         if !Files.exists(files.servingCertificate) {
-            let client = try client(authority, identity: try files.clientIdentity(), group, logger)
+            let client = try makeClient(authority, identity: try files.clientIdentity(), group, logger)
             let addresses = address.split(separator: ",").map(String.init)
-            let issued = try await certificate(
+            let issued = try await obtainCertificate(
                 SigningRequest(node: node, addresses: addresses, purpose: .serving), client, logger)
             try files.write(issued, isServing: true)
             await client.shutdown()
@@ -129,44 +136,46 @@ package struct NodeJoin: Sendable {
     }
 
     /// Whether the saved CA belongs to the cluster that `authorityHash` identifies. The hash of a former CA counts too.
-    package func isOfThisCluster() throws -> Bool {
+    package func savedAuthorityMatchesHash() throws -> Bool {
         guard Files.exists(files.authority) else { return false }
         let former = Files.exists(files.formerAuthorities) ? try Files.text(files.formerAuthorities) : ""
         if former.split(separator: "\n").contains(where: { "sha256:\($0)" == authorityHash }) { return true }
-        return try Self.pinned(try PrivateFile.read(files.authority), authorityHash) != nil
+        return try Self.pinnedChain(try PrivateFile.read(files.authority), authorityHash) != nil
     }
 
     /// Returns the error message for a bootstrap token that the masters rejected. No I/O.
-    package static func refusedToken(_ error: StatusError) -> String {
-        let why = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
-        return "\(why): 'tern token create --join worker' on a master prints a new command, which is valid for 24 hours"
+    package static func rejectedTokenMessage(_ error: StatusError) -> String {
+        let reason = error.code == 401 ? "the token is wrong, or its time is over" : "the token is not for workers"
+        return "\(reason): 'tern token create --join worker' on a master prints a new command, "
+            + "which is valid for 24 hours"
     }
 
     /// Obtains a certificate, resuming the request of an interrupted join if there is one. With
     /// `waitsForAdministrator`, a denied request is repeated, because another node with the same name may be removed
     /// later.
-    private func certificate(
+    private func obtainCertificate(
         _ request: SigningRequest, _ client: RESTClient, _ logger: Logger
     ) async throws -> IssuedCertificate {
-        let isFirst = request.purpose == .client
-        var earlier = isFirst ? try files.request(of: node) : nil
+        let isClientCertificate = request.purpose == .client
+        var resumed = isClientCertificate ? try files.request(of: node) : nil
         while true {
             do {
                 return try await request.run(
-                    through: client, earlier: earlier, keep: { if isFirst { try files.keep($0, of: node) } },
-                    isLate: { try late($0, logger) })
-            } catch is SigningDenial where earlier != nil {
-                earlier = nil
+                    through: client, resumed: resumed, save: { if isClientCertificate { try files.save($0, of: node) } },
+                    onTimeout: { try handleSigningTimeout($0, logger) })
+            } catch is SigningDenial where resumed != nil {
+                // The saved request was denied or deleted, so post a new one.
+                resumed = nil
             } catch let denial as SigningDenial where waitsForAdministrator {
                 logger.error("the masters deny the node's certificate: \(denial)")
-                try await Task.sleep(for: Self.deniedPause)
+                try await Task.sleep(for: Self.retryDelayAfterDenial)
             }
         }
     }
 
     /// Handles a request that was not signed in time. With `waitsForAdministrator` it only warns, because a service
     /// that exited would be restarted and post another request each time.
-    private func late(_ request: String, _ logger: Logger) throws {
+    private func handleSigningTimeout(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")
         }
@@ -174,7 +183,8 @@ package struct NodeJoin: Sendable {
             "no controller approves the node's certificate: 'kubectl certificate approve \(request)' if it may have it")
     }
 
-    private func client(
+    /// Returns an API client that authenticates with `identity`, or with the bootstrap token if that is nil.
+    private func makeClient(
         _ authority: String, identity: TLSIdentity?, _ group: any EventLoopGroup, _ logger: Logger
     ) throws -> RESTClient {
         let tls = try ClientTLS(trustRootsPEM: authority, identity: identity)
@@ -188,27 +198,28 @@ package struct NodeJoin: Sendable {
     package func fetchAuthority(_ group: any EventLoopGroup, _ logger: Logger) async throws -> String {
         let tls = try ClientTLS(trustRootsPEM: nil, skipsVerification: true)
         let http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
-        var last = "no server was given"
+        var lastProblem = "no server was given"
         for server in servers {
             do {
-                guard let pem = try Self.pinned(try await fetch(from: server, http), authorityHash) else {
+                guard let pem = try Self.pinnedChain(try await fetch(from: server, http), authorityHash) else {
                     throw WorkerError("the authority of \(server) does not have the hash that was given")
                 }
                 await http.shutdown()
                 return pem
-            } catch HTTPClientError.connect(let why, _), HTTPClientError.timeout(let why) {
-                last = "\(why). Check that the master runs, and that its firewall lets in TCP port \(server.port)"
+            } catch HTTPClientError.connect(let reason, _), HTTPClientError.timeout(let reason) {
+                lastProblem =
+                    "\(reason). Check that the master runs, and that its firewall lets in TCP port \(server.port)"
             } catch {
-                last = "\(error)"
+                lastProblem = "\(error)"
             }
         }
         await http.shutdown()
-        throw WorkerError("cannot fetch the cluster's authority: \(last)")
+        throw WorkerError("cannot fetch the cluster's authority: \(lastProblem)")
     }
 
     /// Returns the certificate in `pem` that has this hash, together with its issuers, which TLS needs in order to
     /// trust it. Other certificates are dropped, because the hash does not vouch for them. Returns nil if none matches.
-    package static func pinned(_ pem: String, _ hash: String) throws(PKIError) -> String? {
+    package static func pinnedChain(_ pem: String, _ hash: String) throws(PKIError) -> String? {
         guard hash.hasPrefix(hashPrefix) else { return nil }
         return try TrustBundle.chain(from: String(hash.dropFirst(hashPrefix.count)), in: pem)
     }
@@ -218,8 +229,8 @@ package struct NodeJoin: Sendable {
             method: "GET", endpoint: HTTPEndpoint(host: server.host, port: server.port, isSecure: true),
             target: Self.authorityPath, timeout: .seconds(5))
         request.responseBytesMax = Self.authorityBytesMax
-        let answer = try await http.send(request)
-        guard answer.status == 200 else { throw WorkerError("\(server) answers \(answer.status)") }
-        return String(buffer: answer.body)
+        let response = try await http.send(request)
+        guard response.status == 200 else { throw WorkerError("\(server) answers \(response.status)") }
+        return String(buffer: response.body)
     }
 }

@@ -20,7 +20,7 @@ package enum NodeName {
 
     /// Normalizes the name of a machine that joins or creates a cluster. It rejects `localhost`, which many freshly
     /// installed machines share.
-    package static func ofMachine(_ text: String) throws(WorkerError) -> String {
+    package static func normalizedMachineName(_ text: String) throws(WorkerError) -> String {
         let name = try normalized(text)
         guard name != "localhost", !name.hasPrefix("localhost.") else {
             throw WorkerError("this machine's name is \(name), as that of many others: give it one with --name")
@@ -28,24 +28,28 @@ package enum NodeName {
         return name
     }
 
+    /// Whether one dot-separated part of the name is a lowercase DNS label (RFC 1123).
     private static func isLabel(_ label: Substring) -> Bool {
-        func isAlphanumeric(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte) }
+        func isAlphanumeric(_ byte: UInt8) -> Bool {
+            let isDigit = (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
+            return isDigit || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
+        }
         guard let first = label.utf8.first, let last = label.utf8.last, label.utf8.count <= labelBytesMax else {
             return false
         }
         return isAlphanumeric(first) && isAlphanumeric(last)
-            && label.utf8.allSatisfy { isAlphanumeric($0) || $0 == 0x2d }
+            && label.utf8.allSatisfy { isAlphanumeric($0) || $0 == UInt8(ascii: "-") }
     }
 }
 
 extension NodeFiles {
     /// Removes certificates whose node name differs from `node` only in case, which the API would always reject.
     /// Returns whether they were removed.
-    package func removeCertificates(inOtherLettersThan node: String) throws -> Bool {
+    package func removeCertificates(differingInCaseFrom node: String) throws -> Bool {
         guard Files.exists(certificate) else { return false }
-        let present = try ClientCertificate(pem: try PrivateFile.read(certificate)).commonName
-        let wanted = "system:node:\(node)"
-        guard present != wanted, present.lowercased() == wanted else { return false }
+        let commonName = try ClientCertificate(pem: try PrivateFile.read(certificate)).commonName
+        let expected = "system:node:\(node)"
+        guard commonName != expected, commonName.lowercased() == expected else { return false }
         try Subprocess.run(["rm", "-f", certificate, key, servingCertificate, servingKey])
         return true
     }

@@ -9,8 +9,8 @@ struct SigningDenial: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 package struct SigningRequest: Sendable {
-    static let pollEvery: Duration = .milliseconds(200)
-    private static let latePollEvery: Duration = .seconds(2)
+    static let pollInterval: Duration = .milliseconds(200)
+    private static let overduePollInterval: Duration = .seconds(2)
     package static let waitSecondsMax = 120
 
     package enum Purpose: Sendable { case client, serving }
@@ -26,35 +26,36 @@ package struct SigningRequest: Sendable {
     }
 
     /// Posts the request and waits for the certificate. Throws `SigningDenial` if it is denied.
-    /// - `earlier`: a request from an interrupted run, which is resumed instead of posting a new one.
-    /// - `keep`: called with a new request before it is posted, so that the caller can save it.
-    /// - `isLate`: called once if the request is still pending after `time`. It throws to give up, or returns to keep
-    ///   waiting for an administrator.
+    /// - `resumed`: a request from an interrupted run, which is resumed instead of posting a new one.
+    /// - `save`: called with a new request before it is posted, so that the caller can save it.
+    /// - `onTimeout`: called once if the request is still pending after `time`. It throws to give up, or returns to
+    ///   keep waiting for an administrator.
     package func run(
         through client: any ObjectClient, within time: Duration = .seconds(waitSecondsMax),
-        earlier: PostedRequest? = nil, keep: (PostedRequest) throws -> Void = { _ in },
-        isLate: (_ name: String) throws -> Void
+        resumed: PostedRequest? = nil, save: (PostedRequest) throws -> Void = { _ in },
+        onTimeout: (_ name: String) throws -> Void
     ) async throws -> IssuedCertificate {
         let posted: PostedRequest
-        if let earlier {
-            posted = earlier
+        if let resumed {
+            posted = resumed
         } else {
-            posted = try await post(through: client, keep: keep)
+            posted = try await post(through: client, save: save)
         }
-        var (time, isKnownAsLate) = (time, false)
+        var pollTime = time
+        var isOverdue = false
         while true {
             do {
-                switch try await posted.answer(through: client, within: time) {
+                switch try await posted.outcome(through: client, within: pollTime) {
                 case .issued(let certificate): return certificate
-                case .refused(let why): throw SigningDenial(description: "\(why) (\(posted.name))")
-                case .undecided: if !isKnownAsLate { try isLate(posted.name) }
+                case .denied(let reason): throw SigningDenial(description: "\(reason) (\(posted.name))")
+                case .pending: if !isOverdue { try onTimeout(posted.name) }
                 }
-            } catch let error as StatusError where error.code >= 500 && isKnownAsLate {
+            } catch let error as StatusError where error.code >= 500 && isOverdue {
                 // Keep waiting for this request. While the masters are failing, a new one would not be decided any
                 // sooner.
             }
-            (time, isKnownAsLate) = (.zero, true)
-            try await Task.sleep(for: Self.latePollEvery)
+            (pollTime, isOverdue) = (.zero, true)
+            try await Task.sleep(for: Self.overduePollInterval)
         }
     }
 
@@ -62,13 +63,13 @@ package struct SigningRequest: Sendable {
     /// interrupted join can resume it. A second request could fail, because the first reserves the node's name for some
     /// minutes.
     package func post(
-        through client: any ObjectClient, keep: (PostedRequest) throws -> Void = { _ in }
+        through client: any ObjectClient, save: (PostedRequest) throws -> Void = { _ in }
     ) async throws -> PostedRequest {
-        let made = try CertificateRequest.make(spec)
-        var object = Self.object(made.requestPEM, purpose)
-        let posted = PostedRequest(name: "csr-" + Self.randomEnd(), keyPEM: made.keyPEM)
+        let generated = try CertificateRequest.make(spec)
+        var object = Self.object(generated.requestPEM, purpose)
+        let posted = PostedRequest(name: "csr-" + Self.randomSuffix(), keyPEM: generated.keyPEM)
         object["metadata"] = ["name": .string(posted.name)]
-        try keep(posted)
+        try save(posted)
         do throws(StatusError) {
             _ = try await client.create(.certificateSigningRequests, namespace: nil, object)
         } catch {
@@ -78,7 +79,8 @@ package struct SigningRequest: Sendable {
         return posted
     }
 
-    private static func randomEnd() -> String {
+    private static func randomSuffix() -> String {
+        // The alphabet of Kubernetes' generated names.
         let letters = Array("bcdfghjklmnpqrstvwxz2456789")
         return String((0..<10).compactMap { _ in letters.randomElement() })
     }
@@ -120,34 +122,35 @@ package struct SigningRequest: Sendable {
 
 /// A CertificateSigningRequest that has been posted, and the private key for its certificate.
 package struct PostedRequest: Sendable, Hashable {
-    package enum Answer: Sendable {
+    package enum Outcome: Sendable {
         case issued(IssuedCertificate)
-        case refused(String)
+        /// The request was denied, has failed or was deleted; the text says why.
+        case denied(String)
         /// A controller or an administrator may still decide.
-        case undecided
+        case pending
     }
 
     package var name: String
     var keyPEM: String
 
     /// Polls the request until it is decided or `time` has passed. It is read at least once.
-    func answer(through client: any ObjectClient, within time: Duration) async throws -> Answer {
-        let end = ContinuousClock.now + time
+    func outcome(through client: any ObjectClient, within time: Duration) async throws -> Outcome {
+        let deadline = ContinuousClock.now + time
         while true {
             let request: JSON
             do throws(StatusError) {
                 request = try await client.get(.certificateSigningRequests, namespace: nil, name: name)
             } catch {
                 guard error.isNotFound else { throw error }
-                return .refused("the request was deleted")
+                return .denied("the request was deleted")
             }
             if let text = request["status", "certificate"]?.string, !text.isEmpty {
                 let pem = String(decoding: try Base64.decode(text), as: UTF8.self)
                 return .issued(IssuedCertificate(certificatePEM: pem, keyPEM: keyPEM))
             }
-            if let refusal = SigningRequest.refusal(request) { return .refused(refusal) }
-            guard ContinuousClock.now < end else { return .undecided }
-            try await Task.sleep(for: SigningRequest.pollEvery)
+            if let refusal = SigningRequest.refusal(request) { return .denied(refusal) }
+            guard ContinuousClock.now < deadline else { return .pending }
+            try await Task.sleep(for: SigningRequest.pollInterval)
         }
     }
 }

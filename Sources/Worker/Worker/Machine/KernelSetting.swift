@@ -9,6 +9,7 @@ struct KernelSetting {
     var path: String
     init(_ name: String, in folder: String = "/proc/sys") { path = "\(folder)/\(name)" }
 
+    /// The current value; nil if the kernel has no such setting or it cannot be read.
     var value: Int? {
         do {
             return Int(try Files.text(path).split(whereSeparator: \.isWhitespace).first ?? "")
@@ -27,30 +28,30 @@ struct KernelSetting {
 package enum NetworkSettings {
     /// Enables forwarding, and sets the conntrack timeouts: a day for established and an hour for half-closed
     /// connections.
-    private static let wanted = [
+    private static let commonSettings = [
         ("net/ipv4/ip_forward", 1), ("net/netfilter/nf_conntrack_tcp_timeout_established", 86_400),
         ("net/netfilter/nf_conntrack_tcp_timeout_close_wait", 3_600)
     ]
     /// Enables IPv6 forwarding, and disables duplicate address detection on new interfaces, which would delay each new
     /// pod's link by 1 to 2 s.
-    private static let wantedV6 = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
+    private static let ipv6Settings = [("net/ipv6/conf/default/accept_dad", 0), ("net/ipv6/conf/all/forwarding", 1)]
 
     /// Loads the module `nf_conntrack` if needed, because its sysctls exist only once it is loaded. On a freshly booted
     /// machine without a firewall, the worker's own rules would load it too late. Only tests pass `folder` and `run`.
-    package static func loadTracking(
+    package static func loadConntrackModule(
         in folder: String = "/proc/sys", _ logger: Logger, run: ([String]) throws -> Void = { try Subprocess.run($0) }
     ) {
         guard KernelSetting("net/netfilter/nf_conntrack_max", in: folder).value == nil else { return }
         do { try run(["modprobe", "nf_conntrack"]) } catch {
-            logger.warning("kernel setting: connection tracking is not loaded, and keeps its defaults: \(error)")
+            logger.warning("kernel setting: cannot load nf_conntrack, so its sysctls keep their defaults: \(error)")
         }
     }
 
     /// Applies the settings. Failures, for example in an unprivileged container, are only logged. `addresses` are the
     /// node's own addresses.
     package static func apply(_ families: [IPFamily], _ addresses: [IPAddress], _ logger: Logger) {
-        var settings = wanted
-        if families.contains(.v6) { settings += keptRoutes(addresses, logger) + wantedV6 }
+        var settings = commonSettings
+        if families.contains(.v6) { settings += routerAdvertisementSettings(addresses, logger) + ipv6Settings }
         for (name, number) in settings {
             do { try KernelSetting(name).set(number) } catch { logger.warning("kernel setting: \(error)") }
         }
@@ -59,12 +60,12 @@ package enum NetworkSettings {
     /// Returns the `accept_ra=2` settings that keep routes from router advertisements. Without them, enabling IPv6
     /// forwarding removes those routes, including the default route. They cover the interfaces that have such routes or
     /// one of the node's addresses, but never those of pods.
-    private static func keptRoutes(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
+    private static func routerAdvertisementSettings(_ addresses: [IPAddress], _ logger: Logger) -> [(String, Int)] {
         do {
             return try LocalAddresses.devicesWithRouters(addresses).map { "net/ipv6/conf/\($0)/accept_ra" }
                 .filter { KernelSetting($0).value == 1 }.map { ($0, 2) }
         } catch {
-            logger.warning("kernel setting: the machine's routers are not known: \(error)")
+            logger.warning("kernel setting: cannot list the interfaces that use router advertisements: \(error)")
             return []
         }
     }

@@ -2,9 +2,11 @@
 import NodeHost
 
 extension ProgramRunner {
+    /// The runner that starts real processes, as opposed to the fakes in tests.
     package static let ofThisMachine = ProgramRunner { call in
+        // The thread gets 5 s more than the program, so that the program's own timeout normally fires first.
         try await TimedFileOperation.run("run", call.arguments[0], seconds: Int64(call.seconds) + 5) {
-            let (status, output, errors) = try Subprocess.converse(
+            let (status, output, errors) = try Subprocess.runWithInput(
                 call.arguments, input: call.input, variables: call.environment, timeoutSeconds: call.seconds)
             return Outcome(status: status, output: output, errors: errors)
         }

@@ -15,14 +15,14 @@ package struct MachineSettings: Sendable {
     private struct DesiredSetting {
         var name: String
         var value: Int
-        var isEnough: @Sendable (Int) -> Bool
+        var isAcceptable: @Sendable (Int) -> Bool
     }
 
     /// The size of the conntrack table: this many entries per CPU, but at least `connectionsMin`.
-    private static let connectionsOfProcessor = 32_768
+    private static let connectionsPerCPU = 32_768
     private static let connectionsMin = 131_072
     /// The kernel's fixed identifier for the initial PID namespace.
-    private static let firstProcesses = "pid:[4026531836]"
+    private static let initialPIDNamespace = "pid:[4026531836]"
 
     private let folder: String
     private let processors: Int
@@ -33,7 +33,7 @@ package struct MachineSettings: Sendable {
     }
 
     private var desiredSettings: [DesiredSetting] {
-        let connections = max(Self.connectionsMin, Self.connectionsOfProcessor * processors)
+        let connections = max(Self.connectionsMin, Self.connectionsPerCPU * processors)
         return [
             // Allow overcommitting memory: Redis and others fork to write their backups.
             DesiredSetting(name: "vm/overcommit_memory", value: 1) { $0 == 1 },
@@ -51,31 +51,31 @@ package struct MachineSettings: Sendable {
 
     /// Applies the settings according to `rule`. Only `require` throws; with `set`, failures are just logged.
     package func apply(_ rule: Rule, _ logger: Logger) throws(WorkerError) {
-        var missing: [String] = []
+        var unmet: [String] = []
         for desired in desiredSettings {
             let setting = KernelSetting(desired.name, in: folder)
             // Skip settings that this kernel does not have.
-            guard let value = setting.value, !desired.isEnough(value) else { continue }
-            let words = "\(desired.name.replacing("/", with: "."))=\(desired.value)"
+            guard let value = setting.value, !desired.isAcceptable(value) else { continue }
+            let assignment = "\(desired.name.replacing("/", with: "."))=\(desired.value)"
             guard rule == .set else {
-                missing.append(words)
+                unmet.append(assignment)
                 continue
             }
             do throws(FileError) {
                 try setting.set(desired.value)
-                logger.info("kernel setting: \(words), before \(value)")
-            } catch { logger.warning("kernel setting: \(words) is not made: \(error)") }
+                logger.info("kernel setting: \(assignment), before \(value)")
+            } catch { logger.warning("kernel setting: cannot set \(assignment): \(error)") }
         }
-        guard missing.isEmpty else {
+        guard unmet.isEmpty else {
             throw WorkerError(
                 "--protect-kernel-defaults: the kernel's settings are not as pods need them. Run: sysctl -w "
-                    + missing.joined(separator: " "))
+                    + unmet.joined(separator: " "))
         }
     }
 
     /// Whether the worker may change machine-wide settings: it runs in the host's PID and network namespaces.
-    static var areOurs: Bool {
+    static var isInHostNamespaces: Bool {
         guard let network = Files.readLink("/proc/self/ns/net") else { return false }
-        return Files.readLink("/proc/self/ns/pid") == firstProcesses && Files.readLink("/proc/1/ns/net") == network
+        return Files.readLink("/proc/self/ns/pid") == initialPIDNamespace && Files.readLink("/proc/1/ns/net") == network
     }
 }

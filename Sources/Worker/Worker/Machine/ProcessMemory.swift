@@ -4,33 +4,33 @@ import CLinux
 import Glibc
 
 package enum ProcessMemory {
-    static let firstAfter: Duration = .seconds(5)
-    static let every: Duration = .seconds(60)
+    static let initialDelay: Duration = .seconds(5)
+    static let trimInterval: Duration = .seconds(60)
 
     /// Limits malloc to two arenas instead of eight per core, and lets it return free memory at their ends to the
     /// system. For processes with few threads that allocate little. Call it before the first thread starts.
-    package static func limitHeaps() { tern_limit_heaps(2) }
+    package static func limitMallocArenas() { tern_limit_heaps(2) }
 
     /// A larger heap is not trimmed: that would block threads that allocate for more than a few milliseconds.
     private static let trimmedHeapBytesMax = 256 << 20
 
     /// Starts a task that periodically drops clean pages and trims the heap. The heap is trimmed only if it has at
     /// least `freeBytesMin` of free memory.
-    package static func keepSmall(freeBytesMin: Int) {
+    package static func startPeriodicTrimming(freeBytesMin: Int) {
         Task.detached(priority: .background) {
-            var pause = firstAfter
+            var delay = initialDelay
             while !Task.isCancelled {
-                do { try await Task.sleep(for: pause) } catch { return }
-                pause = every
+                do { try await Task.sleep(for: delay) } catch { return }
+                delay = trimInterval
                 releaseFilePages()
-                if isSmall { tern_trim_heaps(trimmedHeapBytesMax, freeBytesMin) }
+                if isSmallEnoughToTrim { tern_trim_heaps(trimmedHeapBytesMax, freeBytesMin) }
             }
         }
     }
 
     /// Whether the heap may be small enough to trim. Asking malloc for its size would walk all free blocks, and block
     /// other threads for a long time in a large process.
-    private static var isSmall: Bool {
+    private static var isSmallEnoughToTrim: Bool {
         guard case .success(let text) = Result(catching: { try Files.text("/proc/self/statm") }),
             let residentPages = text.split(separator: " ").dropFirst().first.flatMap({ Int($0) })
         else { return true }
@@ -50,27 +50,30 @@ package enum ProcessMemory {
 package enum MemoryMap {
     /// Returns the read-only file mappings that have no modified pages. Relocated tables are read-only but modified.
     package static func cleanFileRanges(_ smaps: String) -> [Range<UInt>] {
-        var found: [Range<UInt>] = []
+        var ranges: [Range<UInt>] = []
         var candidate: Range<UInt>?
         for line in smaps.split(separator: "\n") {
-            let words = line.split(separator: " ", omittingEmptySubsequences: true)
-            guard let first = words.first else { continue }
+            let fields = line.split(separator: " ", omittingEmptySubsequences: true)
+            guard let first = fields.first else { continue }
+            // A mapping is a header line followed by `Name: value` lines. `Anonymous:` counts its modified pages.
             if first.hasSuffix(":") {
                 guard let range = candidate, first == "Anonymous:" else { continue }
-                if words.count > 1, words[1] == "0" { found.append(range) }
+                if fields.count > 1, fields[1] == "0" { ranges.append(range) }
                 candidate = nil
             } else {
-                candidate = fileRange(words)
+                candidate = fileRange(fields)
             }
         }
-        return found
+        return ranges
     }
 
-    private static func fileRange(_ words: [Substring]) -> Range<UInt>? {
-        guard words.count > 5, words[5].hasPrefix("/"), words[1].hasPrefix("r"), words[1].hasSuffix("p"),
-            !words[1].contains("w")
+    /// Parses the header line of a mapping: `start-end permissions offset device inode path`. Returns its address range
+    /// if it is a private, read-only mapping of a file.
+    private static func fileRange(_ fields: [Substring]) -> Range<UInt>? {
+        guard fields.count > 5, fields[5].hasPrefix("/"), fields[1].hasPrefix("r"), fields[1].hasSuffix("p"),
+            !fields[1].contains("w")
         else { return nil }
-        let ends = words[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
-        return ends.count == 2 && ends[0] < ends[1] ? ends[0]..<ends[1] : nil
+        let bounds = fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
+        return bounds.count == 2 && bounds[0] < bounds[1] ? bounds[0]..<bounds[1] : nil
     }
 }

@@ -38,8 +38,9 @@ package struct ProcessTable: Sendable {
     /// Extracts the parent's ID from `/proc/PID/stat`. It starts at the last `)`, because the program's name may
     /// contain spaces and parentheses.
     package static func parent(_ stat: String) -> pid_t? {
-        guard let end = stat.lastIndex(of: ")") else { return nil }
-        let fields = stat[stat.index(after: end)...].split(separator: " ")
+        guard let nameEnd = stat.lastIndex(of: ")") else { return nil }
+        let fields = stat[stat.index(after: nameEnd)...].split(separator: " ")
+        // The state comes first, then the parent's ID.
         return fields.count > 1 ? pid_t(fields[1]) : nil
     }
 
@@ -47,9 +48,9 @@ package struct ProcessTable: Sendable {
     package func shims(ofRuntimeAt socket: String) -> [pid_t] {
         entries.filter { entry in
             guard entry.arguments.first?.contains("containerd-shim") == true,
-                let flag = entry.arguments.firstIndex(of: "-address")
+                let flagIndex = entry.arguments.firstIndex(of: "-address")
             else { return false }
-            return entry.arguments.dropFirst(flag + 1).first == socket
+            return entry.arguments.dropFirst(flagIndex + 1).first == socket
         }.map(\.pid)
     }
 
@@ -67,10 +68,10 @@ package struct ProcessTable: Sendable {
     /// All descendants of these processes.
     package func descendants(of parents: [pid_t]) -> [pid_t] {
         let byParent = Dictionary(grouping: entries, by: \.parent)
-        var (found, next) = (Set<pid_t>(), parents)
-        while let parent = next.popLast() {
-            for child in byParent[parent] ?? [] where found.insert(child.pid).inserted { next.append(child.pid) }
+        var (descendants, unvisited) = (Set<pid_t>(), parents)
+        while let parent = unvisited.popLast() {
+            for child in byParent[parent] ?? [] where descendants.insert(child.pid).inserted { unvisited.append(child.pid) }
         }
-        return found.sorted()
+        return descendants.sorted()
     }
 }

@@ -46,20 +46,20 @@ package enum Subprocess {
     package static func attempt(
         _ arguments: [String], environment: [String: String]? = nil, timeoutSeconds: Int = 120
     ) throws(SubprocessError) -> SubprocessResult {
-        var pipes: [Int32] = [0, 0]
-        guard pipe(&pipes) == 0 else { throw .notStarted(program: arguments[0], errno: errno) }
-        for end in pipes { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        defer { close(pipes[0]) }
+        var pipeEnds: [Int32] = [0, 0]
+        guard pipe(&pipeEnds) == 0 else { throw .notStarted(program: arguments[0], errno: errno) }
+        for end in pipeEnds { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        defer { close(pipeEnds[0]) }
         let child: pid_t
         do {
-            child = try spawn(arguments, environment: environment, output: pipes[1], newSession: false)
+            child = try spawn(arguments, environment: environment, output: pipeEnds[1], newSession: false)
         } catch {
-            close(pipes[1])
+            close(pipeEnds[1])
             throw error
         }
-        close(pipes[1])
+        close(pipeEnds[1])
         let deadline = monotonicMilliseconds() + timeoutSeconds * 1000
-        guard let output = readAll(pipes[0], until: deadline) else {
+        guard let output = readAll(pipeEnds[0], until: deadline) else {
             kill(child, SIGKILL)
             _ = wait(for: child)
             throw .timedOut(command: arguments.joined(separator: " "), seconds: timeoutSeconds)
@@ -69,36 +69,37 @@ package enum Subprocess {
 
     /// Runs a program with `input` on stdin, and returns its stdout and stderr separately. The program inherits this
     /// process's environment plus `variables`.
-    package static func converse(
+    package static func runWithInput(
         _ arguments: [String], input: [UInt8], variables: [String: String], timeoutSeconds: Int
     ) throws -> (status: Int32, output: [UInt8], errors: String) {
-        let (question, complaints) = (try memoryFile(input), try memoryFile([]))
+        let (inputFile, errorFile) = (try memoryFile(input), try memoryFile([]))
         defer {
-            close(question)
-            close(complaints)
+            close(inputFile)
+            close(errorFile)
         }
-        var pipes: [Int32] = [0, 0]
-        guard pipe(&pipes) == 0 else { throw SubprocessError.notStarted(program: arguments[0], errno: errno) }
-        for end in pipes { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        defer { close(pipes[0]) }
+        var pipeEnds: [Int32] = [0, 0]
+        guard pipe(&pipeEnds) == 0 else { throw SubprocessError.notStarted(program: arguments[0], errno: errno) }
+        for end in pipeEnds { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        defer { close(pipeEnds[0]) }
         let environment = ownEnvironment().merging(variables) { $1 }
         let started = Result {
             try spawn(
-                arguments, environment: environment, input: question, output: pipes[1], errors: complaints,
+                arguments, environment: environment, input: inputFile, output: pipeEnds[1], errors: errorFile,
                 newSession: false)
         }
-        close(pipes[1])
+        close(pipeEnds[1])
         let child = try started.get()
         let deadline = monotonicMilliseconds() + timeoutSeconds * 1000
-        guard let output = readBytes(pipes[0], until: deadline) else {
+        guard let output = readBytes(pipeEnds[0], until: deadline) else {
             kill(child, SIGKILL)
             _ = wait(for: child)
             throw SubprocessError.timedOut(command: arguments.joined(separator: " "), seconds: timeoutSeconds)
         }
         let status = wait(for: child)
-        return (status, output, String(decoding: try Files.read("/proc/self/fd/\(complaints)"), as: UTF8.self))
+        return (status, output, String(decoding: try Files.read("/proc/self/fd/\(errorFile)"), as: UTF8.self))
     }
 
+    /// Returns the descriptor of an anonymous in-memory file that holds `bytes`, positioned at its start.
     private static func memoryFile(_ bytes: [UInt8]) throws(SubprocessError) -> Int32 {
         let file = tern_memory_file()
         guard file >= 0, bytes.isEmpty || write(file, bytes, bytes.count) == bytes.count, lseek(file, 0, SEEK_SET) == 0
@@ -107,24 +108,25 @@ package enum Subprocess {
     }
 
     private static func ownEnvironment() -> [String: String] {
-        var found: [String: String] = [:]
+        var variables: [String: String] = [:]
         var next = environ
         while let entry = next.pointee {
             let text = String(cString: entry)
             let name = text.prefix { $0 != "=" }
-            found[String(name)] = String(text.dropFirst(name.count + 1))
+            variables[String(name)] = String(text.dropFirst(name.count + 1))
             next += 1
         }
-        return found
+        return variables
     }
 
     /// Starts a program in its own session, so that it outlives this process. Its output is appended to `log`, or goes
-    /// to this process's stderr. It inherits the descriptors `kept`, renumbered from `firstKept` upwards.
+    /// to this process's stderr. It inherits the descriptors `kept`, renumbered upwards from
+    /// `firstInheritedDescriptor`.
     package static func launch(
         _ arguments: [String], environment: [String: String]? = nil, log: String?, keeping kept: [Int32] = []
     ) throws(SubprocessError) -> pid_t {
         guard let log else {
-            return try spawn(arguments, environment: environment, output: 2, kept: kept, newSession: true)
+            return try spawn(arguments, environment: environment, output: STDERR_FILENO, kept: kept, newSession: true)
         }
         let output = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard output >= 0 else { throw .notStarted(program: arguments[0], errno: errno) }
@@ -133,20 +135,23 @@ package enum Subprocess {
     }
 
     /// The first descriptor number after stdin, stdout and stderr.
-    static let firstKept: Int32 = 3
+    static let firstInheritedDescriptor: Int32 = 3
 
     /// Waits for a child to exit. Returns its exit status, or 128 plus the signal that killed it.
     package static func wait(for child: pid_t) -> Int32 {
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0 && errno == EINTR {}
-        return status & 0x7f == 0 ? (status >> 8) & 0xff : 128 + (status & 0x7f)
+        // These are C's WTERMSIG and WEXITSTATUS, which Swift does not import.
+        let signalNumber = status & 0x7f
+        let exitCode = (status >> 8) & 0xff
+        return signalNumber == 0 ? exitCode : 128 + signalNumber
     }
 
     /// Whether a child has ended; does not wait. An ended child is reaped.
     package static func hasEnded(_ child: pid_t) -> Bool {
         var status: Int32 = 0
-        let found = waitpid(child, &status, WNOHANG)
-        return found == child || (found < 0 && errno == ECHILD)
+        let result = waitpid(child, &status, WNOHANG)
+        return result == child || (result < 0 && errno == ECHILD)
     }
 
     /// Returns the program's path, searching PATH and then the standard bin and sbin directories.
@@ -157,28 +162,31 @@ package enum Subprocess {
         return folders.map { "\($0)/\(program)" }.first { access($0, X_OK) == 0 }
     }
 
+    /// Starts a program with default signal handling. Without `input` it reads /dev/null, without `errors` its stderr
+    /// goes to `output`, and without `environment` it inherits this process's.
     private static func spawn(
         _ arguments: [String], environment: [String: String]?, input: Int32? = nil, output: Int32,
         errors: Int32? = nil, kept: [Int32] = [], newSession: Bool
     ) throws(SubprocessError) -> pid_t {
+        let firstUnusedDescriptor = firstInheritedDescriptor + Int32(kept.count)
         // First duplicate the descriptors above their target numbers, so that no `dup2` overwrites one that is still
         // needed.
-        let copies = kept.map { fcntl($0, F_DUPFD_CLOEXEC, firstKept + Int32(kept.count)) }
+        let copies = kept.map { fcntl($0, F_DUPFD_CLOEXEC, firstUnusedDescriptor) }
         defer { for copy in copies where copy >= 0 { close(copy) } }
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         if let input {
-            posix_spawn_file_actions_adddup2(&actions, input, 0)
+            posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
         } else {
-            posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
+            posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
         }
-        posix_spawn_file_actions_adddup2(&actions, output, 1)
-        posix_spawn_file_actions_adddup2(&actions, errors ?? output, 2)
-        for (copy, number) in zip(copies, firstKept...) { posix_spawn_file_actions_adddup2(&actions, copy, number) }
+        posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
+        posix_spawn_file_actions_adddup2(&actions, errors ?? output, STDERR_FILENO)
+        for (copy, number) in zip(copies, firstInheritedDescriptor...) { posix_spawn_file_actions_adddup2(&actions, copy, number) }
         // Close all other descriptors in the child. An inherited socket would keep the next worker from listening on
         // its port.
-        guard !copies.contains(-1), tern_spawn_close_from(&actions, firstKept + Int32(kept.count)) == 0 else {
+        guard !copies.contains(-1), tern_spawn_close_from(&actions, firstUnusedDescriptor) == 0 else {
             throw .notStarted(program: arguments[0], errno: errno)
         }
         var attributes = posix_spawnattr_t()
@@ -187,14 +195,14 @@ package enum Subprocess {
         var flags = Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF)
         if newSession { flags |= 0x80 }  // POSIX_SPAWN_SETSID
         posix_spawnattr_setflags(&attributes, flags)
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        var all = sigset_t()
-        sigfillset(&all)
-        posix_spawnattr_setsigdefault(&attributes, &all)
+        var noSignals = sigset_t()
+        sigemptyset(&noSignals)
+        posix_spawnattr_setsigmask(&attributes, &noSignals)
+        var allSignals = sigset_t()
+        sigfillset(&allSignals)
+        posix_spawnattr_setsigdefault(&attributes, &allSignals)
 
-        let program = arguments[0].contains("/") ? arguments[0] : find(arguments[0]) ?? arguments[0]
+        let program = arguments[0].contains("/") ? arguments[0] : (find(arguments[0]) ?? arguments[0])
         var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
         defer { argv.forEach { free($0) } }
         var child: pid_t = 0
@@ -221,9 +229,9 @@ package enum Subprocess {
         var chunk = [UInt8](repeating: 0, count: 65536)
         while true {
             var poller = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-            let left = deadline - monotonicMilliseconds()
-            guard left > 0 else { return nil }
-            guard poll(&poller, 1, Int32(clamping: left)) != 0 else { return nil }
+            let remaining = deadline - monotonicMilliseconds()
+            guard remaining > 0 else { return nil }
+            guard poll(&poller, 1, Int32(clamping: remaining)) != 0 else { return nil }
             let count = read(descriptor, &chunk, chunk.count)
             if count < 0 && errno == EINTR { continue }
             if count <= 0 { return bytes }

@@ -1,5 +1,5 @@
 // The fields of a KubeletConfiguration (`kubelet.config.k8s.io/v1beta1` of Kubernetes 1.36): the type of each, and the
-// flag of `tern worker` that does the same. No I/O.
+// flag of `tern worker` that does the same. `KubeletFile` translates a file with this table. No I/O.
 import API
 
 enum KubeletFields {
@@ -12,7 +12,7 @@ enum KubeletFields {
         case list = "a list"
         case map = "an object"
 
-        func admits(_ value: JSON) -> Bool {
+        func accepts(_ value: JSON) -> Bool {
             switch (self, value) {
             // Accept numbers as text, because YAML parses a quantity such as 1000 as a number.
             case (.text, .string), (.text, .int), (.text, .double), (.bool, .bool), (.list, .array), (.map, .object):
@@ -24,29 +24,31 @@ enum KubeletFields {
         }
     }
 
-    enum Meaning: Sendable {
+    /// How Tern treats a field.
+    enum Handling: Sendable {
         /// The field is translated to this flag.
         case flag(String)
         /// The behaviour is fixed, and matches one of these values. Any other value is reported as having no effect.
-        case always([JSON])
+        case fixed([JSON])
         /// Tern does not support the field.
-        case none
+        case unsupported
     }
 
     struct Field: Sendable {
         var type: ValueType
-        var meaning: Meaning
+        var handling: Handling
     }
 
+    /// All known fields, by their dotted path in the file.
     static let all: [String: Field] = {
         var all: [String: Field] = [:]
-        for (type, names) in flags {
-            for (field, flag) in names { all[field] = Field(type: type, meaning: .flag(flag)) }
+        for (type, names) in flagFields {
+            for (field, flag) in names { all[field] = Field(type: type, handling: .flag(flag)) }
         }
-        for (field, type, values) in fixed { all[field] = Field(type: type, meaning: .always(values)) }
-        for (type, names) in without {
+        for (field, type, values) in fixedFields { all[field] = Field(type: type, handling: .fixed(values)) }
+        for (type, names) in unsupportedFields {
             for field in names.split(whereSeparator: \.isWhitespace) {
-                all[String(field)] = Field(type: type, meaning: .none)
+                all[String(field)] = Field(type: type, handling: .unsupported)
             }
         }
         return all
@@ -63,7 +65,8 @@ enum KubeletFields {
         }
     }
 
-    private static let flags: [(ValueType, [String: String])] = [
+    /// The fields that have a flag, grouped by type: each field's path and the flag's name.
+    private static let flagFields: [(ValueType, [String: String])] = [
         (
             .text,
             [
@@ -113,7 +116,8 @@ enum KubeletFields {
         )
     ]
 
-    private static let fixed: [(String, ValueType, [JSON])] = [
+    /// The fields whose behaviour is fixed: path, type, and the values that describe that behaviour.
+    private static let fixedFields: [(String, ValueType, [JSON])] = [
         ("enableServer", .bool, [true]), ("address", .text, ["0.0.0.0", "::"]), ("port", .number, [10250]),
         ("podLogsDir", .text, ["/var/log/pods", "/var/log/pods/"]), ("serverTLSBootstrap", .bool, [true, false]),
         ("authentication.webhook.enabled", .bool, [true]), ("authentication.anonymous.enabled", .bool, [false]),
@@ -133,7 +137,8 @@ enum KubeletFields {
         ("logging.format", .text, ["text"])
     ]
 
-    private static let without: [(ValueType, String)] = [
+    /// The unsupported fields, grouped by type. Their paths are separated by spaces.
+    private static let unsupportedFields: [(ValueType, String)] = [
         (
             .text,
             """

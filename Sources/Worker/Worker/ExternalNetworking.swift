@@ -6,7 +6,7 @@ import Logging
 import Network
 import Proxy
 
-package struct ForeignParts: Sendable {
+package struct ExternalNetworking: Sendable {
     private static let bridgeSettings = ["bridge-nf-call-iptables", "bridge-nf-call-ip6tables"]
 
     private let configuration: WorkerConfiguration
@@ -15,7 +15,7 @@ package struct ForeignParts: Sendable {
     private let logger: Logger
 
     package init(
-        _ configuration: WorkerConfiguration, directory: String = NetworkFile.directory, logger: Logger
+        _ configuration: WorkerConfiguration, directory: String = CNIConfigurationFile.directory, logger: Logger
     ) {
         self.configuration = configuration
         self.directory = directory
@@ -24,34 +24,36 @@ package struct ForeignParts: Sendable {
 
     /// Removes the worker's own devices, routes, CNI file and nftables tables for each function that is left to another
     /// program.
-    package func makeWay() throws {
+    package func removeOwnSetup() throws {
         var tables: [String] = []
+        // `.foreign` means that another program provides the pod network (`--overlay none`).
         if configuration.overlay == .foreign {
             try Overlay.remove()
-            try NetworkFile(in: directory, logger: logger).remove()
+            try CNIConfigurationFile(in: directory, logger: logger).remove()
             tables += ["tern-network", "tern-tunnel", NodeTable.originName]
-            if configuration.hasProxy || configuration.hasPolicies { filterBridges() }
+            if configuration.proxiesServices || configuration.enforcesPolicies { enableBridgeNetfilter() }
         }
-        if !configuration.hasPolicies { tables.append(PolicyScript.table) }
-        if !configuration.hasProxy { tables.append(ServiceTable.name) }
+        if !configuration.enforcesPolicies { tables.append(PolicyScript.table) }
+        if !configuration.proxiesServices { tables.append(ServiceTable.name) }
         if !tables.isEmpty { try NFTables().remove(tables, configuration.network.families) }
     }
 
     /// The reason why the node cannot run pods yet, or nil once the directory contains a CNI configuration file.
     package var problem: String? {
-        let isTold = Files.names(in: directory).contains { name in
+        let hasConfigurationFile = Files.names(in: directory).contains { name in
             [".conf", ".conflist", ".json"].contains { name.hasSuffix($0) }
         }
-        return isTold
+        return hasConfigurationFile
             ? nil
             : "this worker has --overlay none, and no other network has written its configuration to \(directory) yet"
     }
 
     /// Makes bridged traffic pass through netfilter (`br_netfilter`). Many network plugins connect a node's pods with a
     /// bridge, and the rules for Services and NetworkPolicies would otherwise not see that traffic.
-    private func filterBridges() {
+    private func enableBridgeNetfilter() {
         let settings = Self.bridgeSettings.map { KernelSetting("net/bridge/\($0)") }
         do {
+            // The sysctls exist only while the module is loaded.
             if settings[0].value == nil { try Subprocess.run(["modprobe", "br_netfilter"]) }
             for setting in settings { try setting.set(1) }
         } catch {

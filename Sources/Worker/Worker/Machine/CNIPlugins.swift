@@ -4,51 +4,51 @@
 import Glibc
 import Logging
 
-package struct NetworkPlugins: Sendable {
+package struct CNIPlugins: Sendable {
     package static let folder = "/opt/cni/bin"
-    package static let distributions = ["/usr/lib/cni", "/usr/libexec/cni"]
+    package static let distributionFolders = ["/usr/lib/cni", "/usr/libexec/cni"]
 
     private let folder: String
     private let sources: [String]
 
-    package init(folder: String = Self.folder, sources: [String] = Self.distributions) {
+    package init(folder: String = Self.folder, sources: [String] = Self.distributionFolders) {
         self.folder = folder
         self.sources = sources
     }
 
     /// Whether the machine has the plugins that Tern's own network needs.
-    package var areThere: Bool {
+    package var areInstalled: Bool {
         ["ptp", "host-local"].allSatisfy { name in ([folder] + sources).contains { Files.exists("\($0)/\(name)") } }
     }
 
     /// Creates the links and returns the directory for the runtime to search. If linking fails, that is the
     /// distribution's directory.
-    package func gather(_ logger: Logger) -> String {
+    package func linkIntoOneDirectory(_ logger: Logger) -> String {
         do {
-            try link()
+            try createLinks()
             return folder
         } catch {
-            let other = sources.first { Files.exists("\($0)/ptp") } ?? folder
-            logger.warning("network plugins in \(folder) are not found, only those in \(other): \(error)")
-            return other
+            let distributionFolder = sources.first { Files.exists("\($0)/ptp") } ?? folder
+            logger.warning("network plugins in \(folder) are not found, only those in \(distributionFolder): \(error)")
+            return distributionFolder
         }
     }
 
-    private func link() throws(FileError) {
+    private func createLinks() throws(FileError) {
         try Files.makeDirectory(folder)
         for source in sources {
             for name in Files.names(in: source).sorted() {
-                let (program, place) = ("\(source)/\(name)", "\(folder)/\(name)")
+                let (program, linkPath) = ("\(source)/\(name)", "\(folder)/\(name)")
                 guard access(program, X_OK) == 0 else { continue }
-                if isAbandoned(place) { try Files.remove(place) }
-                guard symlink(program, place) == 0 || errno == EEXIST else { throw FileError("symlink", place) }
+                if isDanglingLink(linkPath) { try Files.remove(linkPath) }
+                guard symlink(program, linkPath) == 0 || errno == EEXIST else { throw FileError("symlink", linkPath) }
             }
         }
     }
 
-    /// Whether `place` is a dangling symbolic link into one of the distribution's directories.
-    private func isAbandoned(_ place: String) -> Bool {
-        guard !Files.exists(place), let target = Files.readLink(place) else { return false }
+    /// Whether `linkPath` is a dangling symbolic link into one of the distribution's directories.
+    private func isDanglingLink(_ linkPath: String) -> Bool {
+        guard !Files.exists(linkPath), let target = Files.readLink(linkPath) else { return false }
         return sources.contains { target.hasPrefix("\($0)/") }
     }
 }

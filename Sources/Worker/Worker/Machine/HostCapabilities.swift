@@ -1,29 +1,30 @@
 // Detects the kernel features that containers can use here. Missing features must be disabled in containerd's
 // configuration, or every container would fail to start.
 
-package struct HostAbilities: Sendable, Equatable {
+package struct HostCapabilities: Sendable, Equatable {
     /// Whether the worker may lower the OOM scores of processes (CAP_SYS_RESOURCE).
-    var mayLowerScores = false
+    var canLowerOOMScores = false
     var hasAppArmor = false
     var hasSELinux = false
 
-    private static let resourceCapability: UInt64 = 24
+    /// The position of CAP_SYS_RESOURCE in the kernel's capability mask.
+    private static let sysResourceBit: UInt64 = 24
 
-    static func read() -> HostAbilities {
-        var abilities = HostAbilities()
-        abilities.mayLowerScores = maySetResources(text("/proc/self/status"))
-        abilities.hasAppArmor = text("/sys/module/apparmor/parameters/enabled").hasPrefix("Y")
-        abilities.hasSELinux = Files.exists("/sys/fs/selinux/enforce")
-        return abilities
+    static func read() -> HostCapabilities {
+        var capabilities = HostCapabilities()
+        capabilities.canLowerOOMScores = hasSysResourceCapability(text("/proc/self/status"))
+        capabilities.hasAppArmor = text("/sys/module/apparmor/parameters/enabled").hasPrefix("Y")
+        capabilities.hasSELinux = Files.exists("/sys/fs/selinux/enforce")
+        return capabilities
     }
 
     /// Whether the line `CapEff:` of a process's status includes `CAP_SYS_RESOURCE`.
-    package static func maySetResources(_ status: String) -> Bool {
+    package static func hasSysResourceCapability(_ status: String) -> Bool {
         let line = status.split(separator: "\n").first { $0.hasPrefix("CapEff:") }
         let mask = line?.split(whereSeparator: { $0 == ":" || $0 == "\t" || $0 == " " }).last.flatMap {
             UInt64($0, radix: 16)
         }
-        return (mask ?? 0) >> resourceCapability & 1 == 1
+        return (((mask ?? 0) >> sysResourceBit) & 1) == 1
     }
 
     /// The content of a kernel file; empty if it cannot be read.

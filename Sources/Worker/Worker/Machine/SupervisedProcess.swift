@@ -3,20 +3,20 @@
 import Glibc
 import Logging
 
-package struct KeptProcess: Sendable {
+package struct SupervisedProcess: Sendable {
     private static let checkInterval: Duration = .milliseconds(500)
-    private static let endSecondsMax = 5
+    private static let stopSecondsMax = 5
 
     private let name: String
     private let command: [String]
-    private let process: OwnedProcess
+    private let process: TrackedProcess
     private let logger: Logger
 
     /// `name` is used in messages. `command` begins with the program's path.
     package init(_ name: String, _ command: [String], pidFile: String, logger: Logger) {
         self.name = name
         self.command = command
-        process = OwnedProcess(pidFile: pidFile)
+        process = TrackedProcess(pidFile: pidFile)
         self.logger = logger
     }
 
@@ -28,7 +28,7 @@ package struct KeptProcess: Sendable {
         }
         var child: pid_t?
         while !Task.isCancelled {
-            if let ended = child, Subprocess.hasEnded(ended) {
+            if let pid = child, Subprocess.hasEnded(pid) {
                 logger.warning("the \(name) has ended and is started again")
                 child = nil
             }
@@ -49,14 +49,14 @@ package struct KeptProcess: Sendable {
         return started
     }
 
-    /// Sends SIGTERM, and SIGKILL after `endSecondsMax`. If the task is cancelled, it returns without sending SIGKILL.
+    /// Sends SIGTERM, and SIGKILL after `stopSecondsMax`. If the task is cancelled, it returns without sending SIGKILL.
     package func stop() async {
         guard let pid = process.pid else { return }
         kill(pid, SIGTERM)
-        let deadline = monotonicMilliseconds() + Self.endSecondsMax * 1000
+        let deadline = monotonicMilliseconds() + Self.stopSecondsMax * 1000
         while process.pid != nil, monotonicMilliseconds() < deadline {
             do { try await Task.sleep(for: .milliseconds(10)) } catch { return }
         }
-        if let left = process.pid { kill(left, SIGKILL) }
+        if let survivor = process.pid { kill(survivor, SIGKILL) }
     }
 }

@@ -2,14 +2,14 @@
 // containerd. They are merged value by value, because containerd's own `imports` would replace a plugin's whole
 // section, including the worker's network and sandbox image.
 
-package struct RuntimeAdditions: Sendable {
+package struct ContainerdDropIns: Sendable {
     private static let bytesMax = 1 << 20
     private static let filesMax = 100
     /// The top-level keys that drop-in files cannot override, because the worker depends on their values.
-    private static let own: Set<String> = ["version", "root", "state", "imports", "grpc", "ttrpc"]
+    private static let protectedKeys: Set<String> = ["version", "root", "state", "imports", "grpc", "ttrpc"]
     /// The name of the CRI table in containerd 2, and the older name to which it is translated.
-    private static let renamed = (
-        ["plugins", "io.containerd.cri.v1.runtime"], ["plugins", "io.containerd.grpc.v1.cri"]
+    private static let criTable = (
+        current: ["plugins", "io.containerd.cri.v1.runtime"], older: ["plugins", "io.containerd.grpc.v1.cri"]
     )
 
     /// A folder with files `*.toml`; it need not exist.
@@ -17,26 +17,26 @@ package struct RuntimeAdditions: Sendable {
 
     package init(folder: String) { self.folder = folder }
 
-    /// The configuration with all additions, in the order of the files' names. An unreadable file is skipped and
+    /// The configuration with all drop-ins, in the order of the files' names. An unreadable file is skipped and
     /// reported in `problems`: a mistake in it must not stop the node's other pods.
     package func merged(into text: String) -> (text: String, problems: [String]) {
         let names = Files.names(in: folder).filter { $0.hasSuffix(".toml") }.sorted()
         guard !names.isEmpty else { return (text, []) }
         var problems: [String] = []
         do throws(TOMLError) {
-            var all = try TOMLTables(text)
+            var tables = try TOMLTables(text)
             for name in names.prefix(Self.filesMax) {
-                do { all.merge(try read("\(folder)/\(name)")) } catch { problems.append("\(folder)/\(name): \(error)") }
+                do { tables.merge(try read("\(folder)/\(name)")) } catch { problems.append("\(folder)/\(name): \(error)") }
             }
             if names.count > Self.filesMax { problems.append("\(folder): only \(Self.filesMax) files are read") }
-            return (all.text, problems)
+            return (tables.text, problems)
         } catch { return (text, ["containerd's configuration: \(error)"]) }
     }
 
     private func read(_ path: String) throws -> TOMLTables {
         var tables = try TOMLTables(try Files.text(path, limit: Self.bytesMax))
-        tables.filter { !Self.own.contains($0[0]) }
-        tables.rename(Self.renamed.0, to: Self.renamed.1)
+        tables.filter { !Self.protectedKeys.contains($0[0]) }
+        tables.rename(Self.criTable.current, to: Self.criTable.older)
         return tables
     }
 }

@@ -1,11 +1,13 @@
-// A pid file. It records the process's start time too, because pids are reused.
+// Tracks a process through a pid file, so that a later run of the program can find it again. The file records the
+// process's start time too, because pids are reused.
 import Glibc
 
-package struct OwnedProcess: Sendable {
+package struct TrackedProcess: Sendable {
     private let pidFile: String
 
     package init(pidFile: String) { self.pidFile = pidFile }
 
+    /// Writes the pid file: the process ID on the first line, and its start time on the second.
     package func record(_ pid: pid_t) throws {
         try Files.write("\(pid)\n\(Self.startTime(of: pid) ?? "")\n", to: pidFile)
     }
@@ -20,19 +22,20 @@ package struct OwnedProcess: Sendable {
     /// Whether the process is running with exactly this command line and the current binary. After an upgrade the path
     /// refers to a different file, so the result is false.
     package func runs(_ command: [String]) -> Bool {
-        guard let pid, let path = command.first, let wanted = Files.status(path),
-            let program = Files.status("/proc/\(pid)/exe")
+        guard let pid, let path = command.first, let expectedBinary = Files.status(path),
+            let runningBinary = Files.status("/proc/\(pid)/exe")
         else { return false }
-        let words = Self.text("/proc/\(pid)/cmdline").split(separator: "\0", omittingEmptySubsequences: false)
-        return (program.device, program.inode) == (wanted.device, wanted.inode)
-            && words.dropLast().map(String.init) == command
+        let arguments = Self.text("/proc/\(pid)/cmdline").split(separator: "\0", omittingEmptySubsequences: false)
+        return (runningBinary.device, runningBinary.inode) == (expectedBinary.device, expectedBinary.inode)
+            && arguments.dropLast().map(String.init) == command
     }
 
     /// The start time of a process, in ticks since boot; nil if it has ended.
     package static func startTime(of pid: pid_t) -> String? {
         let text = text("/proc/\(pid)/stat")
-        guard let end = text.lastIndex(of: ")") else { return nil }
-        let fields = text[end...].split(separator: " ")
+        guard let nameEnd = text.lastIndex(of: ")") else { return nil }
+        // Counted from the `)` that ends the program's name, field 1 is the state (Z: zombie) and 20 the start time.
+        let fields = text[nameEnd...].split(separator: " ")
         guard fields.count > 20, fields[1] != "Z" else { return nil }
         return String(fields[20])
     }

@@ -3,7 +3,7 @@
 import Logging
 import Network
 
-package struct NetworkFile: Sendable {
+package struct CNIConfigurationFile: Sendable {
     package static let directory = "/etc/cni/net.d"
     private static let bytesMax = 1 << 20
 
@@ -15,16 +15,16 @@ package struct NetworkFile: Sendable {
         self.logger = logger
     }
 
-    /// Writes the configuration `fresh`, merging it into the existing file if there is one. A file that cannot be
+    /// Writes the configuration `generated`, merging it into the existing file if there is one. A file that cannot be
     /// merged is renamed and replaced.
-    package func write(_ fresh: String) throws {
-        guard Files.exists(path) else { return try Files.write(fresh, to: path) }
-        let present = try Files.text(path, limit: Self.bytesMax)
-        var wanted = fresh
-        do { wanted = try CNIConfiguration.merge(fresh, into: present) } catch {
-            try setAside("cannot be changed: \(error)")
+    package func write(_ generated: String) throws {
+        guard Files.exists(path) else { return try Files.write(generated, to: path) }
+        let existing = try Files.text(path, limit: Self.bytesMax)
+        var merged = generated
+        do { merged = try CNIConfiguration.merge(generated, into: existing) } catch {
+            try moveAside("cannot be changed: \(error)")
         }
-        if wanted != present || !Files.exists(path) { try Files.write(wanted, to: path) }
+        if merged != existing || !Files.exists(path) { try Files.write(merged, to: path) }
     }
 
     /// Removes the file. If other programs have added to it, it is renamed instead, so that their additions are not
@@ -34,12 +34,12 @@ package struct NetworkFile: Sendable {
         guard CNIConfiguration.hasAdditions(try Files.text(path, limit: Self.bytesMax)) else {
             return try Files.remove(path)
         }
-        try setAside("has parts of other programs and is not used any more")
+        try moveAside("has parts of other programs and is not used any more")
     }
 
     /// Renames the file to `*.old`, which runtimes ignore because they read only certain extensions.
-    private func setAside(_ why: String) throws {
+    private func moveAside(_ reason: String) throws {
         try Files.rename(path, to: "\(path).old")
-        logger.warning("\(path) \(why). It is now \(path).old")
+        logger.warning("\(path) \(reason). It is now \(path).old")
     }
 }

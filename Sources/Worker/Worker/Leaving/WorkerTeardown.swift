@@ -1,6 +1,6 @@
 // Removes everything that outlives the worker process: containers, containerd, their mounts and cgroups, and the
 // devices, routes and nftables tables of the pod network. The worker must have exited, or it would recreate them. Data
-// on disk stays.
+// on disk stays. `tern stop` uses it.
 import NodeHost
 import System
 import CRI
@@ -10,14 +10,14 @@ import Network
 import Pods
 import Proxy
 
-package struct WorkerRemains {
+package struct WorkerTeardown {
     /// How long to wait for processes to exit after SIGKILL. One that is blocked on a dead disk or server may take
     /// longer.
     private static let killSecondsMax = 10
-    private static let cgroupTop = "/sys/fs/cgroup"
+    private static let cgroupRoot = "/sys/fs/cgroup"
 
-    /// The worker's data directory, and the Service addresses that it answers itself.
     package var dataDirectory: String
+    /// The Service addresses that the worker answers itself, and has therefore added to the machine.
     package var ownAddresses: [String]
 
     package init(dataDirectory: String, ownAddresses: [String]) {
@@ -26,7 +26,7 @@ package struct WorkerRemains {
     }
 
     /// Returns the process ID of the `tern worker` that uses this data directory, or nil if none is running.
-    package static func program(_ dataDirectory: String) -> pid_t? {
+    package static func runningWorker(_ dataDirectory: String) -> pid_t? {
         ProcessTable.read().entries.first { entry in
             entry.arguments.dropFirst().first == "worker"
                 && entry.arguments.contains { [dataDirectory, "--data-dir=\(dataDirectory)"].contains($0) }
@@ -35,40 +35,41 @@ package struct WorkerRemains {
 
     /// Stops the containers and removes their remains. They get `graceSeconds` between SIGTERM and SIGKILL. Returns
     /// descriptions of anything that could not be removed.
-    package func end(graceSeconds: Int) -> [String] {
-        var left = endProcesses(graceSeconds)
+    package func run(graceSeconds: Int) -> [String] {
+        var leftovers = killProcesses(graceSeconds)
         func attempt(_ step: () throws -> Void) {
-            do { try step() } catch { left.append("\(error)") }
+            do { try step() } catch { leftovers.append("\(error)") }
         }
         for directory in ["/run/tern/containerd", "/var/lib/kubelet/pods"] {
             attempt { for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) } }
         }
         // Delete the directory only if all went well, so that no files are removed through a remaining mount.
-        if left.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
+        if leftovers.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
         SocketKeeper(dataDirectory: dataDirectory, logger: Logger(label: "tern.worker")).release()
         for step in [removeOverlay, removeAddresses, removeTables, removeConfiguration] { attempt(step) }
         for folder in Self.cgroups { Self.removeCgroup(folder) }
         attempt { try Cgroups().removeIfUnused(PodGroups(driver: .systemd).top) }
-        return left
+        return leftovers
     }
 
     // MARK: - Processes
 
-    private func endProcesses(_ graceSeconds: Int) -> [String] {
-        let pods = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
+    /// Stops the containers, then kills containerd and its shims. Returns a message if any process survives.
+    private func killProcesses(_ graceSeconds: Int) -> [String] {
+        let podShims = ProcessTable.read().shims(ofRuntimeAt: Containerd.socket)
         // Send SIGTERM to the main process of each container, as a runtime does.
-        for pid in ProcessTable.read().children(of: pods) { kill(pid, SIGTERM) }
-        waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: pods).isEmpty }
-        let runtime = "\(dataDirectory)/containerd/config.toml"
-        var left: [pid_t] = []
+        for pid in ProcessTable.read().children(of: podShims) { kill(pid, SIGTERM) }
+        waitUntil(seconds: graceSeconds) { ProcessTable.read().descendants(of: podShims).isEmpty }
+        let containerdConfiguration = "\(dataDirectory)/containerd/config.toml"
+        var leftovers: [pid_t] = []
         waitUntil(seconds: Self.killSecondsMax) {
             let table = ProcessTable.read()
             let shims = table.shims(ofRuntimeAt: Containerd.socket)
-            left = table.processes(with: runtime) + table.descendants(of: shims) + shims
-            for pid in left { kill(pid, SIGKILL) }
-            return left.isEmpty
+            leftovers = table.processes(with: containerdConfiguration) + table.descendants(of: shims) + shims
+            for pid in leftovers { kill(pid, SIGKILL) }
+            return leftovers.isEmpty
         }
-        return left.isEmpty ? [] : ["processes do not end: \(left.map(String.init).joined(separator: " "))"]
+        return leftovers.isEmpty ? [] : ["processes do not end: \(leftovers.map(String.init).joined(separator: " "))"]
     }
 
     private func waitUntil(seconds: Int, _ isDone: () -> Bool) {
@@ -92,7 +93,7 @@ package struct WorkerRemains {
     }
 
     private func removeConfiguration() throws {
-        try NetworkFile(logger: Logger(label: "tern.worker")).remove()
+        try CNIConfigurationFile(logger: Logger(label: "tern.worker")).remove()
     }
 
     /// Extracts Tern's tables from the output of `nft list tables`, as lines of the form `table FAMILY NAME`.
@@ -107,7 +108,7 @@ package struct WorkerRemains {
 
     /// The `kubepods` cgroup in each cgroup hierarchy.
     private static var cgroups: [String] {
-        let folders = [cgroupTop] + Files.names(in: cgroupTop).map { "\(cgroupTop)/\($0)" }
+        let folders = [cgroupRoot] + Files.names(in: cgroupRoot).map { "\(cgroupRoot)/\($0)" }
         return folders.map { "\($0)/kubepods" }.filter { Files.exists("\($0)/cgroup.procs") }
     }
 
