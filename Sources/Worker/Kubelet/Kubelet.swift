@@ -18,7 +18,7 @@ package final class Kubelet: Sendable {
     private let agent: NodeAgent
     private let housekeeping: Housekeeping
     private let eviction: EvictionLoop
-    private let shutdown: ShutdownGuard?
+    private let shutdown: ShutdownManager?
     private let source: PodSource
     private let manifestFolder: ManifestFolder?
     private let manifestURL: ManifestURL?
@@ -26,6 +26,7 @@ package final class Kubelet: Sendable {
     private let prober: ProbeExecutor
     private let events: RuntimeEvents
     private let volumes: LocalVolumeKeeper
+    /// A separate executor for the Lease, so that a busy kubelet still renews it in time.
     private let urgent: UrgentLoop
     private let leaseClient: any ObjectClient
     private let logger: Logger
@@ -57,7 +58,7 @@ package final class Kubelet: Sendable {
         var facts = MachineFacts.read(rootDirectory: configuration.rootDirectory)
         facts.reserve(
             configuration.limits, processors: configuration.reservedProcessors, configuration.evictionThresholds)
-        facts.set(
+        facts.setMemory(
             .read(configuration.topology.systemDirectory), reserved: configuration.topology.reservedMemory)
         prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)
         let executor = PodExecutor(
@@ -75,27 +76,27 @@ package final class Kubelet: Sendable {
         self.housekeeping = housekeeping
         self.eviction = eviction
         agent = NodeAgent(
-            configuration: configuration, facts: facts, client: client, runtime: runtime, groups: executor.groups,
+            configuration: configuration, facts: facts, client: client, runtime: runtime, groups: executor.cgroupDriver,
             polledAt: { loop.polledAt }, pressures: { eviction.pressures },
             devices: { executor.devices.counts }, volumesInUse: { executor.driverVolumes.inUse },
             isShuttingDown: { loop.isShuttingDown }, events: executor.events, logger: logger,
-            onNode: { executor.note(node: $0) }, onPodCIDRs: onPodCIDRs)
+            onNode: { executor.cache(node: $0) }, onPodCIDRs: onPodCIDRs)
         shutdown = configuration.shutdown.map {
-            ShutdownGuard($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
+            ShutdownManager($0, logind: configuration.logind, executor: executor, loop: loop, logger: logger)
         }
         KubeletMetrics.register(in: metrics, loop: loop, nodeName: configuration.nodeName)
         BuildMetrics.register(metrics, labels: ProgramBuild.metricLabels(of: configuration.build))
         ProcessMetrics.register(metrics)
-        source = PodSource(client: client, nodeName: configuration.nodeName, logger: logger) { loop.tell($0) }
+        source = PodSource(client: client, nodeName: configuration.nodeName, logger: logger) { loop.submit($0) }
         manifestFolder = configuration.staticPodDirectory.map { path in
             ManifestFolder(path: path, nodeName: configuration.nodeName, logger: logger) {
-                loop.tell(.manifests($0, .file))
+                loop.submit(.manifests($0, .file))
             }
         }
         manifestURL =
             if let url = configuration.staticPodURL {
                 try ManifestURL(url: url, nodeName: configuration.nodeName, group: group, logger: logger) {
-                    loop.tell(.manifests($0, .http))
+                    loop.submit(.manifests($0, .http))
                 }
             } else { nil }
         server = configuration.serverTLS.map { tls in
@@ -109,14 +110,14 @@ package final class Kubelet: Sendable {
     /// Runs until the task is cancelled or `stop` is called. Throws when the server's port cannot be bound.
     package func run() async throws {
         try Files.makeDirectory(configuration.rootDirectory, mode: 0o750)
-        protectFromMemoryShortage()
+        protectFromOOMKiller()
         executor.driverVolumes.restore()
         if let server { _ = try await server.start() }
         let health = configuration.healthPort.map { [loop] in HealthPort(port: $0) { loop.polledAt } }
         let healthServer = await health?.start(group: prober.group, logger: logger)
         logger.info("kubelet started", metadata: ["node": "\(configuration.nodeName)"])
         await withTaskGroup(of: Void.self) { group in
-            let parts: [@Sendable () async -> Void] = [
+            let components: [@Sendable () async -> Void] = [
                 source.run, agent.run, housekeeping.run, eviction.run, executor.devices.run, executor.drivers.run,
                 volumes.run
             ]
@@ -126,11 +127,11 @@ package final class Kubelet: Sendable {
             if let manifestURL { group.addTask { await manifestURL.run() } }
             let resources = PodResources(executor: executor, loop: loop, group: prober.group, logger: logger)
             group.addTask { await resources.run() }
-            for part in parts {
-                group.addTask { await part() }
+            for component in components {
+                group.addTask { await component() }
             }
-            group.addTask { [loop, events] in await events.run { loop.look() } }
-            group.addTask(executorPreference: urgent) { await self.keepLease() }
+            group.addTask { [loop, events] in await events.run { loop.requestPoll() } }
+            group.addTask(executorPreference: urgent) { await self.renewLease() }
             // The loop ends when `stop` is called or the task is cancelled. All other components then stop too.
             await loop.run()
             group.cancelAll()
@@ -140,17 +141,17 @@ package final class Kubelet: Sendable {
         await prober.shutdown()
     }
 
-    private func keepLease() async {
+    private func renewLease() async {
         var lease = NodeLease(configuration, client: leaseClient, logger: logger) { [urgent] in
             try await urgent.pause(for: .nanoseconds($0))
         }
-        await lease.keep { [agent] in agent.nodeUID }
+        await lease.run { [agent] in agent.nodeUID }
     }
 
     /// Sets the kubelet's OOM score, as in Kubernetes. Only the kubelet evicts pods, so the kernel must kill it last.
-    private func protectFromMemoryShortage() {
+    private func protectFromOOMKiller() {
         do throws(FileError) { try Files.set("/proc/self/oom_score_adj", "-999") } catch {
-            logger.debug("the kernel may kill the kubelet early", metadata: ["error": "\(error)"])
+            logger.debug("failed to set the kubelet's OOM score", metadata: ["error": "\(error)"])
         }
     }
 

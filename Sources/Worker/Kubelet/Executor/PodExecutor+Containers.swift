@@ -11,94 +11,98 @@ import System
 extension PodExecutor {
     // MARK: start
 
-    func start(_ name: String, _ attempt: UInt32, _ sandboxID: String, _ context: PodContext) async -> PodOutcome {
+    /// Pulls the image, builds the configuration and starts the container. `attempt` is its restart count.
+    func startContainer(_ name: String, _ attempt: UInt32, _ sandboxID: String, _ context: PodContext) async -> PodOutcome {
         guard let spec = context.spec.containers.first(where: { $0.name == name }) else {
             return .startCancelled(name: name)
         }
-        var settings = nodeNow
-        settings.groups = groups(of: context.sandbox)
+        var settings = nodeWithHostDNS
+        settings.groups = cgroupPaths(of: context.sandbox)
         var sandbox = SandboxSettings.sandbox(context.pod, attempt: context.sandbox?.metadata.attempt ?? 0, settings)
         sandbox.security.namespaces.users = users.range(of: context.spec.uid)
-        let imageUser = "\(context.spec.uid)/\(name)"
-        defer { images.release(imageUser) }
+        let imageHolder = "\(context.spec.uid)/\(name)"
+        defer { images.release(imageHolder) }
         let image: Image
-        let begin = StepBegin()
+        let startTime = StepStartTime()
         do throws(ImageError) {
             image = try await images.ensure(
-                spec.json, context.pod, for: imageUser, sandbox: sandbox,
-                earlier: { await self.lastImage(name, context) }
-            ) { self.tell(context, name, $0, $1, $2) }
+                spec.json, context.pod, for: imageHolder, sandbox: sandbox,
+                previousReference: { await self.previousImage(name, context) }
+            ) { self.recordEvent(context, name, isWarning: $0, $1, $2) }
         } catch {
             if Task.isCancelled { return .startCancelled(name: name) }
             return .containerFailed(name: name, reason: error.reason, message: error.message, nil)
         }
         if Task.isCancelled { return .startCancelled(name: name) }
-        steps.note("image", "\(spec.image) for \(name)", context.pod, begin)
+        steps.record("image", "\(spec.image) for \(name)", context.pod, startTime)
         let config: ContainerConfig
         do {
-            config = try await configure(spec, attempt, image, sandbox, context)
+            config = try await containerConfig(spec, attempt, image, sandbox, context)
         } catch let error as ImageError {
             return .containerFailed(name: name, reason: error.reason, message: error.message, nil)
         } catch {
             let problem = error as? ConfigurationError
             let message = problem?.message ?? "\(error)"
-            tell(context, name, true, "Failed", "Error: \(message)")
+            recordEvent(context, name, isWarning: true, "Failed", "Error: \(message)")
             let reason = problem?.reason ?? ConfigurationError.reasonDefault
             return .containerFailed(name: name, reason: reason, message: message, nil)
         }
         if let pod = NetworkedPod(context.pod, addresses: context.ips) {
             do { try await admitPod(pod) } catch {
-                let message = "the pod's network policies do not hold: \(error)"
-                tell(context, name, true, "Failed", "Error: \(message)")
+                let message = "the pod's network policies are not enforced: \(error)"
+                recordEvent(context, name, isWarning: true, "Failed", "Error: \(message)")
                 return .containerFailed(name: name, reason: "CreateContainerError", message: message, nil)
             }
             if Task.isCancelled { return .startCancelled(name: name) }
         }
-        return await create(spec, config, sandboxID, sandbox, context)
+        return await launch(spec, config, sandboxID, sandbox, context)
     }
 
-    private func configure(
+    /// Builds the CRI configuration of a container: environment, mounts, resources and devices.
+    private func containerConfig(
         _ spec: ContainerSpec, _ attempt: UInt32, _ image: Image, _ sandbox: SandboxConfig, _ context: PodContext
     ) async throws -> ContainerConfig {
-        var facts = facts(context)
+        var facts = podFacts(context)
         for reference in Environment.references(spec.json, namespace: context.spec.namespace) {
             facts.objects[reference] = .some(try await objects.get(reference))
         }
         facts.services = try await services.variables(for: context.pod)
-        let ready = try await volumes(of: context.spec.uid).merging(imageVolumes(spec, sandbox, context)) { $1 }
-        facts.files = try await environmentFiles(spec.json, ready)
+        let volumesByName = try await volumes(of: context.spec.uid).merging(imageVolumes(spec, sandbox, context)) { $1 }
+        facts.files = try await environmentFiles(spec.json, volumesByName)
         let environment = try Environment.variables(spec.json, context.pod, facts)
         let volumeMounts = VolumeMounts(
             podDirectory: volumes.podDirectory(context.spec.uid),
-            canRecurse: try await canRecurse(spec.json, context.pod))
+            canRecurse: try await supportsRecursiveReadOnly(spec.json, context.pod))
         // Use a separate thread, because a host volume may be on an unresponsive network file system.
         var mounts = try await TimedFileOperation.run("mount", "the volumes of \(spec.name)") {
-            try volumeMounts.mounts(spec.json, volumes: ready, environment: environment)
+            try volumeMounts.mounts(spec.json, volumes: volumesByName, environment: environment)
         }
-        try addOwnMounts(spec, attempt, context, &mounts)
-        let target = spec.json["targetContainerName"]?.string.flatMap { context.containerIDs[$0] }
+        try addManagedMounts(spec, attempt, context, &mounts)
+        let targetID = spec.json["targetContainerName"]?.string.flatMap { context.containerIDs[$0] }
         var config = try ContainerSettings.container(
             spec, context.pod,
             .init(
                 attempt: attempt, image: image, imageName: spec.image, environment: environment, mounts: mounts,
-                targetID: target), node)
+                targetID: targetID), node)
         topology.apply(to: &config.resources, context.spec.uid, spec.name)
         // Drop settings whose cgroup file does not exist, as without the memory controller. runc would fail on them.
-        for file in [SwapSettings.file, ContainerSettings.wholeEndFile] where !cgroups.has(file, group(of: context)) {
+        for file in [SwapSettings.file, ContainerSettings.wholeEndFile] where !cgroups.hasFile(file, cgroup(of: context)) {
             config.resources.files[file] = nil
         }
-        guard sandbox.security.namespaces.users != nil || context.pod["spec", "hostUsers"]?.bool != false else {
+        let usesHostUsers = context.pod["spec", "hostUsers"]?.bool != false
+        guard usesHostUsers || sandbox.security.namespaces.users != nil else {
             throw ConfigurationError("the pod's user namespace is not known")
         }
         config.use(sandbox.security.namespaces.users)
-        config.devices += try VolumeMounts.devices(spec.json, volumes: ready)
+        config.devices += try VolumeMounts.devices(spec.json, volumes: volumesByName)
         config.add(try await devices.access(spec.name, of: context.spec.uid))
         config.namedDevices += try claims.devices(spec.json, of: context.pod)
-        if !config.namedDevices.isEmpty { try await checkNamedDevices() }
+        if !config.namedDevices.isEmpty { try await checkCDISupport() }
         return config
     }
 
-    private func checkNamedDevices() async throws {
+    /// Throws if the runtime does not support CDI (Container Device Interface) devices.
+    private func checkCDISupport() async throws {
         let version = try await runtime.version()
         guard !version.hasNamedDevices else { return }
         let remedy = version.name == "containerd" ? ": install 1.7 or later" : ""
@@ -107,34 +111,34 @@ extension PodExecutor {
     }
 
     /// Returns the image reference of the container's last attempt, or nil if there is none.
-    private func lastImage(_ name: String, _ context: PodContext) async -> String? {
+    private func previousImage(_ name: String, _ context: PodContext) async -> String? {
         guard let id = context.containerIDs[name] else { return nil }
-        let reference = await seen(id, context.sandbox?.id ?? "")?.status.imageReference
+        let reference = await observeContainer(id, context.sandbox?.id ?? "")?.status.imageReference
         // Strip the prefix `docker-pullable://`, which cri-dockerd adds.
         return reference.flatMap { $0.split(separator: "://").last.map(String.init) }
     }
 
     /// Reads the environment files that an earlier container of the pod left in a volume.
     private func environmentFiles(
-        _ container: JSON, _ ready: [String: ReadyVolume]
+        _ container: JSON, _ volumesByName: [String: ReadyVolume]
     ) async throws -> [FileName: String] {
-        var texts: [FileName: String] = [:]
+        var contents: [FileName: String] = [:]
         for file in Environment.files(container) {
-            guard let volume = ready[file.volume], !volume.path.isEmpty else {
+            guard let volume = volumesByName[file.volume], !volume.path.isEmpty else {
                 throw ConfigurationError("cannot find the volume \"\(file.volume)\" referenced by FileKeyRef")
             }
-            texts[file] = try await TimedFileOperation.run("read", file.path) {
+            contents[file] = try await TimedFileOperation.run("read", file.path) {
                 try VolumeMounts.text(file.path, in: volume.path)
             }
         }
-        return texts
+        return contents
     }
 
     /// Whether the runtime supports recursive read-only mounts. Returns false without asking if the container has none.
-    private func canRecurse(_ container: JSON, _ pod: JSON) async throws -> Bool {
+    private func supportsRecursiveReadOnly(_ container: JSON, _ pod: JSON) async throws -> Bool {
         let modes = (container["volumeMounts"]?.elements ?? []).compactMap { $0["recursiveReadOnly"]?.string }
         guard modes.contains(where: { $0 != "Disabled" }) else { return false }
-        return try await runtime.abilities().of(try await handler(of: pod)).mountsReadOnlyRecursively
+        return try await runtime.abilities().of(try await runtimeHandler(of: pod)).mountsReadOnlyRecursively
     }
 
     /// Pulls the images for this container's image volumes. The kubelet mounts them itself if the runtime cannot.
@@ -145,81 +149,82 @@ extension PodExecutor {
         let volumes = (context.pod["spec", "volumes"]?.elements ?? []).filter { $0["image"] != nil }
         guard !volumes.isEmpty else { return [:] }
         let version = try await runtime.version()
-        var ready: [String: ReadyVolume] = [:]
+        var volumesByName: [String: ReadyVolume] = [:]
         for volume in volumes {
             guard let source = volume["image"], let name = volume["name"]?.string, names.contains(name) else {
                 continue
             }
-            var wanted: JSON = ["image": source["reference"] ?? ""]
-            if let policy = source["pullPolicy"] { wanted["imagePullPolicy"] = policy }
-            let user = "\(context.spec.uid)/\(spec.name)"
-            let image = try await images.ensure(wanted, context.pod, for: user, sandbox: sandbox) {
-                self.tell(context, spec.name, $0, $1, $2)
+            var imageSpec: JSON = ["image": source["reference"] ?? ""]
+            if let policy = source["pullPolicy"] { imageSpec["imagePullPolicy"] = policy }
+            let holder = "\(context.spec.uid)/\(spec.name)"
+            let image = try await images.ensure(imageSpec, context.pod, for: holder, sandbox: sandbox) {
+                self.recordEvent(context, spec.name, isWarning: $0, $1, $2)
             }
             switch version.imageVolumes {
-            case .byRuntime: ready[name] = ReadyVolume(image: image.id)
-            case .byKubelet: ready[name] = try await mounted(image, name, context.spec.uid)
+            case .byRuntime: volumesByName[name] = ReadyVolume(image: image.id)
+            case .byKubelet: volumesByName[name] = try await mountImage(image, name, context.spec.uid)
             case .none:
                 throw ConfigurationError(
                     "volume \"\(name)\" shows an image, which \(version.name) cannot mount",
                     reason: "CreateContainerError")
             }
         }
-        return ready
+        return volumesByName
     }
 
-    private func mounted(
+    private func mountImage(
         _ image: Image, _ volume: String, _ uid: String
     ) async throws(ConfigurationError) -> ReadyVolume {
         do {
-            var ready = ReadyVolume(
+            var readyVolume = ReadyVolume(
                 path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true, isOwn: false)
-            ready.isFixed = true
-            return ready
+            readyVolume.isFixed = true
+            return readyVolume
         } catch {
             throw ConfigurationError(
-                "volume \"\(volume)\" shows an image that cannot be mounted: \(error)", reason: "CreateContainerError")
+                "volume \"\(volume)\" is an image volume that cannot be mounted: \(error)", reason: "CreateContainerError")
         }
     }
 
     /// Adds the mounts of /etc/hosts and of the file for the termination message.
-    private func addOwnMounts(
+    private func addManagedMounts(
         _ spec: ContainerSpec, _ attempt: UInt32, _ context: PodContext, _ mounts: inout [ContainerMount]
     ) throws(FileError) {
         let directory = volumes.podDirectory(context.spec.uid)
         try Files.makeDirectory(directory)
         if !mounts.contains(where: { $0.containerPath == "/etc/hosts" }) {
-            let host = context.spec.isHostNetwork ? try Files.text(configuration.hostsFile) : ""
+            let hostText = context.spec.isHostNetwork ? try Files.text(configuration.hostsFile) : ""
             let text = HostsFile.text(
-                context.pod, podIPs: context.ips, hostFile: host, domain: configuration.clusterDomain)
+                context.pod, podIPs: context.ips, hostFile: hostText, domain: configuration.clusterDomain)
             try Files.writeInPlace(Array(text.utf8), to: directory + "/etc-hosts")
             mounts.append(ContainerMount(containerPath: "/etc/hosts", hostPath: directory + "/etc-hosts"))
         }
-        let message = messages.path(podUID: context.spec.uid, container: spec.name, attempt: attempt)
-        try Files.makeDirectory(Files.parent(of: message))
-        try Files.writeInPlace([], to: message, mode: 0o666)
+        let messageFile = messages.path(podUID: context.spec.uid, container: spec.name, attempt: attempt)
+        try Files.makeDirectory(Files.parent(of: messageFile))
+        try Files.writeInPlace([], to: messageFile, mode: 0o666)
         let path = spec.json["terminationMessagePath"]?.string?.nonEmpty ?? ContainerSettings.terminationPathDefault
-        mounts.append(ContainerMount(containerPath: path, hostPath: message))
+        mounts.append(ContainerMount(containerPath: path, hostPath: messageFile))
     }
 
-    private func create(
+    /// Starts the container and runs its postStart hook.
+    private func launch(
         _ spec: ContainerSpec, _ config: ContainerConfig, _ sandboxID: String, _ sandbox: SandboxConfig,
         _ context: PodContext
     ) async -> PodOutcome {
         // Run the start in a separate task, so that it completes even if the pod is deleted meanwhile. An interrupted
         // start leaves a container in the runtime that cannot be removed.
-        let start = Task { await self.start(spec, config, sandboxID, sandbox, context) }
+        let startTask = Task { await self.createAndStart(spec, config, sandboxID, sandbox, context) }
         let id: String
-        switch await start.value {
+        switch await startTask.value {
         case .success(let started): id = started
         case .failure(let failure): return failure.outcome
         }
         if let hook = spec.json["lifecycle", "postStart"].flatMap(ProbeAction.init), !Task.isCancelled,
-            let problem = await run(hook, spec, id, context), !Task.isCancelled
+            let problem = await runHook(hook, spec, id, context), !Task.isCancelled
         {
-            return await postStartFailed(problem, spec, id, sandboxID, context)
+            return await stopAfterFailedPostStart(problem, spec, id, sandboxID, context)
         }
-        let seen = await Task { await self.seen(id, sandboxID) }.value
+        let seen = await Task { await self.observeContainer(id, sandboxID) }.value
         guard let seen else {
             return .containerFailed(
                 name: spec.name, reason: "RunContainerError", message: "the container is gone right after its start",
@@ -230,61 +235,62 @@ extension PodExecutor {
 
     /// Creates the log directory of a pod, or of one of its containers. Symbolic links are refused, because a pod with
     /// `hostPath: /var/log` could plant them.
-    func makeLogFolder(_ pod: String, _ container: String = "") throws(FileError) {
-        let all = Files.parent(of: pod)
-        try Files.makeDirectory(all)
-        _ = try TenantDirectory(all).directory(
-            "\(Files.lastComponent(pod))/\(container)", links: .refused, making: 0o755)
+    func makeLogDirectory(_ podDirectory: String, _ container: String = "") throws(FileError) {
+        let logsRoot = Files.parent(of: podDirectory)
+        try Files.makeDirectory(logsRoot)
+        _ = try TenantDirectory(logsRoot).directory(
+            "\(Files.lastComponent(podDirectory))/\(container)", links: .refused, making: 0o755)
     }
 
     private struct StartFailure: Error { var outcome: PodOutcome }
 
     /// Creates and starts the container, and returns its ID.
-    private func start(
+    private func createAndStart(
         _ spec: ContainerSpec, _ config: ContainerConfig, _ sandboxID: String, _ sandbox: SandboxConfig,
         _ context: PodContext
     ) async -> Result<String, StartFailure> {
         let name = spec.name
         let id: String
-        var begin = StepBegin()
+        var startTime = StepStartTime()
         do {
-            try makeLogFolder(sandbox.logDirectory, name)
+            try makeLogDirectory(sandbox.logDirectory, name)
             id = try await runtime.createContainer(config, sandboxID: sandboxID, sandbox: sandbox)
         } catch {
             let message = (error as? RuntimeError)?.message ?? "\(error)"
-            tell(context, name, true, "Failed", "Error: \(message)")
+            recordEvent(context, name, isWarning: true, "Failed", "Error: \(message)")
             return .failure(
                 StartFailure(
                     outcome: .containerFailed(name: name, reason: "CreateContainerError", message: message, nil)))
         }
-        steps.note("container", "\(name) created", context.pod, begin)
-        tell(context, name, false, "Created", "Created container: \(name)")
-        begin = StepBegin()
+        steps.record("container", "\(name) created", context.pod, startTime)
+        recordEvent(context, name, isWarning: false, "Created", "Created container: \(name)")
+        startTime = StepStartTime()
         do throws(RuntimeError) {
             try await runtime.startContainer(id)
         } catch {
-            tell(context, name, true, "Failed", "Error: \(error.message)")
-            let seen = await seen(id, sandboxID)
+            recordEvent(context, name, isWarning: true, "Failed", "Error: \(error.message)")
+            let seen = await observeContainer(id, sandboxID)
             return .failure(
                 StartFailure(
                     outcome: .containerFailed(name: name, reason: "RunContainerError", message: error.message, seen)))
         }
-        steps.note("container", "\(name) started", context.pod, begin)
-        tell(context, name, false, "Started", "Started container \(name)")
+        steps.record("container", "\(name) started", context.pod, startTime)
+        recordEvent(context, name, isWarning: false, "Started", "Started container \(name)")
         linkLog(id, config, sandbox, context)
         return .success(id)
     }
 
-    private func postStartFailed(
+    private func stopAfterFailedPostStart(
         _ problem: String, _ spec: ContainerSpec, _ id: String, _ sandboxID: String, _ context: PodContext
     ) async -> PodOutcome {
-        tell(context, spec.name, true, "FailedPostStartHook", "PostStartHook failed")
-        tell(context, spec.name, false, "Killing", "FailedPostStartHook")
+        recordEvent(context, spec.name, isWarning: true, "FailedPostStartHook", "PostStartHook failed")
+        recordEvent(context, spec.name, isWarning: false, "Killing", "FailedPostStartHook")
         await stop(id, graceSeconds: context.spec.graceSeconds)
         return .containerFailed(
-            name: spec.name, reason: "PostStartHookError", message: problem, await seen(id, sandboxID))
+            name: spec.name, reason: "PostStartHookError", message: problem, await observeContainer(id, sandboxID))
     }
 
+    /// Links the log into `/var/log/containers`, where log collectors look for it.
     private func linkLog(_ id: String, _ config: ContainerConfig, _ sandbox: SandboxConfig, _ context: PodContext) {
         do throws(FileError) {
             try Files.makeDirectory(configuration.containerLogsDirectory)
@@ -295,9 +301,9 @@ extension PodExecutor {
     }
 
     /// Fetches a container's current status from the runtime. Returns nil on any error.
-    func seen(_ id: String, _ sandboxID: String) async -> SeenContainer? {
+    func observeContainer(_ id: String, _ sandboxID: String) async -> SeenContainer? {
         do throws(RuntimeError) { return try await observer.status(id, sandboxID: sandboxID) } catch {
-            logger.debug("no status of a container", metadata: ["id": "\(id)", "error": "\(error)"])
+            logger.debug("failed to get a container's status", metadata: ["id": "\(id)", "error": "\(error)"])
             return nil
         }
     }
@@ -307,32 +313,33 @@ extension PodExecutor {
     /// The minimum time between SIGTERM and SIGKILL, even after the grace period has ended, as in Kubernetes.
     private static let graceSecondsMin: Int64 = 2
 
-    func kill(
+    /// Runs the preStop hook, unless it has already run, and stops the container in the rest of the grace period.
+    func killContainer(
         _ name: String, _ id: String, _ graceSeconds: Int64, _ reason: KillReason, _ context: PodContext
     ) async
         -> PodOutcome
     {
-        tell(context, name, false, "Killing", Self.text(reason, name))
-        let began = Clock.steady()
-        if reason != .podEndsAfterHook { _ = await callHook(name, id, graceSeconds, context) }
-        let used = (Clock.steady() &- began) / .second
-        await stop(id, graceSeconds: max(Self.graceSecondsMin, graceSeconds - used))
-        return .containerKilled(name: name, id: id, await seen(id, context.sandbox?.id ?? ""))
+        recordEvent(context, name, isWarning: false, "Killing", Self.killMessage(reason, name))
+        let startedAt = Clock.steady()
+        if reason != .podEndsAfterHook { _ = await runPreStopHook(name, id, graceSeconds, context) }
+        let elapsedSeconds = (Clock.steady() &- startedAt) / .second
+        await stop(id, graceSeconds: max(Self.graceSecondsMin, graceSeconds - elapsedSeconds))
+        return .containerKilled(name: name, id: id, await observeContainer(id, context.sandbox?.id ?? ""))
     }
 
     /// Runs the container's preStop hook, if it has one, for at most the grace period.
-    func callHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome {
+    func runPreStopHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome {
         guard graceSeconds > 0, let spec = context.spec.containers.first(where: { $0.name == name }),
             let hook = spec.json["lifecycle", "preStop"].flatMap(ProbeAction.init)
         else { return .hookEnded(name: name) }
-        if let problem = await within(seconds: graceSeconds, { await self.run(hook, spec, id, context) }) {
-            tell(context, name, true, "FailedPreStopHook", "PreStopHook failed")
-            logger.debug("preStop", metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
+        if let problem = await withTimeout(seconds: graceSeconds, { await self.runHook(hook, spec, id, context) }) {
+            recordEvent(context, name, isWarning: true, "FailedPreStopHook", "PreStopHook failed")
+            logger.debug("preStop hook failed", metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
         }
         return .hookEnded(name: name)
     }
 
-    private static func text(_ reason: KillReason, _ name: String) -> String {
+    private static func killMessage(_ reason: KillReason, _ name: String) -> String {
         switch reason {
         case .podEnds, .podEndsAfterHook, .sandboxChanged, .allRestart: "Stopping container \(name)"
         case .unhealthy(let kind): "Container \(name) failed \(kind.rawValue.lowercased()) probe, will be restarted"
@@ -352,7 +359,7 @@ extension PodExecutor {
     }
 
     /// Returns the result of `body`, or a timeout message if it takes longer than `seconds`.
-    private func within(seconds: Int64, _ body: @escaping @Sendable () async -> String?) async -> String? {
+    private func withTimeout(seconds: Int64, _ body: @escaping @Sendable () async -> String?) async -> String? {
         await withTaskGroup(of: String??.self) { group in
             group.addTask { .some(await body()) }
             group.addTask {
@@ -368,12 +375,13 @@ extension PodExecutor {
     // MARK: hooks and probes
 
     /// Runs a lifecycle hook. Returns its error message, or nil if it succeeded.
-    private func run(_ hook: ProbeAction, _ spec: ContainerSpec, _ id: String, _ context: PodContext) async -> String? {
+    private func runHook(_ hook: ProbeAction, _ spec: ContainerSpec, _ id: String, _ context: PodContext) async -> String? {
         let ip = context.ips.first ?? configuration.nodeIPs.first ?? "127.0.0.1"
         let result = await prober.run(hook, container: spec.json, id: id, ip: ip, timeoutSeconds: 0)
         return [.success, .warning].contains(result.verdict) ? nil : result.message
     }
 
+    /// Runs a probe once. A container without a probe of this kind passes.
     func probe(_ name: String, _ id: String, _ kind: ProbeKind, _ ip: String, _ context: PodContext) async -> PodOutcome
     {
         guard let spec = context.spec.containers.first(where: { $0.name == name }), let probe = spec.probe(kind) else {
@@ -386,7 +394,7 @@ extension PodExecutor {
             return .probeErrored(name: name, id: id, kind: kind, message: result.message)
         }
         if result.verdict == .warning {
-            tell(context, name, true, "ProbeWarning", "\(kind.rawValue) probe warning: \(result.message)")
+            recordEvent(context, name, isWarning: true, "ProbeWarning", "\(kind.rawValue) probe warning: \(result.message)")
         }
         return .probed(
             name: name, id: id, kind: kind, isSuccess: result.verdict != .failure, message: result.message)

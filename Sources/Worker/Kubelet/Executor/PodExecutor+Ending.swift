@@ -65,16 +65,18 @@ extension PodExecutor {
         }
     }
 
+    /// Returns the path of the symbolic link to a container's log.
     func logLink(_ id: String, _ name: String, _ context: PodContext) -> String {
         "\(configuration.containerLogsDirectory)/\(context.spec.name)_\(context.spec.namespace)_\(name)-\(id).log"
     }
 
     // MARK: the pod
 
+    /// Stops the pod's sandboxes, and releases its devices, volumes, user IDs and logs.
     func cleanUp(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {
-            for id in try await ownSandboxes(uid) { try await runtime.stopSandbox(id) }
+            for id in try await sandboxIDs(uid) { try await runtime.stopSandbox(id) }
             try await claims.release(pod: uid)
             try await imageMounts.release(uid: uid)
             try await driverVolumes.release(uid: uid)
@@ -86,7 +88,7 @@ extension PodExecutor {
                 "failed to clean up a pod", metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
             return .cleanFailed(message: "\(error)")
         }
-        forget(uid)
+        dropCachedState(uid)
         return await removeRemains(context)
     }
 
@@ -94,8 +96,8 @@ extension PodExecutor {
     func removeRemains(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {
-            for id in try await ownSandboxes(uid) { try await runtime.removeSandbox(id) }
-            try await removeGroups(uid: uid)
+            for id in try await sandboxIDs(uid) { try await runtime.removeSandbox(id) }
+            try await removeCgroups(uid: uid)
             try volumes.forget(uid: uid)
             return .cleaned
         } catch {
@@ -106,7 +108,7 @@ extension PodExecutor {
         }
     }
 
-    private func ownSandboxes(_ uid: String) async throws(RuntimeError) -> [String] {
+    private func sandboxIDs(_ uid: String) async throws(RuntimeError) -> [String] {
         try await runtime.sandboxes()
             .filter { $0.metadata.uid == uid && $0.annotations[PodLabels.node] == configuration.nodeName }.map(\.id)
     }

@@ -10,49 +10,49 @@ import System
 
 extension PodExecutor {
     /// Returns the cgroup layout for a pod: that of `sandbox`, or the current one if the pod has no sandbox yet.
-    func groups(of sandbox: Sandbox?) -> PodGroups {
-        sandbox.map(groups.places) ?? groups.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
+    func cgroupPaths(of sandbox: Sandbox?) -> PodGroups {
+        sandbox.map(cgroupDriver.paths) ?? cgroupDriver.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
     }
 
-    func group(of context: PodContext) -> String { groups(of: context.sandbox).path(of: context.pod) }
+    func cgroup(of context: PodContext) -> String { cgroupPaths(of: context.sandbox).path(of: context.pod) }
 
     /// Creates the pod's cgroup with its limits.
-    func makeGroup(_ context: PodContext, _ places: PodGroups) async throws {
+    func createCgroup(_ context: PodContext, _ paths: PodGroups) async throws {
         guard configuration.makesPodCgroups else { return }
         var limits = Resources.pod(context.pod, hugePages: node.hugePages)
-        if topology.cpus?.hasOwn(context.spec.uid) == true { limits.cpuQuota = 0 }
+        if topology.cpus?.hasExclusiveCPUs(context.spec.uid) == true { limits.cpuQuota = 0 }
         limits.processesMax = configuration.podProcessesMax
-        let group = places.path(of: context.pod)
-        note(try await cgroups.wait(group) { [limits] in try $0.make(group, limits) }, context)
+        let group = paths.path(of: context.pod)
+        logCgroupErrors(try await cgroups.runBlocking(group) { [limits] in try $0.make(group, limits) }, context)
     }
 
     /// Returns the cgroup layout for a new sandbox. Recreates the pod's cgroup if it was removed, or if its path has
     /// changed since the pod was prepared.
-    func placesOfNewSandbox(_ context: PodContext) async throws -> PodGroups {
-        let places = try await groups.current()
-        if !cgroups.exists(places.path(of: context.pod)) { try await makeGroup(context, places) }
-        return places
+    func cgroupPathsForNewSandbox(_ context: PodContext) async throws -> PodGroups {
+        let paths = try await cgroupDriver.current()
+        if !cgroups.exists(paths.path(of: context.pod)) { try await createCgroup(context, paths) }
+        return paths
     }
 
     /// Removes the pod's cgroup from every path that it could have, under any cgroup driver and QoS class.
-    func removeGroups(uid: String) async throws {
+    func removeCgroups(uid: String) async throws {
         guard configuration.makesPodCgroups else { return }
         for driver in GroupDriver.allCases {
-            let places = PodGroups(root: configuration.cgroupRoot, driver: driver)
+            let paths = PodGroups(root: configuration.cgroupRoot, driver: driver)
             for quality in [QualityOfService.guaranteed, .burstable, .bestEffort] {
-                let group = places.path(of: quality, uid: uid)
-                if let problem = try await cgroups.wait(group, { try $0.remove(group) }).first { throw problem }
+                let group = paths.path(of: quality, uid: uid)
+                if let problem = try await cgroups.runBlocking(group, { try $0.remove(group) }).first { throw problem }
             }
         }
     }
 
     /// Removes the `kubepods` hierarchy of a previously used cgroup driver once its last pod is gone.
-    func removeOldGroups() async {
-        guard configuration.makesPodCgroups, let known = groups.known else { return }
-        for driver in GroupDriver.allCases where driver != known.driver {
-            let top = PodGroups(root: configuration.cgroupRoot, driver: driver).top
-            guard cgroups.exists(top) else { continue }
-            do { try await cgroups.wait(top) { try $0.removeIfUnused(top) } } catch {
+    func removePreviousDriverCgroups() async {
+        guard configuration.makesPodCgroups, let current = cgroupDriver.known else { return }
+        for driver in GroupDriver.allCases where driver != current.driver {
+            let kubepods = PodGroups(root: configuration.cgroupRoot, driver: driver).top
+            guard cgroups.exists(kubepods) else { continue }
+            do { try await cgroups.runBlocking(kubepods) { try $0.removeIfUnused(kubepods) } } catch {
                 logger.info(
                     "failed to remove the cgroups of the previous cgroup driver", metadata: ["error": "\(error)"])
             }
@@ -61,23 +61,24 @@ extension PodExecutor {
 
     /// Sets the CPU weight of the Burstable class as a whole, so that Burstable and BestEffort pods share CPU according
     /// to their requests.
-    func shareCPU(burstable milliCPU: Int64) async {
-        guard configuration.makesPodCgroups, let places = groups.known,
-            !qualityGroups.isShared(burstable: milliCPU, places)
+    func updateCPUShares(burstable milliCPU: Int64) async {
+        guard configuration.makesPodCgroups, let paths = cgroupDriver.known,
+            !qosCgroups.areSharesApplied(burstable: milliCPU, paths)
         else { return }
         do {
-            let problems = try await cgroups.wait(places.top) { [qualityGroups] _ in
-                try qualityGroups.share(burstable: milliCPU, places)
+            let problems = try await cgroups.runBlocking(paths.top) { [qosCgroups] _ in
+                try qosCgroups.applyShares(burstable: milliCPU, paths)
             }
-            for problem in problems { logger.debug("a class's cgroup", metadata: ["error": "\(problem)"]) }
+            for problem in problems { logger.debug("failed to configure a QoS cgroup", metadata: ["error": "\(problem)"]) }
         } catch {
             logger.warning("failed to set the CPU shares of the QoS classes", metadata: ["error": "\(error)"])
         }
     }
 
-    func note(_ problems: [FileError], _ context: PodContext) {
+    /// Logs errors from writing cgroup files. They are not fatal, because the kernel may lack a controller.
+    func logCgroupErrors(_ problems: [FileError], _ context: PodContext) {
         for problem in problems {
-            logger.debug("pod cgroup", metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
+            logger.debug("failed to configure a pod's cgroup", metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
         }
     }
 }

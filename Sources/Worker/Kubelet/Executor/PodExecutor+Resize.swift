@@ -11,26 +11,27 @@ import System
 
 extension PodExecutor {
     func resize(_ updates: [ContainerResize], _ context: PodContext) async -> PodOutcome {
-        let group = group(of: context)
+        let group = cgroup(of: context)
         do {
             try records.write(context.spec.uid, PodAllocation(context.pod))
-            try checkMemory(updates, group, limit: Resources.pod(context.pod).memoryLimitBytes)
+            try checkMemoryUsage(updates, group, limit: Resources.pod(context.pod).memoryLimitBytes)
             if !updates.isEmpty {
-                var open = ContainerResources()
-                (open.cpuQuota, open.memoryLimitBytes) = (-1, -1)
-                try await limit(group, open, context)
+                var unlimited = ContainerResources()
+                (unlimited.cpuQuota, unlimited.memoryLimitBytes) = (-1, -1)
+                try await setCgroupLimits(group, unlimited, context)
             }
-            let result = await putInPlace(updates)
-            try await limit(group, whole(context.pod), context)
+            // Set the pod's limits again even if a container's update failed, and only then throw that error.
+            let result = await updateContainers(updates)
+            try await setCgroupLimits(group, podLimits(context.pod), context)
             try result.get()
         } catch {
-            for update in updates { observer.forget(update.id) }
+            for update in updates { observer.invalidate(update.id) }
             return .resizeFailed(message: (error as? RuntimeError)?.rpcDescription ?? "\(error)")
         }
         await updateSandbox(context)
         var seen: [SeenContainer] = []
         for update in updates {
-            if let container = await self.seen(update.id, context.sandbox?.id ?? "") { seen.append(container) }
+            if let container = await self.observeContainer(update.id, context.sandbox?.id ?? "") { seen.append(container) }
         }
         return .resized(seen)
     }
@@ -48,48 +49,48 @@ extension PodExecutor {
         }
     }
 
-    private func putInPlace(_ updates: [ContainerResize]) async -> Result<Void, RuntimeError> {
+    private func updateContainers(_ updates: [ContainerResize]) async -> Result<Void, RuntimeError> {
         do throws(RuntimeError) {
-            for update in updates.sorted(by: { Self.growth($0) < Self.growth($1) }) {
+            for update in updates.sorted(by: { Self.memoryGrowth($0) < Self.memoryGrowth($1) }) {
                 try await runtime.updateResources(update.id, update.resources)
-                observer.forget(update.id)
+                observer.invalidate(update.id)
             }
             return .success(())
         } catch { return .failure(error) }
     }
 
-    private func limit(_ group: String, _ resources: ContainerResources, _ context: PodContext) async throws {
+    private func setCgroupLimits(_ group: String, _ resources: ContainerResources, _ context: PodContext) async throws {
         guard configuration.makesPodCgroups else { return }
-        note(try await cgroups.wait(group) { try $0.limit(group, resources) }, context)
+        logCgroupErrors(try await cgroups.runBlocking(group) { try $0.setLimits(group, resources) }, context)
     }
 
     /// Returns the limits for the pod's cgroup. An absent limit becomes -1, so that an earlier limit is removed.
-    private func whole(_ pod: JSON) -> ContainerResources {
+    private func podLimits(_ pod: JSON) -> ContainerResources {
         var resources = Resources.pod(pod, hugePages: node.hugePages)
-        if resources.cpuQuota == 0 || topology.cpus?.hasOwn(pod.uid) == true { resources.cpuQuota = -1 }
+        if resources.cpuQuota == 0 || topology.cpus?.hasExclusiveCPUs(pod.uid) == true { resources.cpuQuota = -1 }
         if resources.memoryLimitBytes == 0 { resources.memoryLimitBytes = -1 }
         return resources
     }
 
-    private static func growth(_ update: ContainerResize) -> Int64 {
+    private static func memoryGrowth(_ update: ContainerResize) -> Int64 {
         update.resources.memoryLimitBytes &- (update.before?.memoryLimitBytes ?? 0)
     }
 
     /// Throws if a new memory limit is below the current usage, which would make the kernel kill a container. `limit`
     /// is that of the pod's cgroup.
-    private func checkMemory(
+    private func checkMemoryUsage(
         _ updates: [ContainerResize], _ group: String, limit: Int64
     ) throws(ConfigurationError) {
         var problems: [String] = []
-        if configuration.makesPodCgroups, limit > 0, limit < cgroups.memoryLimit(group) ?? .max,
+        if configuration.makesPodCgroups, limit > 0, limit < (cgroups.memoryLimit(group) ?? .max),
             let used = cgroups.usage(group)?.memoryBytes, used >= limit
         {
             problems.append("attempting to set pod memory limit (\(limit)) below current usage (\(used))")
         }
         for update in updates {
             let limit = update.resources.memoryLimitBytes
-            let before = update.before?.memoryLimitBytes ?? 0
-            guard limit > 0, before <= 0 || limit < before,
+            let oldLimit = update.before?.memoryLimitBytes ?? 0
+            guard limit > 0, oldLimit <= 0 || limit < oldLimit,
                 let used = cgroups.usage(cgroups.group(of: update.id, in: group))?.memoryBytes, used >= limit
             else { continue }
             problems.append(

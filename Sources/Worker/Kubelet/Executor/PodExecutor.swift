@@ -12,7 +12,7 @@ import System
 
 package final class PodExecutor: Sendable {
     let configuration: KubeletConfiguration
-    /// The node's settings without `hostDNS`. Use `nodeNow` where DNS matters.
+    /// The node's settings without `hostDNS`. Use `nodeWithHostDNS` where DNS matters.
     let node: NodeSettings
     let runtime: any ContainerRuntime
     let client: any ObjectClient
@@ -37,21 +37,22 @@ package final class PodExecutor: Sendable {
     package let users: UserNamespaces
     let cgroups: Cgroups
     /// Determines the paths of the pods' cgroups, according to the runtime's cgroup driver.
-    package let groups: RuntimeGroups
+    package let cgroupDriver: CgroupDriverTracker
     let prober: ProbeExecutor
     let probeCounts = ProbeCounts()
     let messages: TerminationMessages
     let events: EventRecorder
     package let steps: StepLog
-    let times = KubeletTimes()
+    let operationMetrics = OperationMetrics()
     let logger: Logger
     let machine: MachineFacts
     /// Waits until the pod's NetworkPolicies are enforced.
     let admitPod: @Sendable (NetworkedPod) async throws -> Void
     /// The metadata and spec of this node's Node object, as last read.
-    private let registered = Mutex<JSON?>(nil)
+    private let cachedNode = Mutex<JSON?>(nil)
+    /// The prepared volumes, by pod UID and volume name.
     private let readyVolumes = Mutex<[String: [String: ReadyVolume]]>([:])
-    let qualityGroups: QualityGroups
+    let qosCgroups: QoSCgroups
 
     package init(
         configuration: KubeletConfiguration, machine: MachineFacts, runtime: any ContainerRuntime,
@@ -66,10 +67,10 @@ package final class PodExecutor: Sendable {
         self.client = client
         self.prober = prober
         self.logger = logger
-        steps = StepLog(nodeName: configuration.nodeName, tracer: configuration.tracer, times: times)
+        steps = StepLog(nodeName: configuration.nodeName, tracer: configuration.tracer, metrics: operationMetrics)
         let cgroups = Cgroups(mount: configuration.cgroupMount, units: configuration.systemd)
         self.cgroups = cgroups
-        groups = RuntimeGroups(root: configuration.cgroupRoot, configuration.driverFinding, runtime: runtime)
+        cgroupDriver = CgroupDriverTracker(root: configuration.cgroupRoot, configuration.driverDetection, runtime: runtime)
         node = Self.settings(configuration, machine, hasVersion2: cgroups.isVersion2)
         messages = TerminationMessages(rootDirectory: configuration.rootDirectory)
         observer = RuntimeObserver(runtime: runtime, nodeName: configuration.nodeName, messages: messages)
@@ -83,10 +84,10 @@ package final class PodExecutor: Sendable {
                 configuration.credentialPlugins, directory: configuration.credentialPluginDirectory,
                 programs: configuration.programs, logger: logger), pullsMax: configuration.imagePullsMax,
             logger: logger)
-        let system = configuration.topology.systemDirectory
+        let sysfsDirectory = configuration.topology.systemDirectory
         let cpus = configuration.reservedProcessors.map { reserved in
             ExclusiveCPUs(
-                CPULedger(.read(system), reserved: reserved.numbers), rootDirectory: configuration.rootDirectory,
+                CPULedger(.read(sysfsDirectory), reserved: reserved.numbers), rootDirectory: configuration.rootDirectory,
                 runtime: runtime, nodeName: configuration.nodeName, logger: logger)
         }
         users = UserNamespaces(rootDirectory: configuration.rootDirectory, ids: configuration.userIDs, logger: logger)
@@ -108,16 +109,16 @@ package final class PodExecutor: Sendable {
         volumes = PodVolumes(
             rootDirectory: configuration.rootDirectory, client: client,
             files: VolumeFiles(objects: objects, tokens: tokens, bundles: bundles, certificates: certificates),
-            programs: configuration.programs, drivers: driverVolumes, times: times)
+            programs: configuration.programs, drivers: driverVolumes, times: operationMetrics)
         topology = NodeTopology(
-            configuration.topology, machine: .read(system), cpus: cpus, devices: devices,
+            configuration.topology, machine: .read(sysfsDirectory), cpus: cpus, devices: devices,
             rootDirectory: configuration.rootDirectory, logger: logger)
         imageMounts = ImageMounts(runtime: runtime, rootDirectory: configuration.rootDirectory)
         records = PodRecords(rootDirectory: configuration.rootDirectory, nodeName: configuration.nodeName)
-        qualityGroups = QualityGroups(cgroups: cgroups, machine: machine)
-        for problem in cgroups.clearTop() {
+        qosCgroups = QoSCgroups(cgroups: cgroups, machine: machine)
+        for problem in cgroups.evacuateRootCgroup() {
             logger.warning(
-                "the top control group keeps processes: pods have no limits", metadata: ["error": "\(problem)"])
+                "failed to move processes out of the root cgroup; pods get no resource limits", metadata: ["error": "\(problem)"])
         }
     }
 
@@ -142,13 +143,13 @@ package final class PodExecutor: Sendable {
 
     /// The node's settings with the current content of resolv.conf. If that lists only a local stub resolver, which
     /// pods cannot reach, the resolver's upstream servers are used.
-    var nodeNow: NodeSettings {
+    var nodeWithHostDNS: NodeSettings {
         var node = node
         do throws(FileError) {
-            let stub = DNSSettings(resolvConf: try Files.text(configuration.resolvConf))
+            let primary = DNSSettings(resolvConf: try Files.text(configuration.resolvConf))
             let path = configuration.resolvedConf
-            let real = stub.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : stub
-            node.hostDNS = real.servers.isEmpty ? stub : real
+            let upstream = primary.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : primary
+            node.hostDNS = upstream.servers.isEmpty ? primary : upstream
         } catch {
             logger.warning("failed to read the host's resolver configuration", metadata: ["error": "\(error)"])
         }
@@ -170,25 +171,25 @@ package final class PodExecutor: Sendable {
 
     /// Performs one action and returns its outcome.
     package func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
-        let begin = StepBegin()
+        let startTime = StepStartTime()
         let outcome = await perform(action, context)
-        steps.note(outcome, context, begin)
-        times.did(action, since: begin.steady)
+        steps.record(outcome, context, startTime)
+        operationMetrics.recordAction(action, since: startTime.steady)
         return outcome
     }
 
     private func perform(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         switch action {
         case .prepare: return await prepare(context)
-        case .refreshVolumes: return await refresh(context)
+        case .refreshVolumes: return await refreshVolumes(context)
         case .runSandbox(let attempt): return await runSandbox(attempt, context)
         case .stopSandbox(let id): return await stopSandbox(id)
         case .removeSandbox(let id): return await removeSandbox(id)
         case .startContainer(let name, let attempt, let sandboxID):
-            return await start(name, attempt, sandboxID, context)
+            return await startContainer(name, attempt, sandboxID, context)
         case .killContainer(let name, let id, let grace, let reason):
-            return await kill(name, id, grace, reason, context)
-        case .callHook(let name, let id, let grace): return await callHook(name, id, grace, context)
+            return await killContainer(name, id, grace, reason, context)
+        case .callHook(let name, let id, let grace): return await runPreStopHook(name, id, grace, context)
         case .removeContainer(let name, let id): return await removeContainer(name, id, context)
         case .resize(let updates): return await resize(updates, context)
         case .probe(let name, let id, let kind, let ip): return await probe(name, id, kind, ip, context)
@@ -196,14 +197,15 @@ package final class PodExecutor: Sendable {
         case .removeRemains: return await removeRemains(context)
         case .deleteFromAPI: return await PodStatusWriter(client: client).finish(context)
         case .event(let isWarning, let reason, let message, let container):
-            tell(context, container, isWarning, reason, message)
+            recordEvent(context, container, isWarning: isWarning, reason, message)
             return .none
         case .cancelStart: return .none
         }
     }
 
     /// Records an event about a pod or one of its containers.
-    func tell(_ context: PodContext, _ container: String?, _ isWarning: Bool, _ reason: String, _ message: String) {
+    func recordEvent(_ context: PodContext, _ container: String?, isWarning: Bool, _ reason: String, _ message: String) {
+        // Skip a pod that did not come from the API, because there is no object for the event to refer to.
         guard context.pod["status"] != nil || !context.pod.resourceVersion.isEmpty else { return }
         var path = ""
         if let container {
@@ -218,7 +220,8 @@ package final class PodExecutor: Sendable {
 
     // MARK: preparation
 
-    func facts(_ context: PodContext) -> PodFacts {
+    /// Returns the values about the node and the pod that the downward API exposes.
+    func podFacts(_ context: PodContext) -> PodFacts {
         var facts = PodFacts()
         facts.nodeName = configuration.nodeName
         facts.hostIPs = configuration.nodeIPs
@@ -231,19 +234,19 @@ package final class PodExecutor: Sendable {
     }
 
     /// Caches the Node's metadata and spec for `placementRefusal`.
-    package func note(node: JSON) {
-        registered.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
+    package func cache(node: JSON) {
+        cachedNode.withLock { $0 = ["metadata": node["metadata"] ?? [:], "spec": node["spec"] ?? [:]] }
     }
 
     /// Checks a new pod's node affinity and tolerations against the Node, and returns the reason to reject it, if any.
     /// The cached Node may be stale, so it is read again before a pod is rejected.
     private func placementRefusal(_ context: PodContext) async -> PodRefusal? {
         guard context.sandbox == nil, context.pod["status", "startTime"] == nil,
-            let known = registered.withLock({ $0 }), let refusal = PodAdmission.placement(context.pod, known)
+            let cached = cachedNode.withLock({ $0 }), let refusal = PodAdmission.placement(context.pod, cached)
         else { return nil }
         do throws(StatusError) {
             let node = try await client.get(.nodes, namespace: nil, name: configuration.nodeName)
-            note(node: node)
+            cache(node: node)
             return PodAdmission.placement(context.pod, node)
         } catch {
             logger.info("failed to read the Node", metadata: ["error": "\(error)"])
@@ -251,6 +254,7 @@ package final class PodExecutor: Sendable {
         }
     }
 
+    /// Does all that must precede the sandbox: admission, exclusive resources, the cgroup, claims and volumes.
     private func prepare(_ context: PodContext) async -> PodOutcome {
         if let refusal = await placementRefusal(context) { return .refused(refusal) }
         do {
@@ -258,13 +262,13 @@ package final class PodExecutor: Sendable {
             try await TimedFileOperation.run("note", context.spec.fullName) { [records] in
                 try records.write(context.spec.uid, PodAllocation(context.pod))
             }
-            do { try await topology.assign(context.spec, isNew: context.sandbox == nil) } catch let error
-                as PodRefusalError
-            {
+            do {
+                try await topology.assign(context.spec, isNew: context.sandbox == nil)
+            } catch let error as PodRefusalError {
                 return .refused(error.refusal)
             }
-            let places = try await context.sandbox == nil ? groups.current() : groups(of: context.sandbox)
-            try await makeGroup(context, places)
+            let paths = try await context.sandbox == nil ? cgroupDriver.current() : cgroupPaths(of: context.sandbox)
+            try await createCgroup(context, paths)
             if SandboxSettings.hasStrictGroups(context.pod["spec"] ?? .null),
                 try await !runtime.abilities().hasStrictGroups
             {
@@ -276,7 +280,7 @@ package final class PodExecutor: Sendable {
             do { try await claims.prepare(context.pod) } catch {
                 return .claimsFailed(message: (error as? VolumeError)?.message ?? "\(error)")
             }
-            let ready = try await volumes.prepare(context.pod, facts(context))
+            let ready = try await volumes.prepare(context.pod, podFacts(context))
             readyVolumes.withLock { $0[context.spec.uid] = ready }
             return .prepared
         } catch {
@@ -286,14 +290,14 @@ package final class PodExecutor: Sendable {
 
     func volumes(of uid: String) -> [String: ReadyVolume] { readyVolumes.withLock { $0[uid] ?? [:] } }
 
-    func forget(_ uid: String) {
+    func dropCachedState(_ uid: String) {
         readyVolumes.withLock { $0[uid] = nil }
         tokens.forget(podUID: uid)
         certificates.forget(podUID: uid)
     }
 
-    private func refresh(_ context: PodContext) async -> PodOutcome {
-        for problem in await volumes.refresh(context.pod, facts(context)) {
+    private func refreshVolumes(_ context: PodContext) async -> PodOutcome {
+        for problem in await volumes.refresh(context.pod, podFacts(context)) {
             logger.warning(
                 "failed to update a volume",
                 metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem.message)"])
@@ -305,12 +309,12 @@ package final class PodExecutor: Sendable {
 
     private func runSandbox(_ attempt: UInt32, _ context: PodContext) async -> PodOutcome {
         do {
-            let handler = try await handler(of: context.pod)
+            let handler = try await runtimeHandler(of: context.pod)
             if let problem = SandboxSettings.hostnameProblem(context.pod, domain: node.clusterDomain) {
                 return .sandboxFailed(message: problem)
             }
-            var settings = nodeNow
-            settings.groups = try await placesOfNewSandbox(context)
+            var settings = nodeWithHostDNS
+            settings.groups = try await cgroupPathsForNewSandbox(context)
             var config = SandboxSettings.sandbox(context.pod, attempt: attempt, settings)
             // Fail if no ID range is available, because a pod with `hostUsers: false` must never run without a user
             // namespace.
@@ -318,9 +322,9 @@ package final class PodExecutor: Sendable {
                 config.security.namespaces.users = try users.assign(
                     context.spec.uid, handler: handler, try await runtime.abilities())
             }
-            try makeLogFolder(config.logDirectory)
-            try warnOfBandwidth(context)
-            let id = try await run(config, handler: handler)
+            try makeLogDirectory(config.logDirectory)
+            try warnIfBandwidthUnsupported(context)
+            let id = try await startSandbox(config, handler: handler)
             let status = try await runtime.sandboxStatus(id)
             var sandbox = Sandbox()
             sandbox.id = id
@@ -338,32 +342,33 @@ package final class PodExecutor: Sendable {
 
     /// Records a warning if the pod has a bandwidth annotation but the CNI configuration lacks the `bandwidth` plugin.
     /// Tern's configuration has that plugin only if an operator has added it.
-    private func warnOfBandwidth(_ context: PodContext) throws {
+    private func warnIfBandwidthUnsupported(_ context: PodContext) throws {
         let keys = ["kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth"]
         guard let key = keys.first(where: { context.pod.annotations[$0] != nil }), let file = configuration.networkFile,
             Files.exists(file), try !Files.text(file).contains("\"bandwidth\"")
         else { return }
         let message = "the annotation \(key) has no effect: \(file) on this node has no plugin \"bandwidth\""
-        tell(context, nil, true, "BandwidthNotLimited", message)
+        recordEvent(context, nil, isWarning: true, "BandwidthNotLimited", message)
     }
 
     /// Starts a sandbox and reports the result to the cgroup driver detection. Only the default handler's results are
     /// reported, because other handlers may use a different driver.
-    private func run(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
+    private func startSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
         do throws(RuntimeError) {
             let id = try await runtime.runSandbox(config, handler: handler)
-            if handler.isEmpty { groups.accepted() }
+            if handler.isEmpty { cgroupDriver.recordSandboxSuccess() }
             return id
         } catch {
-            if handler.isEmpty { groups.refused(error.message, group: config.cgroupParent) }
+            if handler.isEmpty { cgroupDriver.recordSandboxError(error.message, group: config.cgroupParent) }
             throw error
         }
     }
 
-    func handler(of pod: JSON) async throws(StatusError) -> String {
+    /// Returns the handler of the pod's RuntimeClass, or an empty string for the default handler.
+    func runtimeHandler(of pod: JSON) async throws(StatusError) -> String {
         guard let name = pod["spec", "runtimeClassName"]?.string?.nonEmpty else { return "" }
-        return try await client.get(
-            GroupVersionResource("node.k8s.io", "v1", "runtimeclasses"), namespace: nil, name: name)["handler"]?.string
-            ?? ""
+        let resource = GroupVersionResource("node.k8s.io", "v1", "runtimeclasses")
+        let runtimeClass = try await client.get(resource, namespace: nil, name: name)
+        return runtimeClass["handler"]?.string ?? ""
     }
 }

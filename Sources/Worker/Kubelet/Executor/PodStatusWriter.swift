@@ -24,16 +24,16 @@ package struct PodStatusWriter: Sendable {
             written = try await client.patch(
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .merge, patch)
         } catch  where error.isConflict {
-            let newer = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
-            guard newer.uid == pod.uid else { throw error }
-            let foreign = (newer["status", "conditions"]?.elements ?? []).filter {
+            let current = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
+            guard current.uid == pod.uid else { throw error }
+            let foreignConditions = (current["status", "conditions"]?.elements ?? []).filter {
                 !PodLife.ownConditions.contains($0["type"]?.string ?? "")
             }
-            let own = (status["conditions"]?.elements ?? []).filter {
+            let kubeletConditions = (status["conditions"]?.elements ?? []).filter {
                 PodLife.ownConditions.contains($0["type"]?.string ?? "")
             }
-            patch["status", "conditions"] = .array(own + foreign)
-            patch["metadata", "resourceVersion"] = .string(newer.resourceVersion)
+            patch["status", "conditions"] = .array(kubeletConditions + foreignConditions)
+            patch["metadata", "resourceVersion"] = .string(current.resourceVersion)
             written = try await client.patch(
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .merge, patch)
         }

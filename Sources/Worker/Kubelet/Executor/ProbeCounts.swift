@@ -15,7 +15,7 @@ package final class ProbeCounts: Sendable {
     private struct Pod {
         var spec: PodSpec
         var counts: [Key: Int] = [:]
-        var at: Nanoseconds = 0
+        var lastProbedAt: Nanoseconds = 0
     }
     private let pods = Mutex<[String: Pod]>([:])
 
@@ -26,11 +26,11 @@ package final class ProbeCounts: Sendable {
     ) {
         pods.withLock { pods in
             if pods[spec.uid] == nil, pods.count >= Self.podsMax,
-                let oldest = pods.min(by: { ($0.value.at, $0.key) < ($1.value.at, $1.key) })
+                let oldest = pods.min(by: { ($0.value.lastProbedAt, $0.key) < ($1.value.lastProbedAt, $1.key) })
             {
                 pods[oldest.key] = nil
             }
-            pods[spec.uid, default: Pod(spec: spec)].at = now
+            pods[spec.uid, default: Pod(spec: spec)].lastProbedAt = now
             pods[spec.uid]?.counts[Key(kind: kind, verdict: verdict, container: container), default: 0] += 1
         }
     }
@@ -51,14 +51,14 @@ package final class ProbeCounts: Sendable {
                     Double(count),
                     [
                         key.container, pod.spec.namespace, pod.spec.name, uid, key.kind.rawValue,
-                        Self.name(key.verdict)
+                        Self.resultLabel(key.verdict)
                     ])
             }
         }
         return registry.render()
     }
 
-    private static func name(_ verdict: ProbeResult.Verdict) -> String {
+    private static func resultLabel(_ verdict: ProbeResult.Verdict) -> String {
         switch verdict {
         case .success, .warning: "successful"
         case .failure: "failed"

@@ -39,6 +39,8 @@ package struct ProbeResult: Sendable, Equatable {
 package struct ProbeExecutor: Sendable {
     package static let messageBytesMax = 10 << 10
     private static let redirectsMax = 10
+    /// Caps a sleep hook, so that a huge value cannot overflow the clock.
+    private static let sleepSecondsMax: Int64 = 1 << 31
 
     private let runtime: any ContainerRuntime
     private let http: HTTPClient
@@ -63,18 +65,18 @@ package struct ProbeExecutor: Sendable {
     {
         let seconds = timeoutSeconds > 0 ? timeoutSeconds : RuntimeClient.unlimitedSeconds
         switch action {
-        case .exec(let command): return await exec(command, id, timeoutSeconds)
+        case .exec(let command): return await probeExec(command, id, timeoutSeconds)
         case .sleep(let time):
-            do { try await Task.sleep(for: .seconds(min(max(0, time), 1 << 31))) } catch { return .success }
+            do { try await Task.sleep(for: .seconds(min(max(0, time), Self.sleepSecondsMax))) } catch { return .success }
             return .success
         case .tcp(let host, let port):
             guard let number = port.resolve(in: container) else { return Self.badPort(port) }
-            return await connect(host?.nonEmpty ?? ip, number, seconds)
+            return await probeTCP(host?.nonEmpty ?? ip, number, seconds)
         case .http(let host, let port, let path, let isTLS, let headers):
             guard let number = port.resolve(in: container) else { return Self.badPort(port) }
             let endpoint = HTTPEndpoint(host: host?.nonEmpty ?? ip, port: number, isSecure: isTLS)
-            return await get(endpoint, path, headers, seconds)
-        case .grpc(let port, let service): return await health(ip, port, service, seconds)
+            return await probeHTTP(endpoint, path, headers, seconds)
+        case .grpc(let port, let service): return await probeGRPC(ip, port, service, seconds)
         }
     }
 
@@ -83,7 +85,7 @@ package struct ProbeExecutor: Sendable {
         return .unknown("invalid port number")
     }
 
-    private func exec(_ command: [String], _ id: String, _ timeoutSeconds: Int64) async -> ProbeResult {
+    private func probeExec(_ command: [String], _ id: String, _ timeoutSeconds: Int64) async -> ProbeResult {
         do throws(RuntimeError) {
             let result = try await runtime.execSync(id, command: command, timeoutSeconds: timeoutSeconds)
             let output = String(decoding: (result.stdout + result.stderr).prefix(Self.messageBytesMax), as: UTF8.self)
@@ -95,7 +97,7 @@ package struct ProbeExecutor: Sendable {
         }
     }
 
-    private func connect(_ host: String, _ port: Int, _ seconds: Int64) async -> ProbeResult {
+    private func probeTCP(_ host: String, _ port: Int, _ seconds: Int64) async -> ProbeResult {
         do throws(HTTPClientError) {
             let endpoint = HTTPEndpoint(host: host, port: port, isSecure: false)
             try await http.connectRaw(endpoint, timeout: .seconds(seconds)).close()
@@ -107,28 +109,29 @@ package struct ProbeExecutor: Sendable {
 
     /// Runs an HTTP probe. Only the status code decides the result. Redirects to the same host are followed; a redirect
     /// to another host counts as a success with a warning.
-    private func get(
+    private func probeHTTP(
         _ endpoint: HTTPEndpoint, _ path: String, _ headers: [EnvironmentVariable], _ seconds: Int64
     ) async -> ProbeResult {
-        var list = headers.map { ($0.name, $0.value) }
+        var requestHeaders = headers.map { ($0.name, $0.value) }
+        // Add the default headers that the probe does not set itself.
         for (name, value) in [("Accept", "*/*"), ("Connection", "close")]
-        where !list.contains(where: { $0.0.lowercased() == name.lowercased() }) {
-            list.append((name, value))
+        where !requestHeaders.contains(where: { $0.0.lowercased() == name.lowercased() }) {
+            requestHeaders.append((name, value))
         }
-        let until = Clock.steady() &+ .seconds(seconds)
+        let deadline = Clock.steady() &+ .seconds(seconds)
         var (endpoint, path) = (endpoint, path)
         for _ in 0...Self.redirectsMax {
             var request = HTTPClientRequest(
-                method: "GET", endpoint: endpoint, target: path, headers: list,
-                timeout: .nanoseconds(max(1_000_000, until &- Clock.steady())))
+                method: "GET", endpoint: endpoint, target: path, headers: requestHeaders,
+                timeout: .nanoseconds(max(1_000_000, deadline &- Clock.steady())))
             request.http1Only = true
             do throws(HTTPClientError) {
-                let answer = try await http.stream(request)
-                let body = await Self.finish(answer.body, until: until)
-                guard (200..<400).contains(answer.status) else {
-                    return .failure("HTTP probe failed with statuscode: \(answer.status)")
+                let response = try await http.stream(request)
+                let body = await Self.readBodyPrefix(response.body, deadline: deadline)
+                guard (200..<400).contains(response.status) else {
+                    return .failure("HTTP probe failed with statuscode: \(response.status)")
                 }
-                guard answer.status >= 300, let location = answer.header("location"),
+                guard response.status >= 300, let location = response.header("location"),
                     let next = Self.redirect(location, from: endpoint, path)
                 else { return .success }
                 guard next.endpoint.host == endpoint.host else {
@@ -137,7 +140,7 @@ package struct ProbeExecutor: Sendable {
                 }
                 (endpoint, path) = next
             } catch {
-                return .failure(Self.text(error, endpoint, path))
+                return .failure(Self.failureMessage(error, endpoint, path))
             }
         }
         return .failure("Get \"\(path)\": stopped after \(Self.redirectsMax) redirects")
@@ -145,9 +148,9 @@ package struct ProbeExecutor: Sendable {
 
     /// Reads and returns the start of the body. Reading it avoids closing the connection while the server is still
     /// writing a small response.
-    private static func finish(_ body: HTTPBodyStream, until: Nanoseconds) async -> String {
+    private static func readBodyPrefix(_ body: HTTPBodyStream, deadline: Nanoseconds) async -> String {
         let timer = Task {
-            do { try await Task.sleep(for: .nanoseconds(max(0, until &- Clock.steady()))) } catch { return }
+            do { try await Task.sleep(for: .nanoseconds(max(0, deadline &- Clock.steady()))) } catch { return }
             body.cancel()
         }
         defer {
@@ -186,19 +189,20 @@ package struct ProbeExecutor: Sendable {
         host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
 
-    private static func text(_ error: HTTPClientError, _ endpoint: HTTPEndpoint, _ path: String) -> String {
+    private static func failureMessage(_ error: HTTPClientError, _ endpoint: HTTPEndpoint, _ path: String) -> String {
         let url = "\(endpoint.isSecure ? "https" : "http")://\(endpoint.authority)\(path)"
-        let why =
+        let cause =
             error.isTimeout
             ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
             : "dial tcp \(authority(endpoint.host, endpoint.port)): \(error.reason)"
-        return "Get \"\(url)\": \(why)"
+        return "Get \"\(url)\": \(cause)"
     }
 
     /// Probes a container with `grpc.health.v1.Health/Check`.
-    private func health(_ host: String, _ port: Int, _ service: String, _ seconds: Int64) async -> ProbeResult {
+    private func probeGRPC(_ host: String, _ port: Int, _ service: String, _ seconds: Int64) async -> ProbeResult {
         let channel = GRPCChannel(target: .tcp(host: host, port: port, tls: nil), group: group)
         var request = ProtobufWriter()
+        // Field 1 is `service` in the request and `status` in the response.
         request.string(1, service)
         var result: ProbeResult
         do {
@@ -225,7 +229,7 @@ extension HTTPClientError {
         switch self {
         case .connect(_, errno: ECONNREFUSED): "connect: connection refused"
         case .connect(_, errno: EHOSTUNREACH): "connect: no route to host"
-        case .connect(let why, _), .tls(let why), .closed(let why), .malformed(let why): why
+        case .connect(let cause, _), .tls(let cause), .closed(let cause), .malformed(let cause): cause
         case .timeout: "i/o timeout"
         default: description
         }

@@ -14,6 +14,7 @@ final class RuntimeObserver: Sendable {
 
     private struct Cache {
         var containers: [String: SeenContainer] = [:]
+        /// The IP addresses of each sandbox, by its ID.
         var addresses: [String: [String]] = [:]
         /// The runtime's name; nil until it was asked.
         var name: String?
@@ -27,7 +28,7 @@ final class RuntimeObserver: Sendable {
     }
 
     /// All of this node's sandboxes and containers, by pod uid.
-    func look() async throws(RuntimeError) -> [String: PodSeen] {
+    func poll() async throws(RuntimeError) -> [String: PodSeen] {
         let sandboxes = try await runtime.sandboxes().filter { $0.annotations[PodLabels.node] == nodeName }
         let containers = try await runtime.containers().filter { $0.annotations[PodLabels.node] == nodeName }
         var pods: [String: PodSeen] = [:]
@@ -39,19 +40,19 @@ final class RuntimeObserver: Sendable {
             if let newest, newest.isReady { pods[uid]?.ips = try await addresses(of: newest.id) }
         }
         for entry in containers {
-            guard let uid = entry.labels[PodLabels.podUID], let seen = try await seen(entry) else { continue }
+            guard let uid = entry.labels[PodLabels.podUID], let seen = try await cachedStatus(entry) else { continue }
             pods[uid, default: PodSeen()].containers.append(seen)
         }
-        let (living, boxes) = (Set(containers.map(\.id)), Set(sandboxes.map(\.id)))
+        let (containerIDs, sandboxIDs) = (Set(containers.map(\.id)), Set(sandboxes.map(\.id)))
         cache.withLock { cache in
-            cache.containers = cache.containers.filter { living.contains($0.key) }
-            cache.addresses = cache.addresses.filter { boxes.contains($0.key) }
+            cache.containers = cache.containers.filter { containerIDs.contains($0.key) }
+            cache.addresses = cache.addresses.filter { sandboxIDs.contains($0.key) }
         }
         return pods
     }
 
     private func addresses(of id: String) async throws(RuntimeError) -> [String] {
-        if let known = cache.withLock({ $0.addresses[id] }) { return known }
+        if let cached = cache.withLock({ $0.addresses[id] }) { return cached }
         do throws(RuntimeError) {
             let ips = try await runtime.sandboxStatus(id).ips
             if !ips.isEmpty { cache.withLock { $0.addresses[id] = ips } }
@@ -61,8 +62,8 @@ final class RuntimeObserver: Sendable {
         }
     }
 
-    private func seen(_ entry: ContainerEntry) async throws(RuntimeError) -> SeenContainer? {
-        if let known = cache.withLock({ $0.containers[entry.id] }), known.status.state == entry.state { return known }
+    private func cachedStatus(_ entry: ContainerEntry) async throws(RuntimeError) -> SeenContainer? {
+        if let cached = cache.withLock({ $0.containers[entry.id] }), cached.status.state == entry.state { return cached }
         do throws(RuntimeError) {
             let seen = try await status(entry.id, sandboxID: entry.sandboxID)
             cache.withLock { $0.containers[entry.id] = seen }
@@ -73,14 +74,14 @@ final class RuntimeObserver: Sendable {
     }
 
     private func runtimeName() async throws(RuntimeError) -> String {
-        if let known = cache.withLock({ $0.name }) { return known }
+        if let cached = cache.withLock({ $0.name }) { return cached }
         let name = try await runtime.version().name
         cache.withLock { $0.name = name }
         return name
     }
 
     /// Marks a container as changed, so that the next poll fetches its status.
-    func forget(_ id: String) { cache.withLock { $0.containers[id] = nil } }
+    func invalidate(_ id: String) { cache.withLock { $0.containers[id] = nil } }
 
     /// Fetches one container's status, including its termination message.
     func status(_ id: String, sandboxID: String) async throws(RuntimeError) -> SeenContainer {
@@ -97,6 +98,8 @@ struct TerminationMessages: Sendable {
     static let bytesMax = 4096
     static let logBytesMax = 2048
     static let logLinesMax = 80
+    /// How far from the end of the log to look for those lines.
+    static let logScanBytesMax = 64 << 10
     private let rootDirectory: String
 
     init(rootDirectory: String) { self.rootDirectory = rootDirectory }
@@ -106,9 +109,10 @@ struct TerminationMessages: Sendable {
         "\(rootDirectory)/pods/\(podUID)/containers/\(container)/\(attempt)"
     }
 
+    /// Returns the runtime's message for an exited container, followed by the container's termination message.
     func message(of status: ContainerStatus) -> String {
-        let own = status.message
-        guard let uid = status.labels[PodLabels.podUID] else { return own }
+        let runtimeMessage = status.message
+        guard let uid = status.labels[PodLabels.podUID] else { return runtimeMessage }
         let file = path(podUID: uid, container: status.name, attempt: status.attempt)
         var text = read(file, limit: Self.bytesMax)
         if text.isEmpty && status.exitCode != 0
@@ -116,8 +120,8 @@ struct TerminationMessages: Sendable {
         {
             text = tail(of: status)
         }
-        if text.isEmpty { return own }
-        return own.isEmpty ? text : own + ": " + text
+        if text.isEmpty { return runtimeMessage }
+        return runtimeMessage.isEmpty ? text : runtimeMessage + ": " + text
     }
 
     private func read(_ path: String, limit: Int) -> String {
@@ -134,7 +138,7 @@ struct TerminationMessages: Sendable {
         do throws(FileError) {
             let log = try LogFile.open(status.logPath, of: status.id)
             let lines = try LogFile.lastLines(
-                log, size: log.status?.size ?? 0, count: Self.logLinesMax, bytesMax: 65536)
+                log, size: log.status?.size ?? 0, count: Self.logLinesMax, bytesMax: Self.logScanBytesMax)
             let bytes = lines.compactMap { LogLine($0) }.flatMap(\.bytes)
             return String(decoding: bytes.suffix(Self.logBytesMax), as: UTF8.self)
         } catch {

@@ -34,8 +34,8 @@ package final class UserNamespaces: Sendable {
     /// namespaces.
     package func assign(_ uid: String, handler: String, _ abilities: RuntimeAbilities) throws -> UserRange {
         guard abilities.of(handler).hasUserNamespaces else {
-            let part = handler.isEmpty ? "runtime" : "RuntimeClass handler \"\(handler)\""
-            throw ConfigurationError("can't set `spec.hostUsers: false`, \(part) does not support user namespaces")
+            let subject = handler.isEmpty ? "runtime" : "RuntimeClass handler \"\(handler)\""
+            throw ConfigurationError("can't set `spec.hostUsers: false`, \(subject) does not support user namespaces")
         }
         let range = try state.withLock { state throws(ConfigurationError) in
             if let pod = state.unreadable.sorted().first {
@@ -48,9 +48,9 @@ package final class UserNamespaces: Sendable {
             return range
         }
         let ids: JSON = [["hostId": .int(Int64(range.first)), "containerId": 0, "length": .int(Int64(UserRange.count))]]
-        let text: JSON = ["uidMappings": ids, "gidMappings": ids]
+        let record: JSON = ["uidMappings": ids, "gidMappings": ids]
         try Files.makeDirectory(Files.parent(of: path(uid)), mode: 0o750, isDurable: true)
-        try Files.write(text.serialized(), to: path(uid), mode: 0o600, isDurable: true)
+        try Files.write(record.serialized(), to: path(uid), mode: 0o600, isDurable: true)
         return range
     }
 
@@ -69,10 +69,10 @@ package final class UserNamespaces: Sendable {
     package func restore(_ uids: [String]) {
         for uid in uids where Files.exists(path(uid)) {
             do {
-                let tree = try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax))
-                guard let first = tree["uidMappings"]?[0]?["hostId"]?.int.flatMap({ UInt32(exactly: $0) }),
+                let json = try JSON.parse(try Files.read(path(uid), limit: Self.bytesMax))
+                guard let first = json["uidMappings"]?[0]?["hostId"]?.int.flatMap({ UInt32(exactly: $0) }),
                     state.withLock({ $0.ranges.restore(UserRange(first: first), of: uid) })
-                else { throw ConfigurationError("the recorded ID range is invalid or not available: \(tree.text)") }
+                else { throw ConfigurationError("the recorded ID range is invalid or not available: \(json.text)") }
             } catch {
                 logger.error(
                     "failed to read a pod's user ID range; no new user namespace is created until that pod is deleted",

@@ -17,9 +17,9 @@ package final class ExclusiveCPUs: Sendable {
     private let logger: Logger
     private let ledger: Mutex<CPULedger>
     /// The assignments that were last saved to disk and applied to the running containers.
-    private let settled: Mutex<[String: CPULedger.Grants]>
+    private let appliedGrants: Mutex<[String: CPULedger.Grants]>
     /// An asynchronous lock that lets one change run at a time. Its only key is `path`.
-    private let turns = Turns()
+    private let locks = KeyedLock()
 
     package init(
         _ ledger: CPULedger, rootDirectory: String, runtime: any ContainerRuntime, nodeName: String, logger: Logger
@@ -29,7 +29,7 @@ package final class ExclusiveCPUs: Sendable {
         self.nodeName = nodeName
         self.logger = logger
         self.ledger = Mutex(ledger)
-        settled = Mutex(ledger.grants)
+        appliedGrants = Mutex(ledger.grants)
     }
 
     /// Loads the assignments that the previous kubelet process saved. That process may have exited before it updated
@@ -56,24 +56,24 @@ package final class ExclusiveCPUs: Sendable {
     /// if the pod must be rejected. After any other error, such as an unresponsive runtime, the assignment stays, and
     /// the next call saves and applies it.
     package func assign(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
-        try await turns.pass(path) { [self] in
+        try await locks.withLock(path) { [self] in
             try ledger.withLock { ledger throws(CPUShortage) in try ledger.assign(spec, near: nodes) }
-            if current.grants != settled.withLock({ $0 }) { try await settle() }
+            if current.grants != appliedGrants.withLock({ $0 }) { try await saveAndApply() }
         }
     }
 
-    package func hasOwn(_ uid: String) -> Bool { ledger.withLock { $0.grants[uid] != nil } }
+    package func hasExclusiveCPUs(_ uid: String) -> Bool { ledger.withLock { $0.grants[uid] != nil } }
 
     /// Frees the CPUs of all pods whose UIDs are not in `pods`.
     package func releaseAll(except pods: Set<String>) {
-        let isFreed = ledger.withLock { ledger in
+        let hasFreedCPUs = ledger.withLock { ledger in
             let before = ledger.grants.count
             ledger.releaseAll(except: pods)
             return ledger.grants.count < before
         }
-        guard isFreed else { return }
+        guard hasFreedCPUs else { return }
         Task {
-            do { try await turns.pass(path) { [self] in try await settle() } } catch {
+            do { try await locks.withLock(path) { [self] in try await saveAndApply() } } catch {
                 logger.warning("failed to return freed CPUs to the shared pool", metadata: ["error": "\(error)"])
             }
         }
@@ -81,14 +81,14 @@ package final class ExclusiveCPUs: Sendable {
 
     /// Sets the cpuset of a container that is about to be created.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
-        let (own, shared) = ledger.withLock { ($0.assignedCPUs(of: uid, container), $0.shared) }
-        resources.processors = (own ?? shared).text
+        let (exclusive, shared) = ledger.withLock { ($0.assignedCPUs(of: uid, container), $0.shared) }
+        resources.processors = (exclusive ?? shared).text
         // Remove the CPU quota, which would throttle a container that fully uses its exclusive CPUs.
-        if own != nil { resources.cpuQuota = 0 }
+        if exclusive != nil { resources.cpuQuota = 0 }
     }
 
     /// Saves the state, then updates the containers that use the shared CPUs.
-    private func settle() async throws {
+    private func saveAndApply() async throws {
         let (grants, shared) = ledger.withLock { ($0.grants, $0.shared) }
         let entries = grants.sorted { $0.key < $1.key }.map { uid, containers in
             let members = containers.sorted { $0.key < $1.key }.map {
@@ -113,6 +113,6 @@ package final class ExclusiveCPUs: Sendable {
                     "failed to update a container's CPU set", metadata: ["id": "\(container.id)", "error": "\(error)"])
             }
         }
-        settled.withLock { $0 = grants }
+        appliedGrants.withLock { $0 = grants }
     }
 }

@@ -12,12 +12,12 @@ package final class NodeTopology: Sendable {
     /// The CPU manager; nil if containers share all CPUs.
     package let cpus: ExclusiveCPUs?
     /// The memory manager; nil if containers get memory from any NUMA node.
-    package let memory: MemoryKeeper?
+    package let memory: MemoryManager?
     package let devices: DevicePlugins
     private let policy: TopologyPolicy?
     private let scope: TopologyScope
     private let nodes: NodeMask
-    private let turns = Turns()
+    private let locks = KeyedLock()
 
     package init(
         _ settings: TopologySettings, machine: MachineMemory, cpus: ExclusiveCPUs?, devices: DevicePlugins,
@@ -26,7 +26,7 @@ package final class NodeTopology: Sendable {
         (self.cpus, self.devices) = (cpus, devices)
         (policy, scope, nodes) = (settings.policy, settings.scope, machine.mask)
         memory = settings.reservedMemory.map {
-            MemoryKeeper(MemoryLedger(machine, reserved: $0), rootDirectory: rootDirectory, logger: logger)
+            MemoryManager(MemoryLedger(machine, reserved: $0), rootDirectory: rootDirectory, logger: logger)
         }
     }
 
@@ -47,12 +47,13 @@ package final class NodeTopology: Sendable {
     /// already runs.
     package func assign(_ spec: PodSpec, isNew: Bool = true) async throws {
         guard let policy else { return try await assign(spec, near: [:]) }
-        try await turns.pass("pods") { [self] in
+        try await locks.withLock("pods") { [self] in
             var alignment = PodAlignment(
                 policy: policy, scope: scope, cpus: cpus?.current, memory: memory?.ledger, devices: devices.ledger,
                 nodes: nodes)
-            let known = alignment.known(spec) ?? (isNew ? nil : [:])
-            try await assign(spec, near: try known ?? alignment.hints(for: spec).get())
+            // Compute hints only for a new pod that has no assignments yet.
+            let existingHints = alignment.known(spec) ?? (isNew ? nil : [:])
+            try await assign(spec, near: try existingHints ?? alignment.hints(for: spec).get())
         }
     }
 
@@ -63,17 +64,17 @@ package final class NodeTopology: Sendable {
             try memory?.assign(spec, near: hints)
             try await devices.assign(spec, near: masks)
         } catch let error as CPUShortage {
-            throw PodRefusalError(PodRefusal(reason: Self.reason, message: error.message))
+            throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: error.message))
         } catch let error as MemoryShortage {
-            throw PodRefusalError(PodRefusal(reason: Self.reason, message: error.message))
+            throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: error.message))
         } catch let error as DeviceShortage {
-            throw PodRefusalError(PodRefusal(reason: Self.reason, message: error.message))
+            throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: error.message))
         } catch let error as GRPCStatus {
             // A device plugin's `Allocate` call failed.
             let message = "Allocate failed due to \(error), which is unexpected"
-            throw PodRefusalError(PodRefusal(reason: Self.reason, message: message))
+            throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: message))
         }
     }
 
-    private static let reason = "UnexpectedAdmissionError"
+    private static let rejectionReason = "UnexpectedAdmissionError"
 }

@@ -10,7 +10,7 @@ import Synchronization
 import System
 
 package final class PodClaims: Sendable {
-    private static let retryAfter: Nanoseconds = .seconds(2)
+    private static let retryDelay: Nanoseconds = .seconds(2)
 
     private struct State {
         /// The records by claim uid.
@@ -18,7 +18,7 @@ package final class PodClaims: Sendable {
         /// Releases in progress in the background.
         var releases: [String: Task<Void, Never>] = [:]
         /// For claims that could not be released: the error that was logged, and the time of the next attempt.
-        var problems: [String: (text: String, retryAt: Nanoseconds)] = [:]
+        var failures: [String: (text: String, retryAt: Nanoseconds)] = [:]
     }
 
     private let directory: String
@@ -27,7 +27,7 @@ package final class PodClaims: Sendable {
     private let logger: Logger
     private let state = Mutex(State())
     /// Serializes the driver calls for each claim.
-    private let turns = Turns()
+    private let locks = KeyedLock()
 
     init(rootDirectory: String, client: any ObjectClient, drivers: ClaimDrivers, logger: Logger) {
         directory = rootDirectory + "/claims"
@@ -54,9 +54,9 @@ package final class PodClaims: Sendable {
     /// Prepares the devices of all the pod's claims.
     func prepare(_ pod: JSON) async throws {
         var claims: [ClaimRecord] = []
-        for name in try Self.names(pod).map(\.claim) {
-            if let known = record(pod.namespace, name), known.pods.contains(pod.uid), known.isPrepared { continue }
-            claims.append(try await check(name, pod))
+        for name in try Self.claimNames(pod).map(\.claim) {
+            if let known = findRecord(pod.namespace, name), known.pods.contains(pod.uid), known.isPrepared { continue }
+            claims.append(try await fetchAndVerify(name, pod))
         }
         // Check that all drivers are registered before calling any. Otherwise removing a pod that never started would
         // need the drivers to undo a partial preparation.
@@ -64,20 +64,20 @@ package final class PodClaims: Sendable {
         for claim in claims {
             // Wait outside the claim's lock, or claims that share a device would deadlock.
             await awaitReleases(before: claim)
-            try await turns.pass(claim.uid) { try await self.prepare(claim, for: pod.uid) }
+            try await locks.withLock(claim.uid) { try await self.prepare(claim, for: pod.uid) }
         }
     }
 
     /// Resolves each entry of `spec.resourceClaims` to the name of its ResourceClaim.
-    private static func names(_ pod: JSON) throws(VolumeError) -> [(entry: String, claim: String)] {
-        let made = pod["status", "resourceClaimStatuses"]?.elements ?? []
+    private static func claimNames(_ pod: JSON) throws(VolumeError) -> [(entry: String, claim: String)] {
+        let claimStatuses = pod["status", "resourceClaimStatuses"]?.elements ?? []
         var names: [(entry: String, claim: String)] = []
         for entry in pod["spec", "resourceClaims"]?.elements ?? [] {
-            let own = entry["name"]?.string ?? ""
+            let entryName = entry["name"]?.string ?? ""
             if let name = entry["resourceClaimName"]?.string {
-                names.append((own, name))
-            } else if let status = made.first(where: { $0["name"] == entry["name"] }) {
-                if let name = status["resourceClaimName"]?.string { names.append((own, name)) }
+                names.append((entryName, name))
+            } else if let status = claimStatuses.first(where: { $0["name"] == entry["name"] }) {
+                if let name = status["resourceClaimName"]?.string { names.append((entryName, name)) }
             } else {
                 throw VolumeError("pod \"\(pod.namespace)/\(pod.name)\": ResourceClaim not created yet")
             }
@@ -85,29 +85,29 @@ package final class PodClaims: Sendable {
         return names
     }
 
-    private func record(_ namespace: String, _ name: String) -> ClaimRecord? {
+    private func findRecord(_ namespace: String, _ name: String) -> ClaimRecord? {
         state.withLock { $0.records.values.first { $0.name == name && $0.namespace == namespace } }
     }
 
     /// Fetches a claim and verifies that the pod may use it.
-    private func check(_ name: String, _ pod: JSON) async throws -> ClaimRecord {
+    private func fetchAndVerify(_ name: String, _ pod: JSON) async throws -> ClaimRecord {
         let claim: JSON
         do throws(StatusError) {
             claim = try await client.get(.resourceClaims, namespace: pod.namespace, name: name)
         } catch { throw VolumeError("fetch ResourceClaim \(name): \(error.message)") }
-        let isNamed = (pod["spec", "resourceClaims"]?.elements ?? []).contains {
+        let isReferencedByName = (pod["spec", "resourceClaims"]?.elements ?? []).contains {
             $0["resourceClaimName"]?.string == name
         }
-        if !isNamed && claim.controllerReference?["uid"]?.string != pod.uid {
+        if !isReferencedByName && claim.controllerReference?["uid"]?.string != pod.uid {
             throw VolumeError(
                 "ResourceClaim \(pod.namespace)/\(name) was not created for Pod \(pod.namespace)/\(pod.name) "
                     + "(Pod is not owner)")
         }
-        let users = claim["status", "reservedFor"]?.elements ?? []
-        guard users.contains(where: { $0["uid"]?.string == pod.uid }) else {
+        let consumers = claim["status", "reservedFor"]?.elements ?? []
+        guard consumers.contains(where: { $0["uid"]?.string == pod.uid }) else {
             throw VolumeError("pod \(pod.name) (\(pod.uid)) is not allowed to use ResourceClaim \(name) (\(claim.uid))")
         }
-        if let old = record(pod.namespace, name), old.uid != claim.uid {
+        if let old = findRecord(pod.namespace, name), old.uid != claim.uid {
             throw VolumeError(
                 "old ResourceClaim with same name \(name) and different UID \(old.uid) still exists (previous pod "
                     + "force-deleted?!)")
@@ -115,13 +115,14 @@ package final class PodClaims: Sendable {
         return ClaimRecord(claim)
     }
 
+    /// Adds the pod with the UID `pod` to the claim, and calls the drivers that have not prepared it yet.
     private func prepare(_ claim: ClaimRecord, for pod: String) async throws {
         var record = state.withLock { $0.records[claim.uid] } ?? claim
         record.pods.insert(pod)
-        try keep(record)
+        try save(record)
         for driver in record.drivers where record.devices[driver] == nil {
             record.devices[driver] = try await drivers.prepare(record, driver)
-            try keep(record)
+            try save(record)
         }
     }
 
@@ -130,26 +131,26 @@ package final class PodClaims: Sendable {
     private func awaitReleases(before claim: ClaimRecord) async {
         let releases = state.withLock { state in
             state.releases.filter { uid, _ in
-                uid != claim.uid && state.records[uid].map(claim.overlaps) ?? false
+                uid != claim.uid && (state.records[uid].map(claim.overlaps) ?? false)
             }
         }
         for release in releases.values { await release.value }
     }
 
-    private func keep(_ record: ClaimRecord) throws(FileError) {
+    private func save(_ record: ClaimRecord) throws(FileError) {
         try record.write(to: directory)
         state.withLock { $0.records[record.uid] = record }
     }
 
     /// Returns the CDI names of the claimed devices that the container uses.
     func devices(_ container: JSON, of pod: JSON) throws(VolumeError) -> [String] {
-        let wanted = container["resources", "claims"]?.elements ?? []
-        if wanted.isEmpty { return [] }
-        let names = try Self.names(pod)
+        let requested = container["resources", "claims"]?.elements ?? []
+        if requested.isEmpty { return [] }
+        let names = try Self.claimNames(pod)
         var devices: [String] = []
-        for entry in wanted {
+        for entry in requested {
             guard let claim = names.first(where: { $0.entry == entry["name"]?.string })?.claim else { continue }
-            guard let record = record(pod.namespace, claim) else {
+            guard let record = findRecord(pod.namespace, claim) else {
                 throw VolumeError("ResourceClaim \(claim) in namespace \(pod.namespace) is not prepared")
             }
             let request = entry["request"]?.string ?? ""
@@ -163,41 +164,42 @@ package final class PodClaims: Sendable {
 
     /// The prepared claims that a container uses.
     func records(_ container: JSON, of pod: JSON) -> [ClaimRecord] {
-        let wanted = Set((container["resources", "claims"]?.elements ?? []).compactMap { $0["name"]?.string })
-        if wanted.isEmpty { return [] }
+        let requested = Set((container["resources", "claims"]?.elements ?? []).compactMap { $0["name"]?.string })
+        if requested.isEmpty { return [] }
         do throws(VolumeError) {
-            return try Self.names(pod).filter { wanted.contains($0.entry) }.compactMap {
-                record(pod.namespace, $0.claim)
+            return try Self.claimNames(pod).filter { requested.contains($0.entry) }.compactMap {
+                findRecord(pod.namespace, $0.claim)
             }
         } catch { return [] }
     }
 
     // MARK: release
 
-    package var areUsed: Bool { state.withLock { !$0.records.isEmpty } }
+    package var hasClaims: Bool { state.withLock { !$0.records.isEmpty } }
 
     /// Starts releasing, in the background, the claims of all pods whose UIDs are not in `pods`.
     package func releaseAll(except pods: Set<String>) {
         let now = Clock.steady()
         state.withLock { state in
             for (uid, record) in state.records where !record.pods.isSubset(of: pods) {
-                guard state.releases[uid] == nil, (state.problems[uid]?.retryAt ?? now) <= now else { continue }
+                guard state.releases[uid] == nil, (state.failures[uid]?.retryAt ?? now) <= now else { continue }
                 state.releases[uid] = Task { await self.release(record, of: record.pods.subtracting(pods)) }
             }
         }
     }
 
     private func release(_ record: ClaimRecord, of pods: Set<String>) async {
-        do { try await release(record.uid, of: pods) } catch { complain(record, "\(error)") }
+        do { try await release(record.uid, of: pods) } catch { recordFailure(record, "\(error)") }
         state.withLock { $0.releases[record.uid] = nil }
     }
 
     /// Records a failed release. Only a new error is logged as a warning, because a driver may be down for days.
-    private func complain(_ record: ClaimRecord, _ problem: String) {
-        let retryAt = Clock.steady() &+ Self.retryAfter
-        let isNew = state.withLock { $0.problems.updateValue((problem, retryAt), forKey: record.uid)?.text != problem }
+    private func recordFailure(_ record: ClaimRecord, _ problem: String) {
+        let retryAt = Clock.steady() &+ Self.retryDelay
+        let previous = state.withLock { $0.failures.updateValue((problem, retryAt), forKey: record.uid) }
+        let isNew = previous?.text != problem
         logger.log(
-            level: isNew ? .warning : .debug, "a claim is not released yet",
+            level: isNew ? .warning : .debug, "failed to release a claim; will retry",
             metadata: ["claim": "\(record.namespace)/\(record.name)", "error": "\(problem)"])
     }
 
@@ -209,16 +211,16 @@ package final class PodClaims: Sendable {
     }
 
     private func release(_ uid: String, of pods: Set<String>) async throws {
-        try await turns.pass(uid) {
+        try await locks.withLock(uid) {
             guard var record = self.state.withLock({ $0.records[uid] }) else { return }
-            let rest = record.pods.subtracting(pods)
-            if !rest.isEmpty {
-                record.pods = rest
-                return try self.keep(record)
+            let remainingPods = record.pods.subtracting(pods)
+            if !remainingPods.isEmpty {
+                record.pods = remainingPods
+                return try self.save(record)
             }
             for driver in record.drivers { try await self.drivers.release(record, driver) }
             try record.remove(from: self.directory)
-            self.state.withLock { ($0.records[uid], $0.problems[uid]) = (nil, nil) }
+            self.state.withLock { ($0.records[uid], $0.failures[uid]) = (nil, nil) }
         }
     }
 }

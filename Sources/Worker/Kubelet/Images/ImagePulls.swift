@@ -13,7 +13,7 @@ struct PulledImage: Sendable {
     /// The credentials that the pull used; nil if it was anonymous.
     var login: RegistryLogin?
     /// The duration of the pull, without the time that it waited for other pulls.
-    var took: Nanoseconds
+    var duration: Nanoseconds
 }
 
 final class ImagePulls: Sendable {
@@ -28,12 +28,12 @@ final class ImagePulls: Sendable {
 
     private let runtime: any ContainerRuntime
     /// Limits the concurrent pulls; nil for no limit.
-    private let places: Places?
+    private let semaphore: AsyncSemaphore?
     private let running = Mutex<[Key: Pull]>([:])
 
     init(runtime: any ContainerRuntime, pullsMax: Int?) {
         self.runtime = runtime
-        places = pullsMax.map(Places.init)
+        semaphore = pullsMax.map(AsyncSemaphore.init)
     }
 
     /// Pulls an image, sharing the pull with other callers; nil if the caller was cancelled. `record` runs the pull and
@@ -48,8 +48,8 @@ final class ImagePulls: Sendable {
             // The pull removes itself when it ends, so that no later pull gets an old result.
             let pull = Pull { [self] in
                 defer { self.running.withLock { $0[key] = nil } }
-                guard let places else { return await record { await self.carryOut(key, sandbox) } }
-                return await places.pass { await record { await self.carryOut(key, sandbox) } }
+                guard let semaphore else { return await record { await self.pullWithEachLogin(key, sandbox) } }
+                return await semaphore.withPermit { await record { await self.pullWithEachLogin(key, sandbox) } }
             }
             running[key] = pull
             return pull
@@ -58,21 +58,23 @@ final class ImagePulls: Sendable {
     }
 
     /// Tries each set of credentials in order. If none works, the last error is the result.
-    private func carryOut(_ key: Key, _ sandbox: SandboxConfig) async -> Outcome {
-        let began = Clock.steady()
+    private func pullWithEachLogin(_ key: Key, _ sandbox: SandboxConfig) async -> Outcome {
+        let startedAt = Clock.steady()
         var attempts: [RegistryLogin?] = key.logins
+        // Without credentials, pull once anonymously.
         if attempts.isEmpty { attempts = [nil] }
-        var refusal = RuntimeError(code: 2, message: "no credentials were tried")
+        // Code 2 is the gRPC status UNKNOWN.
+        var lastError = RuntimeError(code: 2, message: "no credentials were tried")
         for login in attempts {
             do throws(RuntimeError) {
                 let reference = try await runtime.pullImage(
                     key.image, credentials: login?.credentials, sandbox: sandbox)
-                return .success(PulledImage(reference: reference, login: login, took: Clock.steady() &- began))
+                return .success(PulledImage(reference: reference, login: login, duration: Clock.steady() &- startedAt))
             } catch {
-                refusal = error
+                lastError = error
             }
         }
-        return .failure(refusal)
+        return .failure(lastError)
     }
 
     private static func wait(for task: Pull) async -> Outcome? {

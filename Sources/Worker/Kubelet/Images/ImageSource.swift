@@ -25,7 +25,7 @@ package final class ImageSource: Sendable {
     private static let nodeConfigurationBytesMax = 1 << 20
     private static let removalPollInterval: Duration = .milliseconds(50)
     /// The runtime errors that have their own waiting reason, with Kubernetes' message for each.
-    private static let causes = [
+    private static let namedErrors = [
         ("RegistryUnavailable", "the registry is unavailable"),
         ("SignatureValidationFailed", "the signature validation failed")
     ]
@@ -56,11 +56,11 @@ package final class ImageSource: Sendable {
     }
 
     /// Returns a container's image, pulling it if necessary. The image is protected from garbage collection until
-    /// `release` is called for `holder`, a key that identifies the container. `earlier` returns the image reference of
-    /// the container's last attempt.
+    /// `release` is called for `holder`, a key that identifies the container. `previousReference` returns the image
+    /// reference of the container's last attempt.
     package func ensure(
         _ container: JSON, _ pod: JSON, for holder: String, sandbox: SandboxConfig,
-        earlier: @Sendable () async -> String? = { nil }, recordEvent: RecordEvent
+        previousReference: @Sendable () async -> String? = { nil }, recordEvent: RecordEvent
     ) async throws(ImageError) -> Image {
         let name = container["image"]?.string ?? ""
         guard ImageName.isValid(name) else {
@@ -73,7 +73,7 @@ package final class ImageSource: Sendable {
         try await protect(name, for: holder)
         let policy = container["imagePullPolicy"]?.string ?? (ImageName.isLatest(name) ? "Always" : "IfNotPresent")
         if policy != "Always", let present = try await inspect(name, recordEvent),
-            await isAllowed(present, name, pod, earlier)
+            await isAllowed(present, name, pod, previousReference)
         {
             recordEvent(
                 Self.normal, "Pulled",
@@ -117,9 +117,9 @@ package final class ImageSource: Sendable {
         _ name: String, _ pod: JSON, _ sandbox: SandboxConfig, _ recordEvent: RecordEvent
     ) async throws(ImageError) -> Image {
         recordEvent(Self.normal, "Pulling", "Pulling image \"\(name)\"")
-        let began = Clock.steady()
+        let startedAt = Clock.steady()
         let outcome = await pulls.pull(name, await keyring(pod, name).logins(for: name), sandbox) { [self] pull in
-            await recorded(name, pull)
+            await pullAndRecord(name, pull)
         }
         guard let outcome else { throw ImageError(reason: "ErrImagePull", message: "pull cancelled") }
         switch outcome {
@@ -132,11 +132,11 @@ package final class ImageSource: Sendable {
             guard let image = try await inspect(result.reference, recordEvent) else {
                 throw ImageError(reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull")
             }
-            let all = Self.duration(Clock.steady() &- began)
+            let totalTime = Self.formatDuration(Clock.steady() &- startedAt)
             recordEvent(
                 Self.normal, "Pulled",
-                "Successfully pulled image \"\(name)\" in \(Self.duration(result.took)) (\(all) including waiting). "
-                    + "Image size: \(image.sizeBytes) bytes."
+                "Successfully pulled image \"\(name)\" in \(Self.formatDuration(result.duration)) "
+                    + "(\(totalTime) including waiting). Image size: \(image.sizeBytes) bytes."
             )
             return image
         }
@@ -144,18 +144,18 @@ package final class ImageSource: Sendable {
 
     /// Runs a pull and records which pods may use the image. If the image cannot be inspected afterwards, the pull
     /// stays marked as in progress, and the next kubelet process completes the record.
-    private func recorded(
+    private func pullAndRecord(
         _ name: String, _ pull: @Sendable () async -> ImagePulls.Outcome
     ) async -> ImagePulls.Outcome {
-        let known = await presentImages()
-        let begun = updateRecords(onFailure: "failed to record the start of a pull") { records throws(FileError) in
+        let imagesBefore = await presentImages()
+        let marker = updateRecords(onFailure: "failed to record the start of a pull") { records throws(FileError) in
             try records.begin(name)
         }
         let outcome = await pull()
         if case .success(let result) = outcome {
             do throws(RuntimeError) {
                 if let image = try await runtime.image(result.reference) {
-                    remember(image.id, name, result.login, isNew: !known.contains(image.id))
+                    recordAccess(image.id, name, result.login, isNew: !imagesBefore.contains(image.id))
                 }
             } catch {
                 logger.warning(
@@ -163,9 +163,9 @@ package final class ImageSource: Sendable {
                 return outcome
             }
         }
-        if let begun {
+        if let marker {
             updateRecords(onFailure: "failed to record the end of a pull") { records throws(FileError) in
-                try records.end(begun)
+                try records.end(marker)
             }
         }
         return outcome
@@ -174,26 +174,27 @@ package final class ImageSource: Sendable {
     /// Returns the IDs of all images on the node. If the runtime does not respond, every image counts as already
     /// present, so the pulled one is treated as preloaded and never garbage-collected.
     private func presentImages() async -> KnownImages {
-        do throws(RuntimeError) { return .these(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
+        do throws(RuntimeError) { return .listed(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
     }
 
     private enum KnownImages {
-        case these(Set<String>)
+        case listed(Set<String>)
         case unknown
-        func contains(_ id: String) -> Bool { if case .these(let ids) = self { ids.contains(id) } else { true } }
+        func contains(_ id: String) -> Bool { if case .listed(let ids) = self { ids.contains(id) } else { true } }
     }
 
     /// Converts a pull error to the reason and message for `state.waiting`.
     private static func describe(_ error: RuntimeError, _ name: String) -> (reason: String, message: String) {
-        for (cause, words) in causes where error.message.hasPrefix(cause) {
-            return (cause, "image pull failed for \(name) because \(words)\(error.message.dropFirst(cause.count))")
+        for (cause, explanation) in namedErrors where error.message.hasPrefix(cause) {
+            return (cause, "image pull failed for \(name) because \(explanation)\(error.message.dropFirst(cause.count))")
         }
         return ("ErrImagePull", error.rpcDescription)
     }
 
-    private static func duration(_ time: Nanoseconds) -> String {
+    private static func formatDuration(_ time: Nanoseconds) -> String {
         let millis = max(0, time / 1_000_000)
         guard millis >= 1000 else { return "\(millis)ms" }
+        // Adding 1000 and dropping the first digit pads the fraction to three digits.
         let fraction = String(millis % 1000 + 1000).dropFirst()
         return "\(millis / 1000).\(fraction)s"
     }
@@ -220,7 +221,7 @@ package final class ImageSource: Sendable {
                 logger.warning("failed to read the node's registry credentials", metadata: ["error": "\(error)"])
             }
         }
-        for servers in await plugins.servers(for: image) { keyring.add(servers) }
+        for credentials in await plugins.credentials(for: image) { keyring.add(credentials) }
         return keyring
     }
 }
@@ -245,7 +246,7 @@ extension ImageSource {
     /// pod's credentials are not. A restarting container may reuse its image, even while the registry or the masters
     /// are unreachable.
     private func isAllowed(
-        _ image: Image, _ name: String, _ pod: JSON, _ earlier: @Sendable () async -> String?
+        _ image: Image, _ name: String, _ pod: JSON, _ previousReference: @Sendable () async -> String?
     ) async -> Bool {
         let repository = ImageName.repository(name)
         // Nil for a preloaded image, which has no record.
@@ -261,18 +262,18 @@ extension ImageSource {
         }
         guard let access else { return true }
         if access.isOpen(repository) { return true }
-        if let earlier = await earlier(), ([image.id] + image.digests).contains(earlier) { return true }
+        if let previous = await previousReference(), ([image.id] + image.digests).contains(previous) { return true }
         return access.admits(repository, await keyring(pod, name).logins(for: name))
     }
 
     /// Records that `login` grants access to the image. A preloaded image gets no record, so it stays open to all pods.
-    private func remember(_ id: String, _ name: String, _ login: RegistryLogin?, isNew: Bool) {
+    private func recordAccess(_ id: String, _ name: String, _ login: RegistryLogin?, isNew: Bool) {
         updateRecords(onFailure: "failed to record who may use a pulled image") { records throws(FileError) in
-            let known = try records.access(id)
-            guard known != nil || isNew else { return }
-            var access = known ?? ImageAccess()
+            let existing = try records.access(id)
+            guard existing != nil || isNew else { return }
+            var access = existing ?? ImageAccess()
             access.allow(ImageName.repository(name), login)
-            if access != known { try records.add(id, access) }
+            if access != existing { try records.add(id, access) }
         }
     }
 

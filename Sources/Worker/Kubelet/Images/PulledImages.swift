@@ -7,14 +7,14 @@ import System
 package struct PulledImages: Sendable {
     private static let bytesMax = 1 << 20
     private let directory: String
-    /// The directory that records the pulls that have begun. After a crash their images count as pulled here.
-    private let begun: String
-    /// The paths of the records of this process's own running pulls.
+    /// The directory with a marker file for each unfinished pull. After a crash their images count as pulled here.
+    private let markerDirectory: String
+    /// The paths of the markers of this process's own running pulls.
     private var running: Set<String> = []
 
     package init(rootDirectory: String) {
         directory = rootDirectory + "/pulled-images"
-        begun = rootDirectory + "/image-pulls"
+        markerDirectory = rootDirectory + "/image-pulls"
     }
 
     private func path(_ id: String) -> String {
@@ -44,14 +44,14 @@ package struct PulledImages: Sendable {
 
     // MARK: pulls under way
 
-    /// Records that a pull has begun, and returns the record's path. Pods with different credentials pull the same
-    /// image separately, each with its own record.
+    /// Records that a pull has begun, and returns its marker's path. Pods with different credentials pull the same
+    /// image separately, each with its own marker.
     package mutating func begin(_ name: String) throws(FileError) -> String {
-        try Files.makeDirectory(begun, isDurable: true)
+        try Files.makeDirectory(markerDirectory, isDurable: true)
         let hash = String(FNV.hash(name.utf8), radix: 16)
-        var (path, number) = ("\(begun)/\(hash)", 1)
+        var (path, number) = ("\(markerDirectory)/\(hash)", 1)
         while Files.exists(path) {
-            path = "\(begun)/\(hash)-\(number)"
+            path = "\(markerDirectory)/\(hash)-\(number)"
             number += 1
         }
         try Files.write(name, to: path, mode: 0o600, isDurable: true)
@@ -59,18 +59,19 @@ package struct PulledImages: Sendable {
         return path
     }
 
-    package mutating func end(_ note: String) throws(FileError) {
-        running.remove(note)
-        try Files.remove(note)
+    /// Removes the marker that `begin` returned.
+    package mutating func end(_ marker: String) throws(FileError) {
+        running.remove(marker)
+        try Files.remove(marker)
     }
 
-    /// Returns the pulls that a previous kubelet process began but did not finish, each with its record's path.
-    package func interrupted() throws(FileError) -> [(note: String, name: String)] {
-        guard Files.isDirectory(begun) else { return [] }
-        var found: [(note: String, name: String)] = []
-        for path in try Files.list(begun).map({ "\(begun)/\($0)" }) where !running.contains(path) {
-            found.append((path, try Files.text(path, limit: Self.bytesMax)))
+    /// Returns the pulls that a previous kubelet process began but did not finish, each with its marker's path.
+    package func interrupted() throws(FileError) -> [(marker: String, name: String)] {
+        guard Files.isDirectory(markerDirectory) else { return [] }
+        var pulls: [(marker: String, name: String)] = []
+        for path in try Files.list(markerDirectory).map({ "\(markerDirectory)/\($0)" }) where !running.contains(path) {
+            pulls.append((path, try Files.text(path, limit: Self.bytesMax)))
         }
-        return found
+        return pulls
     }
 }

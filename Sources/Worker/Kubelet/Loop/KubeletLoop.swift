@@ -17,19 +17,21 @@ package final class KubeletLoop: Sendable {
     enum Message: Sendable {
         case podUpdate(PodUpdate)
         /// A ConfigMap or Secret that a volume projects has changed.
-        case changed(ObjectName)
-        /// A poll of the runtime has returned. `epochs` are the pods' epochs from before the poll.
-        case seen([String: PodSeen], epochs: [String: UInt64])
+        case objectChanged(ObjectName)
+        /// A poll of the runtime has returned. `epochs` are the pods' change counters from before the poll, by which
+        /// `NodePods` recognizes results that an action has made stale.
+        case polled([String: PodSeen], epochs: [String: UInt64])
         case pollFailed(String)
         case outcome(uid: String, PodAction, PodOutcome)
+        /// A status write has ended. The status is nil if the write failed.
         case statusWritten(uid: String, JSON?, version: Int64)
         case mirror(name: String, MirrorOutcome)
         /// The timer for the next decision has fired.
         case wake
         /// Requests a poll of the runtime.
-        case look
+        case pollRequested
         /// Runs a closure on the loop's state.
-        case ask(@Sendable (inout NodePods) -> Void)
+        case access(@Sendable (inout NodePods) -> Void)
         case evict(uid: String, PodLife.Verdict)
         case pressures([String])
         case shutdown(Bool)
@@ -41,13 +43,13 @@ package final class KubeletLoop: Sendable {
     private let logger: Logger
     private let relistEvery: Nanoseconds
     private let mailbox: AsyncStream<Message>
-    private let post: AsyncStream<Message>.Continuation
+    private let sender: AsyncStream<Message>.Continuation
     /// The counts for the metrics, which the loop keeps up to date.
-    private let figures = Mutex(KubeletFigures())
+    private let counters = Mutex(KubeletCounters())
     /// The time of the last successful poll of the runtime.
-    private let seenAt = Mutex<Nanoseconds?>(nil)
+    private let lastPollTime = Mutex<Nanoseconds?>(nil)
 
-    private let isEnding = Atomic<Bool>(false)
+    private let shutdownFlag = Atomic<Bool>(false)
     private let onHostPorts: @Sendable ([HostPort]) -> Void
     private let onNetworkedPods: @Sendable ([NetworkedPod]) -> Void
 
@@ -62,49 +64,49 @@ package final class KubeletLoop: Sendable {
         self.relistEvery = relistEvery
         writer = PodStatusWriter(client: executor.client)
         mirrors = MirrorWriter(client: executor.client, nodeName: executor.configuration.nodeName, logger: logger)
-        (mailbox, post) = AsyncStream.makeStream(of: Message.self, bufferingPolicy: .bufferingOldest(Self.mailboxMax))
+        (mailbox, sender) = AsyncStream.makeStream(of: Message.self, bufferingPolicy: .bufferingOldest(Self.mailboxMax))
     }
 
     /// The time of the last successful poll of the runtime; nil before the first.
-    package var polledAt: Nanoseconds? { seenAt.withLock { $0 } }
+    package var polledAt: Nanoseconds? { lastPollTime.withLock { $0 } }
 
-    package var counts: KubeletFigures { figures.withLock { $0 } }
+    package var counts: KubeletCounters { counters.withLock { $0 } }
 
-    package func tell(_ podUpdate: PodUpdate) { post.yield(.podUpdate(podUpdate)) }
+    package func submit(_ podUpdate: PodUpdate) { sender.yield(.podUpdate(podUpdate)) }
     /// Polls the runtime now instead of at the next second.
-    package func look() { post.yield(.look) }
+    package func requestPoll() { sender.yield(.pollRequested) }
     /// Evicts a pod, for example because it exceeds its limits or the node is short of a resource.
-    package func evict(_ uid: String, _ verdict: PodLife.Verdict) { post.yield(.evict(uid: uid, verdict)) }
+    package func evict(_ uid: String, _ verdict: PodLife.Verdict) { sender.yield(.evict(uid: uid, verdict)) }
     /// Sets the node's pressure conditions, under which new pods are rejected.
-    package func tell(pressures: [String]) { post.yield(.pressures(pressures)) }
+    package func update(pressures: [String]) { sender.yield(.pressures(pressures)) }
 
     /// Sets whether the machine is shutting down. While it is, new pods are rejected.
-    package func tell(isShuttingDown: Bool) {
-        isEnding.store(isShuttingDown, ordering: .relaxed)
-        post.yield(.shutdown(isShuttingDown))
+    package func update(isShuttingDown: Bool) {
+        shutdownFlag.store(isShuttingDown, ordering: .relaxed)
+        sender.yield(.shutdown(isShuttingDown))
     }
     /// Whether the machine is shutting down.
-    package var isShuttingDown: Bool { isEnding.load(ordering: .relaxed) }
+    package var isShuttingDown: Bool { shutdownFlag.load(ordering: .relaxed) }
 
-    /// Runs `question` on the loop's state between two messages. Returns nil if the loop has ended.
-    package func ask<Answer: Sendable>(_ question: @escaping @Sendable (borrowing NodePods) -> Answer) async -> Answer?
+    /// Runs `body` on the loop's state between two messages. Returns nil if the loop has ended.
+    package func query<Value: Sendable>(_ body: @escaping @Sendable (borrowing NodePods) -> Value) async -> Value?
     {
-        await change { question($0) }
+        await mutate { body($0) }
     }
 
     /// Runs `body` on the loop's state between two messages, and returns its result, or nil if the loop has ended. If
     /// the mailbox is full, it waits.
-    func change<Answer: Sendable>(_ body: @escaping @Sendable (inout NodePods) -> Answer) async -> Answer? {
+    func mutate<Value: Sendable>(_ body: @escaping @Sendable (inout NodePods) -> Value) async -> Value? {
         while true {
-            let (answer, isFull): (Answer?, Bool) = await withCheckedContinuation { continuation in
-                switch post.yield(.ask { continuation.resume(returning: (body(&$0), false)) }) {
+            let (value, isFull): (Value?, Bool) = await withCheckedContinuation { continuation in
+                switch sender.yield(.access { continuation.resume(returning: (body(&$0), false)) }) {
                 case .enqueued: return
                 case .dropped: continuation.resume(returning: (nil, true))
                 default: continuation.resume(returning: (nil, false))
                 }
             }
-            guard isFull else { return answer }
-            await post.pause()
+            guard isFull else { return value }
+            await sender.pause()
         }
     }
 
@@ -114,6 +116,7 @@ package final class KubeletLoop: Sendable {
         /// The running container starts, by `uid/name`, so that they can be cancelled.
         var starts: [String: Task<Void, Never>] = [:]
         var timer: Task<Void, Never>?
+        /// The time at which `timer` fires; `.max` if no timer is set.
         var timerAt: Nanoseconds = .max
         /// Whether a poll of the runtime is in progress. `pollAgain` requests another poll right after it.
         var isPolling = false
@@ -123,7 +126,7 @@ package final class KubeletLoop: Sendable {
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
         /// Whether pods' labels or addresses may have changed since they were last reported.
-        var mayNetworksDiffer = true
+        var networksMayHaveChanged = true
         var burstableMilliCPU: Int64?
     }
 
@@ -131,12 +134,12 @@ package final class KubeletLoop: Sendable {
     package func run() async {
         var state = State(
             pods: NodePods(
-                hostIPs: executor.configuration.nodeIPs, room: executor.room, allocations: rememberedAllocations(),
+                hostIPs: executor.configuration.nodeIPs, room: executor.room, allocations: restoreSavedState(),
                 awaiting: executor.configuration.manifestSources))
-        executor.objects.onChange { [post] in post.yield(.changed($0)) }
-        let ticker = Task { [post, relistEvery] in
+        executor.objects.onChange { [sender] in sender.yield(.objectChanged($0)) }
+        let ticker = Task { [sender, relistEvery] in
             while !Task.isCancelled {
-                post.yield(.look)
+                sender.yield(.pollRequested)
                 do { try await Task.sleep(for: .nanoseconds(relistEvery)) } catch { return }
             }
         }
@@ -156,42 +159,42 @@ package final class KubeletLoop: Sendable {
 
     /// Restores the state that a previous kubelet process saved, and returns the pods' allocations. If one kind of
     /// state cannot be read, the others are still restored.
-    private func rememberedAllocations() -> [String: PodAllocation] {
-        @discardableResult func restored<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
+    private func restoreSavedState() -> [String: PodAllocation] {
+        @discardableResult func restore<Value>(_ what: String, _ read: () throws -> Value) -> Value? {
             do { return try read() } catch {
                 logger.warning("failed to restore \(what) of the previous kubelet", metadata: ["error": "\(error)"])
                 return nil
             }
         }
-        let pods = restored("pods") { try executor.records.uids() } ?? []
+        let pods = restore("pods") { try executor.records.uids() } ?? []
         executor.users.restore(pods)
-        restored("devices") { try executor.devices.restore(pods) }
-        restored("claims") { try executor.claims.restore() }
-        restored("processors") { try executor.topology.cpus?.restore() }
-        restored("NUMA nodes") { try executor.topology.memory?.restore() }
-        return restored("promised resources") { try executor.records.read() } ?? [:]
+        restore("devices") { try executor.devices.restore(pods) }
+        restore("claims") { try executor.claims.restore() }
+        restore("exclusive CPUs") { try executor.topology.cpus?.restore() }
+        restore("NUMA nodes") { try executor.topology.memory?.restore() }
+        return restore("resource allocations") { try executor.records.read() } ?? [:]
     }
 
-    package func stop() { post.finish() }
+    package func stop() { sender.finish() }
 
     private func handle(_ message: Message, _ state: inout State) {
         let now = Clock.steady()
         state.pods.wallAhead = Clock.now() &- now
-        if message.mayChangeNetworks { state.mayNetworksDiffer = true }
+        if message.mayChangeNetworks { state.networksMayHaveChanged = true }
         switch message {
         case .podUpdate(let podUpdate): handle(podUpdate, now, &state)
-        case .changed(let object): state.pods.changed(object)
+        case .objectChanged(let object): state.pods.changed(object)
         case .outcome(let uid, let action, let outcome): handle(uid, action, outcome, now, &state)
         case .statusWritten(let uid, let written, let version):
             state.pods.statusWritten(uid, written, version: version, now: now)
-        case .seen(let seen, let epochs): observed(seen, epochs, now, &state)
-        case .pollFailed(let why):
+        case .polled(let seen, let epochs): handlePoll(seen, epochs, now, &state)
+        case .pollFailed(let reason):
             state.isPolling = false
-            logger.debug("the runtime does not show its pods", metadata: ["error": "\(why)"])
-        case .look: return look(now, &state)
+            logger.debug("failed to list the runtime's pods", metadata: ["error": "\(reason)"])
+        case .pollRequested: return startPoll(now, &state)
         case .wake: state.timerAt = .max
         case .mirror(let name, let outcome): state.pods.mirrorWritten(name, outcome, now: now)
-        case .ask(let question): return question(&state.pods)
+        case .access(let body): return body(&state.pods)
         case .evict(let uid, let verdict): state.pods.evict(uid, verdict)
         case .pressures(let pressures): state.pods.pressures = pressures
         case .shutdown(let isShuttingDown): state.pods.isShuttingDown = isShuttingDown
@@ -202,10 +205,10 @@ package final class KubeletLoop: Sendable {
     private func handle(_ podUpdate: PodUpdate, _ now: Nanoseconds, _ state: inout State) {
         switch podUpdate {
         case .all(let pods):
-            for pod in pods { executor.steps.meet(pod) }
+            for pod in pods { executor.steps.recordArrival(pod) }
             state.pods.sync(pods, now: now)
         case .changed(let pod):
-            executor.steps.meet(pod)
+            executor.steps.recordArrival(pod)
             state.pods.upsert(pod, now: now)
         case .gone(let uid): state.pods.remove(uid: uid)
         case .manifests(let pods, let source): state.pods.setStatics(pods, from: source, now: now)
@@ -223,26 +226,26 @@ package final class KubeletLoop: Sendable {
         }
     }
 
-    private func observed(
+    private func handlePoll(
         _ seen: [String: PodSeen], _ epochs: [String: UInt64], _ now: Nanoseconds, _ state: inout State
     ) {
         state.isPolling = false
-        seenAt.withLock { $0 = now }
-        let driver = executor.groups.known?.driver
+        lastPollTime.withLock { $0 = now }
+        let driver = executor.cgroupDriver.known?.driver
         if driver != state.pods.groupDriver {
             state.pods.use(driver)
             state.burstableMilliCPU = nil
         }
         state.pods.observe(seen, epochs: epochs, now: now)
-        figures.withLock { $0.count(seen) }
+        counters.withLock { $0.count(seen) }
         if state.pollAgain {
             state.pollAgain = false
-            look(now, &state)
+            startPoll(now, &state)
         }
     }
 
     /// Starts a poll of the runtime (a PLEG relist in Kubernetes), or queues one if a poll is in progress.
-    private func look(_ now: Nanoseconds, _ state: inout State) {
+    private func startPoll(_ now: Nanoseconds, _ state: inout State) {
         if state.isPolling {
             state.pollAgain = true
             return
@@ -250,14 +253,14 @@ package final class KubeletLoop: Sendable {
         state.isPolling = true
         state.polledAt = now
         let epochs = state.pods.epochs
-        Task { [executor, post] in
+        Task { [executor, sender] in
             do throws(RuntimeError) {
-                let began = Clock.steady()
-                let seen = try await executor.observer.look()
-                executor.times.looked(since: began)
-                await post.deliver(.seen(seen, epochs: epochs))
+                let startedAt = Clock.steady()
+                let seen = try await executor.observer.poll()
+                executor.operationMetrics.recordPoll(since: startedAt)
+                await sender.deliver(.polled(seen, epochs: epochs))
             } catch {
-                await post.deliver(.pollFailed(error.rpcDescription))
+                await sender.deliver(.pollFailed(error.rpcDescription))
             }
         }
     }
@@ -266,19 +269,20 @@ package final class KubeletLoop: Sendable {
     private func decide(_ now: Nanoseconds, _ state: inout State) {
         let decision = state.pods.decide(now: now)
         for (context, action) in decision.actions {
-            if case .startContainer = action { figures.withLock { $0.startedContainers += 1 } }
+            if case .startContainer = action { counters.withLock { $0.startedContainers += 1 } }
             start(action, context, &state)
         }
-        for (pod, known, status) in decision.statuses { write(pod, known, status) }
+        for (pod, known, status) in decision.statuses { writeStatus(pod, known, status) }
         for (name, step) in decision.mirrors {
-            Task { [mirrors, post] in await post.deliver(.mirror(name: name, await mirrors.carryOut(step))) }
+            Task { [mirrors, sender] in await sender.deliver(.mirror(name: name, await mirrors.perform(step))) }
         }
         reportHostPorts(&state)
         reportNetworkedPods(&state)
-        shareCPU(&state)
+        updateCPUShares(&state)
+        // Free the resources of ended pods, but only once all pods are known.
         if state.pods.isSynced && executor.devices.areGiven { executor.devices.releaseAll(except: state.pods.active) }
         if state.pods.isSynced { executor.topology.releaseAll(except: state.pods.active) }
-        if state.pods.isSynced && executor.claims.areUsed { executor.claims.releaseAll(except: state.pods.claimants) }
+        if state.pods.isSynced && executor.claims.hasClaims { executor.claims.releaseAll(except: state.pods.claimants) }
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 
@@ -293,29 +297,30 @@ package final class KubeletLoop: Sendable {
     }
 
     private func reportNetworkedPods(_ state: inout State) {
-        guard state.mayNetworksDiffer, polledAt != nil, state.pods.knowsWhatRuns else { return }
-        state.mayNetworksDiffer = false
+        guard state.networksMayHaveChanged, polledAt != nil, state.pods.knowsWhatRuns else { return }
+        state.networksMayHaveChanged = false
         let pods = state.pods.networked
         guard pods != state.networkedPods else { return }
         state.networkedPods = pods
         onNetworkedPods(pods)
     }
 
-    private func shareCPU(_ state: inout State) {
+    private func updateCPUShares(_ state: inout State) {
         let burstable = state.pods.burstableMilliCPU
         guard burstable != state.burstableMilliCPU, state.pods.knowsWhatRuns else { return }
         state.burstableMilliCPU = burstable
-        Task { [executor] in await executor.shareCPU(burstable: burstable) }
+        Task { [executor] in await executor.updateCPUShares(burstable: burstable) }
     }
 
     private func setTimer(_ wakeAt: Nanoseconds, _ now: Nanoseconds, _ state: inout State) {
         state.timer?.cancel()
         state.timerAt = wakeAt
         guard wakeAt != .max else { return }
-        let pause = max(1_000_000, wakeAt &- now)
-        state.timer = Task { [post] in
-            do { try await Task.sleep(for: .nanoseconds(pause)) } catch { return }
-            await post.deliver(.wake)
+        let oneMillisecond: Nanoseconds = 1_000_000
+        let delay = max(oneMillisecond, wakeAt &- now)
+        state.timer = Task { [sender] in
+            do { try await Task.sleep(for: .nanoseconds(delay)) } catch { return }
+            await sender.deliver(.wake)
         }
     }
 
@@ -325,28 +330,29 @@ package final class KubeletLoop: Sendable {
             state.starts["\(uid)/\(name)"]?.cancel()
             return
         }
-        let task = Task { [executor, post] in
+        let task = Task { [executor, sender] in
             let outcome = await executor.run(action, context)
-            if outcome != .none { await post.deliver(.outcome(uid: uid, action, outcome)) }
+            if outcome != .none { await sender.deliver(.outcome(uid: uid, action, outcome)) }
         }
         if case .startContainer(let name, _, _) = action { state.starts["\(uid)/\(name)"] = task }
     }
 
-    private func write(_ pod: JSON, _ known: JSON, _ status: JSON) {
+    /// Writes `status` in the background. `known` is the status that the API has now.
+    private func writeStatus(_ pod: JSON, _ known: JSON, _ status: JSON) {
         Task { [self, steps = executor.steps] in
-            let begin = StepBegin()
+            let startTime = StepStartTime()
             do throws(StatusError) {
                 let version = try await writer.write(pod, known: known, status)
-                self.figures.withLock { $0.countTerminations(from: known, to: status) }
-                await post.deliver(.statusWritten(uid: pod.uid, status, version: version))
-                steps.report(status, pod, begin)
+                self.counters.withLock { $0.countTerminations(from: known, to: status) }
+                await sender.deliver(.statusWritten(uid: pod.uid, status, version: version))
+                steps.recordStatus(status, pod, startTime)
             } catch {
                 // Treat the write as done, because the pod no longer exists. The watch will report its deletion.
-                if error.isNotFound { return await post.deliver(.statusWritten(uid: pod.uid, status, version: 0)) }
+                if error.isNotFound { return await sender.deliver(.statusWritten(uid: pod.uid, status, version: 0)) }
                 logger.debug(
-                    "a pod's status is not written",
+                    "failed to write a pod's status",
                     metadata: ["pod": "\(pod.namespace)/\(pod.name)", "error": "\(error)"])
-                await post.deliver(.statusWritten(uid: pod.uid, nil, version: 0))
+                await sender.deliver(.statusWritten(uid: pod.uid, nil, version: 0))
             }
         }
     }
@@ -356,7 +362,7 @@ extension KubeletLoop.Message {
     /// Whether the message may change a pod's labels or addresses. Probes and timers, which are frequent, do not.
     fileprivate var mayChangeNetworks: Bool {
         switch self {
-        case .podUpdate, .seen: true
+        case .podUpdate, .polled: true
         case .outcome(_, let action, _): action.isLifecycle
         default: false
         }

@@ -5,7 +5,7 @@ import NetHTTP
 import Pods
 
 /// The counts that the kubelet's loop collects for the metrics.
-package struct KubeletFigures: Sendable, Equatable {
+package struct KubeletCounters: Sendable, Equatable {
     var runningPods = 0
     package var containers: [ContainerState: Int] = [:]
     var startedContainers = 0
@@ -23,14 +23,14 @@ package struct KubeletFigures: Sendable, Equatable {
             ("containerStatuses", "container"), ("initContainerStatuses", "init_container"),
             ("ephemeralContainerStatuses", "ephemeral_container")
         ] {
-            let before = Set(
+            let alreadyTerminated = Set(
                 (old[field]?.elements ?? []).filter { $0["state", "terminated"] != nil }.compactMap {
                     $0["name"]?.string
                 })
-            for status in new[field]?.elements ?? [] where !before.contains(status["name"]?.string ?? "") {
-                guard let end = status["state", "terminated"] else { continue }
+            for status in new[field]?.elements ?? [] where !alreadyTerminated.contains(status["name"]?.string ?? "") {
+                guard let terminated = status["state", "terminated"] else { continue }
                 let termination = Termination(
-                    kind: kind, exitCode: end["exitCode"]?.int ?? 0, reason: end["reason"]?.string ?? "")
+                    kind: kind, exitCode: terminated["exitCode"]?.int ?? 0, reason: terminated["reason"]?.string ?? "")
                 terminations[termination, default: 0] += 1
             }
         }
@@ -61,8 +61,8 @@ enum KubeletMetrics {
             for (state, name) in [(ContainerState.created, "created"), (.running, "running"), (.exited, "exited")] {
                 containers.set(Double(counts.containers[state] ?? 0), [name])
             }
-            for (end, count) in counts.terminations {
-                terminated.set(Double(count), [end.kind, String(end.exitCode), end.reason])
+            for (termination, count) in counts.terminations {
+                terminated.set(Double(count), [termination.kind, String(termination.exitCode), termination.reason])
             }
             started.set(Double(counts.startedContainers))
         }

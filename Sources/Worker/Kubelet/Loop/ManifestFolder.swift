@@ -26,30 +26,30 @@ package struct ManifestFolder: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        var shelf = ManifestShelf()
-        var told: [String]?
-        var problem = ""
+        var cache = ManifestShelf()
+        var reportedUIDs: [String]?
+        var lastError = ""
         while !Task.isCancelled {
             do {
-                let files = try await TimedFileOperation.run("read", path) { [path] in try Self.look(path) }
-                told = take(files, &shelf, told)
-                problem = ""
+                let files = try await TimedFileOperation.run("read", path) { [path] in try Self.scan(path) }
+                reportedUIDs = processScan(files, &cache, reportedUIDs)
+                lastError = ""
             } catch {
-                if "\(error)" != problem {
+                if "\(error)" != lastError {
                     logger.warning("failed to read manifests", metadata: ["path": "\(path)", "error": "\(error)"])
                 }
-                problem = "\(error)"
+                lastError = "\(error)"
             }
             do { try await Task.sleep(for: every) } catch { return }
         }
     }
 
-    /// Processes one scan, and reports the pods if their UIDs differ from `told`. Returns the new value for `told`.
-    private func take(_ files: [ManifestFile], _ shelf: inout ManifestShelf, _ told: [String]?) -> [String]? {
+    /// Processes one scan, and reports the pods if their UIDs differ from `reportedUIDs`. Returns their UIDs.
+    private func processScan(_ files: [ManifestFile], _ cache: inout ManifestShelf, _ reportedUIDs: [String]?) -> [String]? {
         // Build the schema table only if a file is new or has changed.
         var schema: SchemaTable?
         let now = Clock.now()
-        let outcome = shelf.take(files) { file, bytes in
+        let outcome = cache.take(files) { file, bytes in
             let table = schema ?? SchemaTable()
             schema = table
             do throws(ManifestError) {
@@ -61,33 +61,35 @@ package struct ManifestFolder: Sendable {
                 return .failure(error)
             }
         }
-        for (file, why) in outcome.problems {
-            logger.warning("a manifest is left out", metadata: ["file": "\(path)/\(file)", "reason": "\(why)"])
+        for (file, reason) in outcome.problems {
+            logger.warning("skipping a manifest", metadata: ["file": "\(path)/\(file)", "reason": "\(reason)"])
         }
-        guard let pods = outcome.pods, pods.map(\.uid) != told else { return told }
+        guard let pods = outcome.pods, pods.map(\.uid) != reportedUIDs else { return reportedUIDs }
         report(pods)
         return pods.map(\.uid)
     }
 
     /// Reads the files of the directory, or the single file at `path`.
-    package static func look(_ path: String) throws(FileError) -> [ManifestFile] {
+    package static func scan(_ path: String) throws(FileError) -> [ManifestFile] {
         guard let status = Files.status(path) else {
             guard access(path, F_OK) != 0, errno == ENOENT || errno == ENOTDIR else { throw FileError("stat", path) }
             return []
         }
-        if !status.isDirectory { return [file(path, Files.lastComponent(path))] }
+        if !status.isDirectory { return [readFile(path, Files.lastComponent(path))] }
         let names = try Files.list(path)
         let visible = names.filter { !$0.hasPrefix(".") }
         let hidden = names.filter { $0.hasPrefix(".") }.prefix(filesMax)
-        return visible.prefix(filesMax).map { file("\(path)/\($0)", $0) }
-            + visible.dropFirst(filesMax).prefix(filesMax).map {
-                ManifestFile(name: $0, .leftOut("the folder has more than \(filesMax) files"))
-            } + hidden.map { ManifestFile(name: $0, .leftOut("it is hidden")) }
+        let readFiles = visible.prefix(filesMax).map { readFile("\(path)/\($0)", $0) }
+        let excessFiles = visible.dropFirst(filesMax).prefix(filesMax).map {
+            ManifestFile(name: $0, .leftOut("the folder has more than \(filesMax) files"))
+        }
+        let hiddenFiles = hidden.map { ManifestFile(name: $0, .leftOut("it is hidden")) }
+        return readFiles + excessFiles + hiddenFiles
     }
 
-    private static func file(_ path: String, _ name: String) -> ManifestFile {
+    private static func readFile(_ path: String, _ name: String) -> ManifestFile {
         guard let status = Files.status(path) else { return ManifestFile(name: name, .unreadable("it is not there")) }
-        guard status.isKind(S_IFREG) else { return ManifestFile(name: name, .leftOut("it is no regular file")) }
+        guard status.isKind(S_IFREG) else { return ManifestFile(name: name, .leftOut("it is not a regular file")) }
         guard status.size <= ManifestText.bytesMax else {
             return ManifestFile(name: name, .leftOut("it is larger than \(ManifestText.bytesMax) bytes"))
         }

@@ -29,18 +29,18 @@ package struct ManifestURL: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        var last: [UInt8]?
-        var problem: String?
+        var lastBody: [UInt8]?
+        var lastError: String?
         while !Task.isCancelled {
             do {
                 let bytes = try await fetch()
-                if bytes != last { report(try pods(bytes)) }
-                (last, problem) = (bytes, nil)
+                if bytes != lastBody { report(try pods(bytes)) }
+                (lastBody, lastError) = (bytes, nil)
             } catch {
-                if "\(error)" != problem {
+                if "\(error)" != lastError {
                     logger.warning("failed to read manifests", metadata: ["url": "\(url)", "error": "\(error)"])
                 }
-                problem = "\(error)"
+                lastError = "\(error)"
             }
             do { try await Task.sleep(for: every) } catch { break }
         }
@@ -50,9 +50,9 @@ package struct ManifestURL: Sendable {
     private func fetch() async throws -> [UInt8] {
         var request = try HTTPClientRequest(url: url, timeout: .seconds(10))
         request.responseBytesMax = ManifestText.bytesMax
-        let answer = try await http.send(request)
-        guard answer.status == 200 else { throw ManifestError("the server answers with status \(answer.status)") }
-        return Array(answer.body.readableBytesView)
+        let response = try await http.send(request)
+        guard response.status == 200 else { throw ManifestError("the server answers with status \(response.status)") }
+        return Array(response.body.readableBytesView)
     }
 
     private func pods(_ bytes: [UInt8]) throws(ManifestError) -> [JSON] {
@@ -69,7 +69,7 @@ package struct ManifestURL: Sendable {
                 pods[name] = pod
             } catch {
                 logger.warning(
-                    "a manifest is left out",
+                    "skipping a manifest",
                     metadata: ["url": "\(url)", "pod": "\(manifest.name)", "reason": "\(error)"])
             }
         }

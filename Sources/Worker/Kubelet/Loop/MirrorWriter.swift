@@ -9,7 +9,7 @@ struct MirrorWriter: Sendable {
     let nodeName: String
     let logger: Logger
 
-    func carryOut(_ step: MirrorStep) async -> MirrorOutcome {
+    func perform(_ step: MirrorStep) async -> MirrorOutcome {
         switch step {
         case .create(let mirror): return await create(mirror)
         case .delete(let namespace, let name, let uid):
@@ -19,7 +19,7 @@ struct MirrorWriter: Sendable {
                 return .gone
             } catch {
                 // A conflict means that the name now belongs to a pod with another UID, so this mirror is gone.
-                return error.isNotFound || error.code == 409 ? .gone : failed(error, "\(namespace)/\(name)")
+                return error.isNotFound || error.code == 409 ? .gone : logFailure(error, "\(namespace)/\(name)")
             }
         }
     }
@@ -37,21 +37,21 @@ struct MirrorWriter: Sendable {
             do throws(StatusError) {
                 return .written(try await client.create(.pods, namespace: pod.namespace, mirror))
             } catch  where error.isAlreadyExists {
-                let other = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
-                let isOwn = StaticPod.isMirror(other) && other["spec", "nodeName"]?.string == nodeName
-                if isOwn && !other.isBeingDeleted { return .written(other) }
+                let existing = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
+                let isThisNodesMirror = StaticPod.isMirror(existing) && existing["spec", "nodeName"]?.string == nodeName
+                if isThisNodesMirror && !existing.isBeingDeleted { return .written(existing) }
                 throw error
             }
         } catch {
-            return failed(error, "\(pod.namespace)/\(pod.name)")
+            return logFailure(error, "\(pod.namespace)/\(pod.name)")
         }
     }
 
-    private func failed(_ error: StatusError, _ pod: String) -> MirrorOutcome {
+    private func logFailure(_ error: StatusError, _ pod: String) -> MirrorOutcome {
         // `NotFound` is not a rejection, because the Node or the namespace may still be created.
         let isRefused = !error.isTransient && !error.isNotFound
         logger.log(
-            level: isRefused ? .warning : .info, "a mirror pod is not written",
+            level: isRefused ? .warning : .info, "failed to write a mirror pod",
             metadata: ["pod": "\(pod)", "error": "\(error)"])
         return .failed(isRefused: isRefused)
     }

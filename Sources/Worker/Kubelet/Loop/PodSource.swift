@@ -21,21 +21,21 @@ package struct PodSource: Sendable {
         client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodUpdate) -> Void
     ) {
         let scope = InformerScope(.pods, fieldSelector: "spec.nodeName=\(nodeName)")
-        follower = Follower(client, scope, item: Self.own) { podUpdate in
-            switch podUpdate {
+        follower = Follower(client, scope, item: Self.runnablePod) { event in
+            switch event {
             case .listed(let pods, _): report(.all(pods))
             case .changed(.added(let pod)), .changed(.modified(let pod)):
-                if let pod = Self.own(pod) { report(.changed(pod)) }
+                if let pod = Self.runnablePod(pod) { report(.changed(pod)) }
             case .changed(.deleted(let pod)): report(.gone(uid: pod.uid))
             case .changed(.bookmark): break
             case .failed(let error):
-                logger.info("the API does not answer about pods", metadata: ["error": "\(error)"])
+                logger.info("failed to list or watch pods", metadata: ["error": "\(error)"])
             }
         }
     }
 
     /// Filters out the pod objects that only represent Tern's built-in components and must not be run.
-    @Sendable private static func own(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
+    @Sendable private static func runnablePod(_ pod: JSON) -> JSON? { ComponentPod.isComponent(pod) ? nil : pod }
 
     /// Runs until the task is cancelled.
     package func run() async { await follower.run() }

@@ -7,9 +7,9 @@ enum NodeAddresses {
     private static let ownTypes = ["InternalIP", "Hostname"]
 
     /// Returns the addresses to report, given the Node's current ones (`old`). If a cloud controller manages them
-    /// (`areOfCloud`), they are left unchanged.
-    static func merged(_ configuration: KubeletConfiguration, _ old: [JSON], areOfCloud: Bool) -> [JSON] {
-        if areOfCloud, !old.isEmpty { return old }
+    /// (`isManagedByCloud`), they are left unchanged.
+    static func merged(_ configuration: KubeletConfiguration, _ old: [JSON], isManagedByCloud: Bool) -> [JSON] {
+        if isManagedByCloud, !old.isEmpty { return old }
         func isOwn(_ address: JSON) -> Bool { ownTypes.contains(address["type"]?.string ?? "") }
         let own: [JSON] =
             configuration.nodeIPs.map { ["type": "InternalIP", "address": .string($0)] }

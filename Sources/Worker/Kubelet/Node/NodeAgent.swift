@@ -12,14 +12,14 @@ import System
 package final class NodeAgent: Sendable {
     /// For up to this long after a restart, the kubelet leaves a Ready node's status alone while it waits for the
     /// runtime.
-    private static let startMax: Nanoseconds = .seconds(10)
+    private static let startupGracePeriod: Nanoseconds = .seconds(10)
     /// The interval between events about another machine that acts as this node.
     private static let duplicateReportInterval: Nanoseconds = .seconds(3600)
     private let configuration: KubeletConfiguration
     private let facts: MachineFacts
     private let client: any ObjectClient
     private let runtime: any ContainerRuntime
-    private let groups: RuntimeGroups
+    private let cgroupDriver: CgroupDriverTracker
     private let polledAt: @Sendable () -> Nanoseconds?
     private let pressures: @Sendable () -> [String]
     private let devices: @Sendable () -> [String: DeviceCount]
@@ -32,11 +32,12 @@ package final class NodeAgent: Sendable {
 
     private struct State {
         var podCIDRs: [String] = []
+        /// The time of the last status write. It starts far in the past, so that the first one is due.
         var reportedAt: Nanoseconds = -.seconds(86_400)
         var wasReady: Bool?
         var nodeUID = ""
         /// Whether the one-time update at startup, which adds the configured labels, has been applied to the Node.
-        var isCompleted = false
+        var areStartupLabelsApplied = false
         var runtimeVersion: RuntimeVersion?
         var abilities = RuntimeAbilities()
         var images: [Image] = []
@@ -48,7 +49,7 @@ package final class NodeAgent: Sendable {
 
     package init(
         configuration: KubeletConfiguration, facts: MachineFacts, client: any ObjectClient,
-        runtime: any ContainerRuntime, groups: RuntimeGroups,
+        runtime: any ContainerRuntime, groups: CgroupDriverTracker,
         polledAt: @escaping @Sendable () -> Nanoseconds?, pressures: @escaping @Sendable () -> [String],
         devices: @escaping @Sendable () -> [String: DeviceCount],
         volumesInUse: @escaping @Sendable () -> [String], isShuttingDown: @escaping @Sendable () -> Bool,
@@ -59,7 +60,7 @@ package final class NodeAgent: Sendable {
         self.facts = facts
         self.client = client
         self.runtime = runtime
-        self.groups = groups
+        cgroupDriver = groups
         self.polledAt = polledAt
         self.pressures = pressures
         self.devices = devices
@@ -79,39 +80,40 @@ package final class NodeAgent: Sendable {
     /// Reports often until the node is ready, then at the configured interval, and at once when readiness changes. Runs
     /// until the task is cancelled.
     package func run() async {
-        var problemTold: String?? = nil
-        var pressuresTold: [String] = []
-        var devicesTold: [String: DeviceCount] = [:]
-        var nextAt: Nanoseconds = 0
-        var pace = ReportPace()
+        // The outer nil means that nothing was reported yet; the inner nil means that the node was reported ready.
+        var reportedProblem: String?? = nil
+        var reportedPressures: [String] = []
+        var reportedDevices: [String: DeviceCount] = [:]
+        var nextUpdateAt: Nanoseconds = 0
+        var retry = StatusRetryDelay()
         while !Task.isCancelled {
             let now = Clock.steady()
-            let problem = await problem()
+            let problem = await notReadyReason()
             let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
             let (pressures, devices) = (pressures(), devices())
-            let hasChanged = problemTold != .some(problem) || pressuresTold != pressures || devicesTold != devices
-            if hasChanged || now >= nextAt || !hasCIDR {
-                let outcome = await report(problem, pressures, now)
-                pace.note(outcome)
+            let hasChanged = reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
+            if hasChanged || now >= nextUpdateAt || !hasCIDR {
+                let outcome = await updateStatus(problem, pressures, now)
+                retry.record(outcome)
                 if outcome == .written {
-                    problemTold = .some(problem)
-                    (pressuresTold, devicesTold) = (pressures, devices)
-                    nextAt = now &+ configuration.statusUpdateEvery
+                    reportedProblem = .some(problem)
+                    (reportedPressures, reportedDevices) = (pressures, devices)
+                    nextUpdateAt = now &+ configuration.statusUpdateEvery
                 }
             }
-            let isSettled = problem == nil && hasCIDR && problemTold == .some(nil)
-            do { try await Task.sleep(for: .nanoseconds(isSettled ? .second : pace.pause)) } catch { return }
+            let isSteady = problem == nil && hasCIDR && reportedProblem == .some(nil)
+            do { try await Task.sleep(for: .nanoseconds(isSteady ? .second : retry.delay)) } catch { return }
         }
     }
 
     /// Why the node is not ready, worded as in Kubernetes.
-    private func problem() async -> String? {
+    private func notReadyReason() async -> String? {
         do throws(RuntimeError) {
             let conditions = try await runtime.conditions()
-            await lookAtGroups()
-            state.withLock { $0.health.answered(conditions, groupProblem: groups.problem, now: Clock.steady()) }
+            await refreshCgroupDriver()
+            state.withLock { $0.health.recordConditions(conditions, groupProblem: cgroupDriver.problem, now: Clock.steady()) }
         } catch {
-            groups.wasAway()
+            cgroupDriver.recordUnreachable()
             logger.debug("the runtime does not answer", metadata: ["error": "\(error)"])
         }
         if isShuttingDown() { return "node is shutting down" }
@@ -120,33 +122,34 @@ package final class NodeAgent: Sendable {
     }
 
     /// Refreshes the runtime's cgroup driver. If that call fails, the driver stays as it was.
-    private func lookAtGroups() async {
-        do throws(RuntimeError) { try await groups.look() } catch {
-            logger.debug("the runtime does not tell its cgroup driver", metadata: ["error": "\(error)"])
+    private func refreshCgroupDriver() async {
+        do throws(RuntimeError) { try await cgroupDriver.refresh() } catch {
+            logger.debug("failed to get the runtime's cgroup driver", metadata: ["error": "\(error)"])
         }
     }
 
     /// Creates or updates the Node.
-    private func report(
+    private func updateStatus(
         _ problem: String?, _ pressures: [String], _ now: Nanoseconds
-    ) async -> ReportPace.Outcome {
+    ) async -> StatusRetryDelay.Outcome {
         do throws(StatusError) {
-            let node = try await registered()
+            let node = try await ensureRegistered()
             onNode(node)
             reportDuplicateNode(node, now)
-            noteCIDRs(node)
+            updatePodCIDRs(node)
             // Do not report NotReady just because the kubelet has restarted. That would remove running pods from
             // Services.
             if isStarting(now), NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
                 now: Clock.now())
-            let isDue = now &- state.withLock { $0.reportedAt } >= configuration.statusReportEvery
+            let reportedAt = state.withLock { $0.reportedAt }
+            let isDue = (now &- reportedAt) >= configuration.statusReportEvery
             guard isDue || NodeObject.differs(status, node["status"] ?? [:]) else { return .written }
             let patch: JSON = ["metadata": ["resourceVersion": .string(node.resourceVersion)], "status": status]
             let written = try await client.patch(
                 .nodes, namespace: nil, name: configuration.nodeName, subresource: "status", type: .merge, patch)
-            noteCIDRs(written)
+            updatePodCIDRs(written)
             reportReadiness(problem == nil, now)
             return .written
         } catch  where error.isConflict {
@@ -156,13 +159,14 @@ package final class NodeAgent: Sendable {
             return .missed
         } catch {
             logger.info("failed to write the node's status", metadata: ["error": "\(error)"])
+            // A client error would recur. 429 (Too Many Requests) and server errors are temporary.
             return (400..<429).contains(error.code) ? .refused : .missed
         }
     }
 
     /// Whether the kubelet has just started and does not know the runtime's health yet.
     private func isStarting(_ now: Nanoseconds) -> Bool {
-        state.withLock { now &- $0.startedAt < Self.startMax && !$0.health.isKnown(polledAt: polledAt()) }
+        state.withLock { now &- $0.startedAt < Self.startupGracePeriod && !$0.health.isKnown(polledAt: polledAt()) }
     }
 
     private func reportReadiness(_ isReady: Bool, _ now: Nanoseconds) {
@@ -180,9 +184,9 @@ package final class NodeAgent: Sendable {
     /// Reports that another machine acts as this node, for example from a cloned disk. Each pod then runs on both
     /// machines, and they overwrite each other's status.
     private func reportDuplicateNode(_ node: JSON, _ now: Nanoseconds) {
-        let boot = node["status", "nodeInfo", "bootID"]?.string ?? ""
-        guard !boot.isEmpty, !facts.bootID.isEmpty, boot != facts.bootID else { return }
-        let hasChanged = state.withLock { state in
+        let reportedBootID = node["status", "nodeInfo", "bootID"]?.string ?? ""
+        guard !reportedBootID.isEmpty, !facts.bootID.isEmpty, reportedBootID != facts.bootID else { return }
+        let shouldReport = state.withLock { state in
             // Ignore the boot ID until the first report, because it may be this machine's own from before a reboot.
             guard state.wasReady != nil,
                 state.duplicateReportedAt.map({ now &- $0 >= Self.duplicateReportInterval }) ?? true
@@ -192,7 +196,7 @@ package final class NodeAgent: Sendable {
             state.duplicateReportedAt = now
             return true
         }
-        guard hasChanged else { return }
+        guard shouldReport else { return }
         let address = node["status", "addresses"]?.elements.first?["address"]?.string ?? "an unknown address"
         let message =
             "Another machine, at \(address), reports as this node: each of its pods runs twice. Stop one of them, remove "
@@ -208,22 +212,22 @@ package final class NodeAgent: Sendable {
     }
 
     /// Returns the Node, after registering it or adding missing labels and annotations if necessary.
-    private func registered() async throws(StatusError) -> JSON {
+    private func ensureRegistered() async throws(StatusError) -> JSON {
         let name = configuration.nodeName
         var node: JSON
         do throws(StatusError) {
             node = try await client.get(.nodes, namespace: nil, name: name)
         } catch  where error.isNotFound && configuration.registersNode {
-            node = try await create()
+            node = try await createNode()
         }
         state.withLock { $0.nodeUID = node.uid }
-        let isFirst = state.withLock { !$0.isCompleted }
+        let isFirst = state.withLock { !$0.areStartupLabelsApplied }
         if let patch = NodeObject.additions(to: node, configuration, facts, isFirst: isFirst) {
             node = try await client.patch(
                 .nodes, namespace: nil, name: name, subresource: nil, type: .merge, patch)
         }
         if isFirst {
-            state.withLock { $0.isCompleted = true }
+            state.withLock { $0.areStartupLabelsApplied = true }
             logDifferingLabels(node)
         }
         return node
@@ -238,7 +242,7 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    private func create() async throws(StatusError) -> JSON {
+    private func createNode() async throws(StatusError) -> JSON {
         events.record(reference, reason: "Starting", message: "Starting kubelet.", through: client)
         do throws(StatusError) {
             return try await client.create(.nodes, namespace: nil, NodeObject.new(configuration, facts))
@@ -247,9 +251,9 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    private func noteCIDRs(_ node: JSON) {
+    private func updatePodCIDRs(_ node: JSON) {
         var cidrs = (node["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
-        if cidrs.isEmpty, let one = node["spec", "podCIDR"]?.string?.nonEmpty { cidrs = [one] }
+        if cidrs.isEmpty, let single = node["spec", "podCIDR"]?.string?.nonEmpty { cidrs = [single] }
         let changed = state.withLock { state in
             defer { state.podCIDRs = cidrs }
             return state.podCIDRs != cidrs && !cidrs.isEmpty
@@ -259,7 +263,7 @@ package final class NodeAgent: Sendable {
 
     private func makeReport(_ problem: String?, _ pressures: [String], of node: JSON) async -> NodeReport {
         var report = NodeReport()
-        report.hasCloudAddresses = configuration.cloud.owns(node)
+        report.hasCloudAddresses = configuration.cloud.managesAddresses(of: node)
         report.facts = facts
         report.problem = problem
         report.pressures = pressures

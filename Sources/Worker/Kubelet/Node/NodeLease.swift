@@ -10,7 +10,7 @@ import System
 package struct NodeLease {
     package typealias Sleep = @Sendable (Nanoseconds) async throws -> Void
     private static let namespace = "kube-node-lease"
-    private static let retryFirst: Nanoseconds = .second / 5
+    private static let initialRetryDelay: Nanoseconds = .second / 5
     let configuration: KubeletConfiguration
     /// A client whose requests time out before the next renewal is due.
     let client: any ObjectClient
@@ -30,37 +30,37 @@ package struct NodeLease {
     }
 
     /// Renews the Lease until the task is cancelled. `nodeUID` returns an empty string until the node is registered.
-    package mutating func keep(nodeUID: @Sendable () -> String) async {
-        var retry = Self.retryFirst
+    package mutating func run(nodeUID: @Sendable () -> String) async {
+        var retryDelay = Self.initialRetryDelay
         while !Task.isCancelled {
             let owner = nodeUID()
-            var pause = owner.isEmpty ? Self.retryFirst : configuration.leaseRenewEvery
+            var delay = owner.isEmpty ? Self.initialRetryDelay : configuration.leaseRenewEvery
             if !owner.isEmpty {
                 do throws(StatusError) {
                     try await renew(owner)
-                    retry = Self.retryFirst
+                    retryDelay = Self.initialRetryDelay
                 } catch {
                     logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
-                    pause = min(retry, pause)
-                    retry = 2 * pause
+                    delay = min(retryDelay, delay)
+                    retryDelay = 2 * delay
                 }
             }
-            do { try await sleep(pause) } catch { return }
+            do { try await sleep(delay) } catch { return }
         }
     }
 
     private mutating func renew(_ owner: String) async throws(StatusError) {
         do throws(StatusError) {
-            lease = try await write(lease ?? fresh, owner)
+            lease = try await write(lease ?? emptyLease, owner)
         } catch  where error.code == 409 || error.isNotFound {
             // Reread the Lease and retry. It already existed, an earlier response was lost, or it was deleted with its
             // Node.
-            lease = try await write(try await stored() ?? fresh, owner)
+            lease = try await write(try await fetchLease() ?? emptyLease, owner)
         }
     }
 
     /// The lease that the API server has now, if any.
-    private func stored() async throws(StatusError) -> JSON? {
+    private func fetchLease() async throws(StatusError) -> JSON? {
         do throws(StatusError) {
             return try await client.get(.leases, namespace: Self.namespace, name: configuration.nodeName)
         } catch  where error.isNotFound {
@@ -70,11 +70,11 @@ package struct NodeLease {
 
     /// Creates or updates the Lease. The owner reference is set each time, because a re-registered Node has a new UID,
     /// and the garbage collector would delete a Lease with the old one.
-    private func write(_ known: JSON, _ nodeUID: String) async throws(StatusError) -> JSON {
+    private func write(_ base: JSON, _ nodeUID: String) async throws(StatusError) -> JSON {
         let name = configuration.nodeName
-        var lease = known
+        var lease = base
         let owner: JSON = ["apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)]
-        lease["metadata", "ownerReferences"] = .array([owner] + known.ownerReferences.filter { $0["kind"] != "Node" })
+        lease["metadata", "ownerReferences"] = .array([owner] + base.ownerReferences.filter { $0["kind"] != "Node" })
         lease["spec", "holderIdentity"] = .string(name)
         lease["spec", "leaseDurationSeconds"] = .int(configuration.leaseSeconds)
         lease["spec", "renewTime"] = .string(TimeText.microText(Clock.now()))
@@ -83,7 +83,7 @@ package struct NodeLease {
             : try await client.update(.leases, namespace: Self.namespace, name: name, lease)
     }
 
-    private var fresh: JSON {
+    private var emptyLease: JSON {
         [
             "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
             "metadata": ["name": .string(configuration.nodeName), "namespace": .string(Self.namespace)]

@@ -26,6 +26,7 @@ package struct NodeReport: Sendable {
 package enum NodeObject {
     static let ownConditions = ["MemoryPressure", "DiskPressure", "PIDPressure", "Ready"]
     static let imagesMax = 50
+    private static let namesPerImageMax = 5
 
     /// The labels that every kubelet sets, and the configured ones.
     package static func labels(_ configuration: KubeletConfiguration, _ facts: MachineFacts) -> [String: String] {
@@ -88,16 +89,16 @@ package enum NodeObject {
     )
         -> JSON
     {
-        let foreign = (old["conditions"]?.elements ?? []).filter { !ownConditions.contains($0["type"]?.string ?? "") }
+        let foreignConditions = (old["conditions"]?.elements ?? []).filter { !ownConditions.contains($0["type"]?.string ?? "") }
         var status: JSON = [
-            "capacity": capacity(report, configuration, old, reserved: false),
-            "allocatable": capacity(report, configuration, old, reserved: true),
-            "conditions": .array(foreign + conditions(report, old: old, now: now)),
+            "capacity": resourceList(report, configuration, old, isAllocatable: false),
+            "allocatable": resourceList(report, configuration, old, isAllocatable: true),
+            "conditions": .array(foreignConditions + conditions(report, old: old, now: now)),
             "addresses": .array(
                 NodeAddresses.merged(
-                    configuration, old["addresses"]?.elements ?? [], areOfCloud: report.hasCloudAddresses)),
+                    configuration, old["addresses"]?.elements ?? [], isManagedByCloud: report.hasCloudAddresses)),
             "daemonEndpoints": ["kubeletEndpoint": ["Port": .int(Int64(configuration.port))]],
-            "nodeInfo": info(report, configuration),
+            "nodeInfo": nodeInfo(report, configuration),
             "images": .array(images(report.images))
         ]
         let handlers = report.abilities.handlers.isEmpty ? [HandlerAbilities()] : report.abilities.handlers
@@ -122,53 +123,54 @@ package enum NodeObject {
 
     /// The resources that all pods together may request.
     package static func allocatable(_ facts: MachineFacts) -> PodRequests {
-        var room = PodRequests()
-        room.milliCPU = max(0, facts.milliCPU - facts.reservedMilliCPU)
-        let pages = facts.hugePages.values.reduce(0, +)
-        room.memoryBytes = max(0, facts.memoryBytes - facts.reservedMemoryBytes - pages) / 1024 * 1024
-        room.hugePages = facts.hugePages.reduce(into: [:]) { room, pages in
-            room[pages.key] = max(0, pages.value - (facts.reservedHugePages[pages.key] ?? 0))
+        var amounts = PodRequests()
+        amounts.milliCPU = max(0, facts.milliCPU - facts.reservedMilliCPU)
+        let hugePageBytes = facts.hugePages.values.reduce(0, +)
+        // Round down to whole KiB, the unit in which the status reports memory.
+        amounts.memoryBytes = max(0, facts.memoryBytes - facts.reservedMemoryBytes - hugePageBytes) / 1024 * 1024
+        amounts.hugePages = facts.hugePages.reduce(into: [:]) { amounts, pages in
+            amounts[pages.key] = max(0, pages.value - (facts.reservedHugePages[pages.key] ?? 0))
         }
-        room.storageBytes = max(0, facts.diskBytes - facts.reservedStorageBytes)
-        return room
+        amounts.storageBytes = max(0, facts.diskBytes - facts.reservedStorageBytes)
+        return amounts
     }
 
-    /// Builds `status.allocatable` if `reserved` is true, and `status.capacity` otherwise.
-    private static func capacity(
-        _ report: NodeReport, _ configuration: KubeletConfiguration, _ old: JSON, reserved: Bool
+    /// Builds `status.allocatable` if `isAllocatable` is true, and `status.capacity` otherwise.
+    private static func resourceList(
+        _ report: NodeReport, _ configuration: KubeletConfiguration, _ old: JSON, isAllocatable: Bool
     ) -> JSON {
         let facts = report.facts
-        let free = allocatable(facts)
+        let available = allocatable(facts)
         let (memory, disk) =
-            reserved ? (free.memoryBytes, free.storageBytes) : (facts.memoryBytes, facts.diskBytes)
-        let milliCPU = reserved ? free.milliCPU : facts.milliCPU
+            isAllocatable ? (available.memoryBytes, available.storageBytes) : (facts.memoryBytes, facts.diskBytes)
+        let milliCPU = isAllocatable ? available.milliCPU : facts.milliCPU
         let cpu = milliCPU % 1000 == 0 ? String(milliCPU / 1000) : "\(milliCPU)m"
         var amounts: JSON = [
-            "cpu": .string(cpu), "ephemeral-storage": .string(reserved ? String(disk) : "\(disk / 1024)Ki"),
+            "cpu": .string(cpu), "ephemeral-storage": .string(isAllocatable ? String(disk) : "\(disk / 1024)Ki"),
             "hugepages-1Gi": "0",
             "hugepages-2Mi": "0", "memory": .string("\(memory / 1024)Ki"),
             "pods": .string(String(configuration.limits.podsMax))
         ]
-        for (resource, bytes) in (reserved ? free.hugePages : facts.hugePages).sorted(by: { $0.key < $1.key }) {
+        for (resource, bytes) in (isAllocatable ? available.hugePages : facts.hugePages).sorted(by: { $0.key < $1.key }) {
             amounts[resource] = .string(Quantity(bytes, format: .binary).text)
         }
         for (resource, count) in report.devices.sorted(by: { $0.key < $1.key }) {
-            amounts[resource] = .string(String(reserved ? count.healthy : count.all))
+            amounts[resource] = .string(String(isAllocatable ? count.healthy : count.all))
         }
-        for (name, amount) in foreignAmounts(amounts, old) { amounts[name] = amount }
+        for (name, amount) in unmanagedAmounts(amounts, old) { amounts[name] = amount }
         return amounts
     }
 
     /// Returns the values for resources in the old status that the kubelet does not manage. Extended resources were
     /// added by others, so they are kept and fully allocatable. All others become null, which removes them.
-    private static func foreignAmounts(_ known: JSON, _ old: JSON) -> [(String, JSON)] {
+    private static func unmanagedAmounts(_ managed: JSON, _ old: JSON) -> [(String, JSON)] {
         let names = ["capacity", "allocatable"].flatMap { old[$0]?.object?.members.map(\.key) ?? [] }
-        return Set(names).subtracting(known.object?.members.map(\.key) ?? []).sorted().map { name in
+        return Set(names).subtracting(managed.object?.members.map(\.key) ?? []).sorted().map { name in
             (name, ContainerDeviceRequest.isExtended(name) ? old["capacity", name] ?? .null : .null)
         }
     }
 
-    private static func info(_ report: NodeReport, _ configuration: KubeletConfiguration) -> JSON {
+    private static func nodeInfo(_ report: NodeReport, _ configuration: KubeletConfiguration) -> JSON {
         var info: JSON = [
             "machineID": .string(report.facts.machineID), "systemUUID": .string(report.facts.systemUUID),
             "bootID": .string(report.facts.bootID), "kernelVersion": .string(report.facts.kernelVersion),
@@ -184,15 +186,19 @@ package enum NodeObject {
     private static func images(_ images: [Image]) -> [JSON] {
         images.sorted { ($0.sizeBytes, $0.id) > ($1.sizeBytes, $1.id) }.prefix(imagesMax).map { image in
             [
-                "names": .array((image.digests + image.tags).prefix(5).map(JSON.string)),
+                "names": .array((image.digests + image.tags).prefix(namesPerImageMax).map(JSON.string)),
                 "sizeBytes": .int(Int64(clamping: image.sizeBytes))
             ]
         }
     }
 
+    private typealias Wording = (ifTrue: String, ifFalse: String)
+
     private static func conditions(_ report: NodeReport, old: JSON, now: Nanoseconds) -> [JSON] {
-        func pressure(_ type: String, _ isTrue: Bool, _ reasons: (String, String), _ texts: (String, String)) -> JSON {
-            condition(type, isTrue, isTrue ? reasons.0 : reasons.1, isTrue ? texts.0 : texts.1, old, now)
+        func pressure(_ type: String, _ isTrue: Bool, _ reasons: Wording, _ messages: Wording) -> JSON {
+            let reason = isTrue ? reasons.ifTrue : reasons.ifFalse
+            let message = isTrue ? messages.ifTrue : messages.ifFalse
+            return condition(type, isTrue, reason, message, old, now)
         }
         return [
             pressure(
@@ -216,12 +222,12 @@ package enum NodeObject {
     private static func condition(
         _ type: String, _ isTrue: Bool, _ reason: String, _ message: String, _ old: JSON, _ now: Nanoseconds
     ) -> JSON {
-        let before = (old["conditions"]?.elements ?? []).first { $0["type"]?.string == type }
+        let previous = (old["conditions"]?.elements ?? []).first { $0["type"]?.string == type }
         let status = isTrue ? "True" : "False"
-        let kept = before?["status"]?.string == status ? before?["lastTransitionTime"] : nil
+        let transitionTime = previous?["status"]?.string == status ? previous?["lastTransitionTime"] : nil
         return [
             "type": .string(type), "status": .string(status), "lastHeartbeatTime": .string(TimeText.text(now)),
-            "lastTransitionTime": kept ?? .string(TimeText.text(now)), "reason": .string(reason),
+            "lastTransitionTime": transitionTime ?? .string(TimeText.text(now)), "reason": .string(reason),
             "message": .string(message)
         ]
     }
@@ -233,10 +239,10 @@ package enum NodeObject {
     }
 
     /// Whether two statuses differ in more than their heartbeats.
-    package static func differs(_ left: JSON, _ right: JSON) -> Bool { still(left) != still(right) }
+    package static func differs(_ left: JSON, _ right: JSON) -> Bool { withoutHeartbeats(left) != withoutHeartbeats(right) }
 
     /// Returns the status without its heartbeat times.
-    private static func still(_ status: JSON) -> JSON {
+    private static func withoutHeartbeats(_ status: JSON) -> JSON {
         var result = status
         result["conditions"] = .array(
             (status["conditions"]?.elements ?? []).map { condition in

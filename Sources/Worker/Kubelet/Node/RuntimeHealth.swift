@@ -11,7 +11,8 @@ package struct RuntimeHealth: Sendable {
     static let pollSilenceMax: Nanoseconds = .seconds(180)
 
     private var answeredAt: Nanoseconds?
-    private var refusal: String?
+    /// The reason that the runtime gave for not being ready; nil if it is ready.
+    private var reportedProblem: String?
 
     package init() {}
 
@@ -19,15 +20,15 @@ package struct RuntimeHealth: Sendable {
     private static let required: Set<String> = ["RuntimeReady", "NetworkReady"]
 
     /// Records the conditions that the runtime reported. `groupProblem` is set if pod cgroups cannot be created.
-    package mutating func answered(
+    package mutating func recordConditions(
         _ conditions: [RuntimeCondition], groupProblem: String? = nil, now: Nanoseconds
     ) {
         answeredAt = now
         if let groupProblem {
-            refusal = "container runtime not ready: \(groupProblem)"
+            reportedProblem = "container runtime not ready: \(groupProblem)"
             return
         }
-        refusal = conditions.first { !$0.isTrue && Self.required.contains($0.type) }.map { condition in
+        reportedProblem = conditions.first { !$0.isTrue && Self.required.contains($0.type) }.map { condition in
             let detail = "\(condition.type)=false reason:\(condition.reason) message:\(condition.message)"
             return condition.type == "NetworkReady"
                 ? "container runtime network not ready: \(detail)" : "container runtime not ready: \(detail)"
@@ -39,7 +40,7 @@ package struct RuntimeHealth: Sendable {
 
     /// The reason why the node is not ready, or nil if it is. `polledAt` is the time of the last successful poll.
     package func problem(polledAt: Nanoseconds?, now: Nanoseconds) -> String? {
-        let problems = [runtimeProblem(now), refusal, Self.pollProblem(polledAt, now)].compactMap(\.self)
+        let problems = [runtimeProblem(now), reportedProblem, Self.pollProblem(polledAt, now)].compactMap(\.self)
         return problems.count > 1 ? "[\(problems.joined(separator: ", "))]" : problems.first
     }
 

@@ -5,12 +5,14 @@ import NIOCore
 import NetHTTP
 
 struct ChannelSocket: Sendable {
+    private static let firstChannelDigit = UInt8(ascii: "0")
+
     let socket: WebSocketConnection
     let isText: Bool
 
     func send(_ bytes: ByteBuffer, on channel: UInt8) {
         if isText {
-            return socket.send(text: String(UnicodeScalar(48 &+ channel)) + Base64.encode(bytes.readableBytesView))
+            return socket.send(text: String(UnicodeScalar(Self.firstChannelDigit &+ channel)) + Base64.encode(bytes.readableBytesView))
         }
         var message = ByteBuffer()
         message.reserveCapacity(bytes.readableBytes + 1)
@@ -19,14 +21,14 @@ struct ChannelSocket: Sendable {
         socket.send(binary: message)
     }
 
-    /// Calls `f` with each message's channel and bytes. Malformed messages are dropped.
-    func onMessage(_ f: @escaping @Sendable (UInt8, ByteBuffer) -> Void) {
+    /// Calls `handler` with each message's channel and bytes. Malformed messages are dropped.
+    func onMessage(_ handler: @escaping @Sendable (UInt8, ByteBuffer) -> Void) {
         socket.onMessage { [isText] message, _ in
             var rest = message
             guard let first: UInt8 = rest.readInteger() else { return }
-            guard isText else { return f(first, rest) }
-            guard first >= 48, let bytes = Base64.bytes(String(buffer: rest)) else { return }
-            f(first - 48, ByteBuffer(bytes: bytes))
+            guard isText else { return handler(first, rest) }
+            guard first >= Self.firstChannelDigit, let bytes = Base64.bytes(String(buffer: rest)) else { return }
+            handler(first - Self.firstChannelDigit, ByteBuffer(bytes: bytes))
         }
     }
 }

@@ -27,7 +27,7 @@ struct HealthPort: Sendable {
             _ = try await server.start()
             return server
         } catch {
-            logger.error("the kubelet cannot serve its health on 127.0.0.1:\(port): \(error)")
+            logger.error("failed to start the kubelet's health server on 127.0.0.1:\(port): \(error)")
             return nil
         }
     }

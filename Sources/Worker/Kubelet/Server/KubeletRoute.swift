@@ -100,7 +100,7 @@ package enum KubeletRoute: Sendable, Equatable {
     }
 
     /// Whether the endpoint accepts the HTTP method. Endpoints that are not listed here accept any method.
-    package func takes(_ method: String) -> Bool {
+    package func accepts(_ method: String) -> Bool {
         switch self {
         case .run: method == "POST"
         case .exec, .attach, .portForward: ["GET", "POST"].contains(method)

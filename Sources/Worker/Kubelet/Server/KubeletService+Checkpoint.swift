@@ -12,18 +12,19 @@ extension KubeletService {
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
         guard request.method == "POST" else { return response.plain(405, "405: Method Not Allowed") }
-        guard let life = await life(namespace, pod) else { return response.plain(404, "pod does not exist") }
-        guard let found = life.containers.first(where: { $0.spec.name == container }) else {
+        guard let life = await podState(namespace, pod) else { return response.plain(404, "pod does not exist") }
+        guard let containerState = life.containers.first(where: { $0.spec.name == container }) else {
             return response.plain(404, "container \(container) does not exist")
         }
-        let given = request.queryAll("timeout").last
-        guard let seconds = given.map({ Int64($0) }) ?? 0 else {
+        // An absent timeout is 0, the runtime's default. An unparsable one is nil.
+        let timeoutText = request.queryAll("timeout").last
+        guard let seconds = timeoutText.map({ Int64($0) }) ?? 0 else {
             return response.plain(404, "cannot parse value of timeout parameter")
         }
-        func failed(_ why: String) {
-            response.plain(500, "checkpointing of \(namespace)/\(pod)/\(container) failed (\(why))")
+        func failed(_ reason: String) {
+            response.plain(500, "checkpointing of \(namespace)/\(pod)/\(container) failed (\(reason))")
         }
-        guard found.isRunning, let id = found.current?.status.id else {
+        guard containerState.isRunning, let id = containerState.current?.status.id else {
             return failed("container \(container) not found")
         }
         let folder = executor.configuration.rootDirectory + "/checkpoints"

@@ -13,30 +13,30 @@ extension KubeletService {
     func serveLogs(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
-        if let own = executor.configuration.ownLogs, let component = own.component(of: request.path) {
-            return await own.serve(component, request, response)
+        if let componentLogs = executor.configuration.ownLogs, let component = componentLogs.component(of: request.path) {
+            return await componentLogs.serve(component, request, response)
         }
-        guard let life = await life(namespace, pod) else {
+        guard let life = await podState(namespace, pod) else {
             return response.plain(404, "pod \"\(pod)\" does not exist")
         }
-        guard let found = life.containers.first(where: { $0.spec.name == container }) else {
+        guard let containerState = life.containers.first(where: { $0.spec.name == container }) else {
             return response.plain(404, "container \"\(container)\" not found in pod \"\(pod)\"")
         }
         let options: LogOptions
         do throws(LogOptionsError) { options = try LogOptions(request, now: Clock.now()) } catch {
             return response.plain(400, error.message)
         }
-        let attempt = options.previous ? life.lastAttempt(of: found) : found.current?.status
+        let attempt = options.previous ? life.lastAttempt(of: containerState) : containerState.current?.status
         guard let status = attempt, !status.logPath.isEmpty, status.state != .created else {
             if options.previous {
                 return response.plain(400, "previous terminated container \"\(container)\" in pod \"\(pod)\" not found")
             }
-            let why = life.waitingReason(found)
-            return response.plain(400, "container \"\(container)\" in pod \"\(pod)\" is waiting to start: \(why)")
+            let reason = life.waitingReason(containerState)
+            return response.plain(400, "container \"\(container)\" in pod \"\(pod)\" is waiting to start: \(reason)")
         }
         let id = status.id
         let streamer = LogStreamer(path: status.logPath, of: id, options: options) { [loop] in
-            await loop.ask { pods in
+            await loop.query { pods in
                 pods.uids.contains { uid in
                     pods.life(uid)?.containers.contains { $0.current?.status.id == id && $0.isRunning } ?? false
                 }
@@ -47,12 +47,11 @@ extension KubeletService {
 }
 
 extension PodLife {
+    /// Returns why a container has not started, as the error for a log request words it.
     func waitingReason(_ life: ContainerLife) -> String {
         let waiting = containerStatus(life, nil)["state", "waiting"]
         guard let reason = waiting?["reason"]?.string else { return "ContainerCreating" }
-        guard reason != "ContainerCreating" && reason != "PodInitializing" else { return reason }
-        return ["trying and failing to pull image": ["ErrImagePull", "ImagePullBackOff"]].first {
-            $0.value.contains(reason)
-        }?.key ?? reason
+        let isPullFailing = reason == "ErrImagePull" || reason == "ImagePullBackOff"
+        return isPullFailing ? "trying and failing to pull image" : reason
     }
 }

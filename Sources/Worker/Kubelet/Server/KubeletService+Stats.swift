@@ -11,25 +11,25 @@ import System
 
 extension KubeletService {
     func serveMetrics(_ response: HTTPResponseWriter) async {
-        let lives = await loop.ask { pods in pods.uids.compactMap { pods.life($0) } } ?? []
-        let pods = lives.filter { $0.newestSandbox != nil }.map {
+        let podStates = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
+        let pods = podStates.filter { $0.newestSandbox != nil }.map {
             ClaimMetrics.Pod($0.pod, executor.volumes(of: $0.spec.uid))
         }
         await claims.measure(pods)
         countVolumes(pods)
-        let text = metrics.render() + executor.times.registry.render()
+        let text = metrics.render() + executor.operationMetrics.registry.render()
         response.text(200, text, contentType: MetricsRegistry.contentType)
     }
 
     private func countVolumes(_ pods: [ClaimMetrics.Pod]) {
-        var (wanted, ready): ([String: Int], [String: Int]) = ([:], [:])
+        var (desired, ready): ([String: Int], [String: Int]) = ([:], [:])
         for pod in pods {
             for volume in pod.object["spec", "volumes"]?.elements ?? [] {
-                wanted[PodVolumes.kind(volume), default: 0] += 1
+                desired[PodVolumes.kind(volume), default: 0] += 1
                 if pod.volumes[volume["name"]?.string ?? ""] != nil { ready[PodVolumes.kind(volume), default: 0] += 1 }
             }
         }
-        executor.times.set(wanted: wanted, ready: ready)
+        executor.operationMetrics.setVolumeCounts(desired: desired, ready: ready)
     }
 
     /// Serves `/metrics/slis`. It runs the health check first, so that the result is current.
@@ -43,7 +43,7 @@ extension KubeletService {
         let text: String
         do throws(RuntimeError) { text = ResourceMetrics.text(try await stats.collect()) } catch {
             logger.info("failed to get container statistics", metadata: ["error": "\(error)"])
-            text = ResourceMetrics.outcome(isComplete: false)
+            text = ResourceMetrics.scrapeError(isComplete: false)
         }
         response.text(200, text, contentType: MetricsRegistry.contentType)
     }

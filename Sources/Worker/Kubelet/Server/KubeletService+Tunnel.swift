@@ -13,7 +13,7 @@ extension KubeletService {
     func serveTunnel(_ request: HTTPRequest, _ response: HTTPResponseWriter, _ target: String) async {
         guard Self.isMaster(request) else { return response.plain(403, "only masters may open tunnels\n") }
         guard let (host, port) = splitAuthority(target), let port, port > 0, let address = IPAddress(host),
-            !address.isLoopback, !address.isLinkLocal, await loop.ask({ $0.hasPod(at: address) }) == true
+            !address.isLoopback, !address.isLinkLocal, await loop.query({ $0.hasPod(at: address) }) == true
         else { return response.plain(403, "no pod of this node has the address \(target)\n") }
         await streams.connect(to: HTTPEndpoint(host: host, port: port, isSecure: false), response)
     }

@@ -19,7 +19,7 @@ package final class KubeletService: HTTPService {
     let metrics: MetricsRegistry
     let claims: ClaimMetrics
     let health = HealthResults()
-    private let authority: KubeletAuthority
+    private let auth: KubeletAuth
     let streams: StreamingProxy
 
     package init(
@@ -32,19 +32,19 @@ package final class KubeletService: HTTPService {
         self.metrics = metrics
         claims = ClaimMetrics(metrics, logger)
         self.logger = logger
-        authority = KubeletAuthority(client: executor.client, nodeName: executor.configuration.nodeName)
+        auth = KubeletAuth(client: executor.client, nodeName: executor.configuration.nodeName)
         streams = StreamingProxy(group: group, logger: logger)
     }
 
     package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        Task { await self.answer(request, response) }
+        Task { await self.authorizeAndServe(request, response) }
     }
 
-    private func answer(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
+    private func authorizeAndServe(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
         guard let route = KubeletRoute(request) else { return response.plain(404, "404 page not found\n") }
         if case .connect(let target) = route { return await serveTunnel(request, response, target) }
         do throws(StatusError) {
-            guard let caller = try await authority.caller(request) else { return response.plain(401, "Unauthorized") }
+            guard let caller = try await auth.authenticate(request) else { return response.plain(401, "Unauthorized") }
             for verb in route.verbs(request.method) {
                 guard try await isAllowed(caller, verb, route.subresources) else {
                     return response.plain(
@@ -57,7 +57,7 @@ package final class KubeletService: HTTPService {
         } catch {
             return response.plain(500, "Internal Server Error: \(error.message)")
         }
-        guard route.takes(request.method) else { return response.plain(405, "405: Method Not Allowed") }
+        guard route.accepts(request.method) else { return response.plain(405, "405: Method Not Allowed") }
         await serve(route, request, response)
     }
 
@@ -65,7 +65,7 @@ package final class KubeletService: HTTPService {
         _ caller: KubeletCaller, _ verb: String, _ subresources: [String]
     ) async throws(StatusError) -> Bool {
         for subresource in subresources
-        where try await authority.isAllowed(caller, verb: verb, subresource: subresource) {
+        where try await auth.isAllowed(caller, verb: verb, subresource: subresource) {
             return true
         }
         return false
@@ -79,16 +79,16 @@ package final class KubeletService: HTTPService {
         case .metrics: await serveMetrics(response)
         case .healthMetrics: serveHealthMetrics(response)
         case .probeMetrics:
-            let uids = Set(await loop.ask { $0.uids } ?? [])
+            let uids = Set(await loop.query { $0.uids } ?? [])
             response.text(200, executor.probeCounts.text(uids: uids), contentType: MetricsRegistry.contentType)
         case .cadvisorMetrics: await serveContainerMetrics(response)
         case .resourceMetrics: await serveResourceMetrics(response)
         case .statsSummary: await serveSummary(response)
         case .files: await NodeLogs(executor.configuration.systemLogsDirectory).serve(request, response)
         case .steps(let uid):
-            guard let steps = executor.steps.tree(uid) else { return response.plain(404, "pod does not exist") }
+            guard let steps = executor.steps.json(uid) else { return response.plain(404, "pod does not exist") }
             response.json(200, steps)
-        case .configz: response.json(200, ["kubeletconfig": executor.configuration.shown])
+        case .configz: response.json(200, ["kubeletconfig": executor.configuration.configzJSON])
         case .logs(let namespace, let pod, let container): await serveLogs(request, response, namespace, pod, container)
         case .run(let namespace, let pod, let container): await serveRun(request, response, namespace, pod, container)
         case .checkpoint(let namespace, let pod, let container):
@@ -104,23 +104,23 @@ package final class KubeletService: HTTPService {
     // MARK: pods
 
     private func servePods(_ response: HTTPResponseWriter, runningOnly: Bool) async {
-        let objects = await loop.ask { $0.objects } ?? []
-        let list = runningOnly ? objects.filter { $0["status", "phase"]?.string == "Running" } : objects
+        let pods = await loop.query { $0.objects } ?? []
+        let list = runningOnly ? pods.filter { $0["status", "phase"]?.string == "Running" } : pods
         response.json(200, ["kind": "PodList", "apiVersion": "v1", "metadata": [:], "items": .array(list)])
     }
 
     /// Returns the ID of the running container with this name. If there is none, it sends a 404 and returns nil.
-    func running(
+    func runningContainerID(
         _ namespace: String, _ pod: String, _ container: String, _ response: HTTPResponseWriter
     ) async
         -> String?
     {
-        guard let life = await life(namespace, pod) else {
+        guard let life = await podState(namespace, pod) else {
             response.plain(404, "pod does not exist")
             return nil
         }
-        guard let found = life.containers.first(where: { $0.spec.name == container }), found.isRunning,
-            let id = found.current?.status.id
+        guard let containerState = life.containers.first(where: { $0.spec.name == container }), containerState.isRunning,
+            let id = containerState.current?.status.id
         else {
             response.plain(404, "container not found (\"\(container)\")")
             return nil
@@ -128,9 +128,10 @@ package final class KubeletService: HTTPService {
         return id
     }
 
-    func life(_ namespace: String, _ pod: String) async -> PodLife? {
+    /// Returns the kubelet's state of the pod with this name; nil if it is not on this node.
+    func podState(_ namespace: String, _ pod: String) async -> PodLife? {
         let now = Clock.steady()
-        return await loop.ask { pods in
+        return await loop.query { pods in
             pods.context(namespace: namespace, name: pod, now: now).flatMap { pods.life($0.spec.uid) }
         } ?? nil
     }
@@ -140,7 +141,7 @@ package final class KubeletService: HTTPService {
     private func serveRun(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
-        guard let id = await running(namespace, pod, container, response) else { return }
+        guard let id = await runningContainerID(namespace, pod, container, response) else { return }
         let command = (request.query("cmd") ?? "").split(separator: " ").map(String.init)
         do throws(RuntimeError) {
             let result = try await executor.runtime.execSync(id, command: command, timeoutSeconds: 60)
@@ -153,7 +154,7 @@ package final class KubeletService: HTTPService {
         }
     }
 
-    private func options(_ request: HTTPRequest) -> StreamOptions {
+    private func streamOptions(_ request: HTTPRequest) -> StreamOptions {
         func flag(_ names: String...) -> Bool {
             names.contains { name in request.query(name).map { $0 == "1" || $0 == "true" } ?? false }
         }
@@ -166,13 +167,13 @@ package final class KubeletService: HTTPService {
     private func serveExec(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
-        let options = options(request)
+        let options = streamOptions(request)
         let command = request.queryAll("command")
         guard !command.isEmpty else { return response.plain(400, "you must specify at least one command") }
         guard options.stdin || options.stdout || options.stderr else {
             return response.plain(400, "you must specify at least 1 of stdin, stdout, stderr")
         }
-        guard let id = await running(namespace, pod, container, response) else { return }
+        guard let id = await runningContainerID(namespace, pod, container, response) else { return }
         do throws(RuntimeError) {
             let url = try await executor.runtime.exec(id, command: command, options)
             await streams.remoteCommand(request, response, url: url, options)
@@ -184,11 +185,11 @@ package final class KubeletService: HTTPService {
     private func serveAttach(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
-        guard let id = await running(namespace, pod, container, response) else { return }
+        guard let id = await runningContainerID(namespace, pod, container, response) else { return }
         // Take `tty` from the container's spec instead of the request. With a wrong value, the session would never end.
-        var options = options(request)
-        let found = await life(namespace, pod)?.containers.first { $0.spec.name == container }
-        options.tty = found?.spec.json["tty"]?.bool ?? false
+        var options = streamOptions(request)
+        let containerState = await podState(namespace, pod)?.containers.first { $0.spec.name == container }
+        options.tty = containerState?.spec.json["tty"]?.bool ?? false
         options.stderr = options.stderr && !options.tty
         do throws(RuntimeError) {
             let url = try await executor.runtime.attach(id, options)
@@ -201,7 +202,7 @@ package final class KubeletService: HTTPService {
     private func servePortForward(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String
     ) async {
-        guard let sandbox = await life(namespace, pod)?.readySandbox else {
+        guard let sandbox = await podState(namespace, pod)?.readySandbox else {
             return response.plain(404, "pod does not exist")
         }
         let ports = (request.queryAll("port") + request.queryAll("ports")).flatMap { $0.split(separator: ",") }

@@ -27,20 +27,21 @@ package struct LogOptions: Sendable, Equatable {
         tailLines = try Self.number(request, "tailLines")
         limitBytes = try Self.number(request, "limitBytes")
         if let seconds = try Self.number(request, "sinceSeconds") {
+            // Cap the seconds, so that the conversion to nanoseconds cannot overflow.
             since = now &- .seconds(Int64(min(seconds, 1 << 32)))
         } else if let text = request.query("sinceTime") {
             guard let time = TimeText.parse(text) else {
-                throw LogOptionsError(message: "sinceTime \"\(text)\" is no RFC 3339 time")
+                throw LogOptionsError(message: "sinceTime \"\(text)\" is not an RFC 3339 time")
             }
             since = time
         }
-        if let wanted = request.query("stream"), wanted != "All" { stream = wanted.lowercased() }
+        if let requested = request.query("stream"), requested != "All" { stream = requested.lowercased() }
     }
 
     private static func number(_ request: HTTPRequest, _ name: String) throws(LogOptionsError) -> Int? {
         guard let text = request.query(name), !text.isEmpty else { return nil }
         guard let value = Int(text), value >= 0 else {
-            throw LogOptionsError(message: "\(name) \"\(text)\" is no whole number")
+            throw LogOptionsError(message: "\(name) \"\(text)\" is not a non-negative integer")
         }
         return value
     }

@@ -10,7 +10,7 @@ import System
 
 package struct LogStreamer: Sendable {
     private static let blockBytes = 64 << 10
-    private static let pollEvery: Duration = .milliseconds(100)
+    private static let pollInterval: Duration = .milliseconds(100)
 
     private let path: String
     private let container: String
@@ -29,8 +29,8 @@ package struct LogStreamer: Sendable {
 
     package func run(_ response: HTTPResponseWriter) async {
         let isClosed = Atomic<Bool>(false)
-        let flag = ClosedFlag(isClosed)
-        response.onClose { flag.close() }
+        let connection = ClosedFlag(isClosed)
+        response.onClose { connection.close() }
         let file: OpenFile
         let size: Int64
         let start: Int64
@@ -47,9 +47,9 @@ package struct LogStreamer: Sendable {
         response.sendHead(status: 200, headers: [("content-type", "text/plain")])
         // Without `follow`, stop at the file's current end, even if the container keeps writing.
         let end = options.follow ? Int64.max : size
-        var cursor = Cursor(offset: start, end: end, budget: options.limitBytes ?? .max)
+        var cursor = Cursor(offset: start, end: end, bytesLeft: options.limitBytes ?? .max)
         do throws(FileError) {
-            try await copy(file, &cursor, response, flag)
+            try await copy(file, &cursor, response, connection)
         } catch {
             // Reset the stream, which is the only way to report an error after the headers have been sent.
             return response.reset()
@@ -59,49 +59,51 @@ package struct LogStreamer: Sendable {
 
     private struct Cursor {
         var offset: Int64
+        /// The offset at which to stop; `Int64.max` when following.
         let end: Int64
         /// The number of bytes that may still be sent (`limitBytes`).
-        var budget: Int
+        var bytesLeft: Int
         /// The start of an incomplete line from the previous block.
-        var rest: [UInt8] = []
+        var partialLine: [UInt8] = []
         var isAtLineStart = true
 
-        mutating func rewind() { (offset, rest) = (0, []) }
+        mutating func rewind() { (offset, partialLine) = (0, []) }
     }
 
+    /// Sends the log from the cursor on. When following, it polls for new output and switches to rotated files.
     private func copy(
-        _ first: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
+        _ first: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ connection: ClosedFlag
     )
         async throws(FileError)
     {
         var file = first
-        while !flag.isClosed && cursor.budget > 0 {
+        while !connection.isClosed && cursor.bytesLeft > 0 {
             // Check whether the container runs and whether the file was rotated before reading, so that the file's last
             // lines are not missed.
-            let goesOn = options.follow ? await isRunning() : false
+            let shouldKeepFollowing = options.follow ? await isRunning() : false
             let next = try successor(of: file)
             if let size = file.status?.size, size < cursor.offset { cursor.rewind() }
-            let isMore = try await readAll(file, &cursor, response, flag)
+            let didRead = try await readAll(file, &cursor, response, connection)
             if let next {
                 file = next
                 cursor.rewind()
                 continue
             }
-            if !goesOn && (!isMore || cursor.offset >= cursor.end) { return }
+            if !shouldKeepFollowing && (!didRead || cursor.offset >= cursor.end) { return }
             await pause()
         }
     }
 
-    private func pause() async { do { try await Task.sleep(for: Self.pollEvery) } catch { return } }
+    private func pause() async { do { try await Task.sleep(for: Self.pollInterval) } catch { return } }
 
     /// The file that replaced a followed file in a rotation. It is nil while the new file is missing or empty, because
     /// the runtime may still write to the old one.
     private func successor(of file: OpenFile) throws(FileError) -> OpenFile? {
         guard options.follow else { return nil }
         do throws(FileError) {
-            let named = try LogFile.open(path, of: container)
-            guard let found = named.status, found.size > 0, found.inode != file.status?.inode else { return nil }
-            return named
+            let fileAtPath = try LogFile.open(path, of: container)
+            guard let status = fileAtPath.status, status.size > 0, status.inode != file.status?.inode else { return nil }
+            return fileAtPath
         } catch {
             guard error.code == ENOENT else { throw error }
             return nil
@@ -110,48 +112,48 @@ package struct LogStreamer: Sendable {
 
     /// Sends everything up to the file's current end. Returns whether anything was read.
     private func readAll(
-        _ file: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ flag: ClosedFlag
+        _ file: OpenFile, _ cursor: inout Cursor, _ response: HTTPResponseWriter, _ connection: ClosedFlag
     )
         async throws(FileError) -> Bool
     {
-        var isMore = false
+        var didRead = false
         var block = [UInt8](repeating: 0, count: Self.blockBytes)
-        while !flag.isClosed && cursor.budget > 0 {
+        while !connection.isClosed && cursor.bytesLeft > 0 {
             let wanted = Int(min(Int64(block.count), cursor.end - cursor.offset))
             let count = wanted > 0 ? pread(file.descriptor, &block, wanted, off_t(cursor.offset)) : 0
             guard count >= 0 else { throw FileError("read", path) }
-            if count == 0 { return isMore }
-            isMore = true
+            if count == 0 { return didRead }
+            didRead = true
             cursor.offset += Int64(count)
             let out = translate(block[..<count], &cursor)
             if out.readableBytes > 0 { response.write(out) }
             await response.waitUntilWritable()
         }
-        return isMore
+        return didRead
     }
 
     /// Converts complete lines to the client's format. An incomplete last line is kept in the cursor for the next call.
     private func translate(_ bytes: ArraySlice<UInt8>, _ cursor: inout Cursor) -> ByteBuffer {
         var out = ByteBuffer()
-        var pending = cursor.rest + bytes
-        cursor.rest = []
+        var pending = cursor.partialLine + bytes
+        cursor.partialLine = []
         var start = pending.startIndex
-        while let end = pending[start...].firstIndex(of: UInt8(ascii: "\n")), cursor.budget > 0 {
+        while let end = pending[start...].firstIndex(of: UInt8(ascii: "\n")), cursor.bytesLeft > 0 {
             if let line = LogLine(pending[start..<end]) { append(line, &out, &cursor) }
             start = end + 1
         }
         pending.removeSubrange(..<start)
-        cursor.rest = pending
+        cursor.partialLine = pending
         return out
     }
 
     private func append(_ line: LogLine, _ out: inout ByteBuffer, _ cursor: inout Cursor) {
         if let stream = options.stream, stream != line.stream { return }
         if let since = options.since, let time = TimeText.parse(line.time), time < since { return }
-        let stamp = options.timestamps && cursor.isAtLineStart ? Array((line.time + " ").utf8) : []
+        let timestamp = options.timestamps && cursor.isAtLineStart ? Array((line.time + " ").utf8) : []
         cursor.isAtLineStart = !line.isPartial
-        let bytes = (stamp + line.bytes).prefix(cursor.budget)
-        cursor.budget -= bytes.count
+        let bytes = (timestamp + line.bytes).prefix(cursor.bytesLeft)
+        cursor.bytesLeft -= bytes.count
         out.writeBytes(bytes)
     }
 }

@@ -24,24 +24,24 @@ package struct NodeLogs: Sendable {
         let path = parts.joined(separator: "/")
         do throws(FileError) {
             let logs = try TenantDirectory(directory)
-            let found = try logs.open(path)
-            guard found.status?.isDirectory == true else { return await send(try found.reading(), response) }
+            let entry = try logs.open(path)
+            guard entry.status?.isDirectory == true else { return await sendFile(try entry.reading(), response) }
             guard request.path.hasSuffix("/") else {
                 let folder = (parts.last ?? "logs") + "/"
                 return response.send(status: 301, headers: [("location", folder)], body: ByteBuffer())
             }
-            try send(logs.directory(path), response)
+            try sendListing(logs.directory(path), response)
         } catch {
             // EINVAL, EXDEV, ELOOP: a pipe, a device, or a link that leads out of the log folder.
             switch error.code {
             case ENOENT, ENOTDIR: response.plain(404, "404 page not found\n")
-            case EINVAL, EXDEV, ELOOP: response.plain(403, "not a file of the logs\n")
+            case EINVAL, EXDEV, ELOOP: response.plain(403, "not a regular file in the log directory\n")
             default: response.plain(500, "\(error)\n")
             }
         }
     }
 
-    private func send(_ folder: TenantDirectory, _ response: HTTPResponseWriter) throws(FileError) {
+    private func sendListing(_ folder: TenantDirectory, _ response: HTTPResponseWriter) throws(FileError) {
         let names = try folder.names().map { folder.status($0)?.isDirectory == true ? $0 + "/" : $0 }
         let links = names.map { "<a href=\"\(percentEncode($0, keeping: "/"))\">\(Self.escaped($0))</a>\n" }
         let page = "<!doctype html>\n<meta name=\"viewport\" content=\"width=device-width\">\n<pre>\n"
@@ -53,7 +53,7 @@ package struct NodeLogs: Sendable {
     }
 
     /// Streams the file up to its current end, and waits while the client does not read.
-    private func send(_ file: OpenFile, _ response: HTTPResponseWriter) async {
+    private func sendFile(_ file: OpenFile, _ response: HTTPResponseWriter) async {
         response.sendHead(status: 200, headers: [("content-type", "text/plain; charset=utf-8")])
         while !response.isFinished {
             var block = ByteBuffer()

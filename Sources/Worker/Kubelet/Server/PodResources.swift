@@ -14,7 +14,7 @@ import System
 package struct PodResources: GRPCService {
     private static let service = "/v1.PodResourcesLister/"
     /// The `v1alpha1` method, which older exporters call. Its response is wire-compatible with that of `v1`.
-    private static let formerList = "/v1alpha1.PodResourcesLister/List"
+    private static let legacyListMethod = "/v1alpha1.PodResourcesLister/List"
     private let executor: PodExecutor
     private let loop: KubeletLoop
     private let group: any EventLoopGroup
@@ -42,8 +42,8 @@ package struct PodResources: GRPCService {
 
     package func handle(_ call: GRPCServerCall) {
         switch call.path {
-        case Self.service + "List", Self.formerList:
-            call.onUnary { _ in Task { call.reply(list(await lives())) } }
+        case Self.service + "List", Self.legacyListMethod:
+            call.onUnary { _ in Task { call.reply(list(await activePods())) } }
         case Self.service + "Get":
             call.onUnary { message in Task { await get(call, message) } }
         case Self.service + "GetAllocatableResources":
@@ -52,17 +52,18 @@ package struct PodResources: GRPCService {
         }
     }
 
-    private func lives() async -> [PodLife] {
-        await loop.ask { pods in pods.uids.sorted().compactMap { pods.life($0) }.filter { !$0.isFinished } } ?? []
+    private func activePods() async -> [PodLife] {
+        await loop.query { pods in pods.uids.sorted().compactMap { pods.life($0) }.filter { !$0.isFinished } } ?? []
     }
 
     private func list(_ lives: [PodLife]) -> [UInt8] {
         var writer = ProtobufWriter()
-        for life in lives { writer.message(1) { write(life, &$0) } }
+        for life in lives { writer.message(1) { writePod(life, &$0) } }
         return writer.bytes
     }
 
     private func get(_ call: GRPCServerCall, _ message: [UInt8]) async {
+        // The request has the fields `pod_name` (1) and `pod_namespace` (2).
         var (name, namespace) = ("", "")
         do throws(ProtobufError) {
             var reader = ProtobufReader(message)
@@ -71,72 +72,73 @@ package struct PodResources: GRPCService {
                 if reader.field == 2 { namespace = try reader.string() }
             }
         } catch { return call.finish(GRPCStatus(.invalidArgument, "\(error)")) }
-        let found = await lives().first { $0.spec.name == name && $0.spec.namespace == namespace }
-        guard let found else {
+        let pod = await activePods().first { $0.spec.name == name && $0.spec.namespace == namespace }
+        guard let pod else {
             return call.finish(GRPCStatus(.notFound, "pod \(name) in namespace \(namespace) not found"))
         }
         var writer = ProtobufWriter()
-        writer.message(1) { write(found, &$0) }
+        writer.message(1) { writePod(pod, &$0) }
         call.reply(writer.bytes)
     }
 }
 
-// Encoding of the protobuf messages.
+// Encoding of the protobuf messages. The numbers are the field numbers in Kubernetes' `podresources/v1/api.proto`.
 extension PodResources {
-    private func write(_ life: PodLife, _ writer: inout ProtobufWriter) {
+    private func writePod(_ life: PodLife, _ writer: inout ProtobufWriter) {
         writer.string(1, life.spec.name)
         writer.string(2, life.spec.namespace)
         let devices = executor.devices.ledger
         for container in life.spec.containers where container.kind == .sidecar || container.kind == .app {
+            // One `ContainerResources` message for each container.
             writer.message(3) { writer in
                 writer.string(1, container.name)
                 for grant in devices.grants(life.spec.uid)[container.name] ?? [] {
-                    for id in grant.ids.sorted() { write(grant.resource, id, devices, 2, &writer) }
+                    for id in grant.ids.sorted() { writeDevice(grant.resource, id, devices, field: 2, &writer) }
                 }
                 let cpus =
                     executor.topology.cpus?.current.assignedCPUs(of: life.spec.uid, container.name)?.numbers ?? []
-                writer.packed(3, cpus.sorted().map(Int64.init))
+                writer.packed(3, cpus.sorted().map(Int64.init))  // cpu_ids
                 let memory = executor.topology.memory?.ledger.grants[life.spec.uid] ?? []
                 for grant in memory where grant.container == container.name {
                     for (type, bytes) in grant.amounts.sorted(by: { $0.key < $1.key }) {
-                        write(type, bytes, on: grant.nodes, 4, &writer)
+                        writeMemory(type, bytes, on: grant.nodes, field: 4, &writer)
                     }
                 }
                 for claim in executor.claims.records(container.json, of: life.pod) {
-                    writer.message(5) { write(claim, &$0) }
+                    writer.message(5) { writeClaim(claim, &$0) }
                 }
             }
         }
     }
 
     /// Encodes one device and its NUMA nodes.
-    private func write(
-        _ resource: String, _ id: String, _ ledger: DeviceLedger, _ field: UInt32, _ writer: inout ProtobufWriter
+    private func writeDevice(
+        _ resource: String, _ id: String, _ ledger: DeviceLedger, field: UInt32, _ writer: inout ProtobufWriter
     ) {
         writer.message(field) { writer in
             writer.string(1, resource)
             writer.strings(2, [id])
-            if let nodes = ledger.nodes(near: id, of: resource) { write(nodes, &writer) }
+            if let nodes = ledger.nodes(near: id, of: resource) { writeTopology(nodes, &writer) }
         }
     }
 
-    private func write(
-        _ type: String, _ bytes: Int64, on nodes: NodeMask, _ field: UInt32, _ writer: inout ProtobufWriter
+    private func writeMemory(
+        _ type: String, _ bytes: Int64, on nodes: NodeMask, field: UInt32, _ writer: inout ProtobufWriter
     ) {
         writer.message(field) { writer in
             writer.string(1, type)
             writer.int64(2, bytes)
-            write(nodes, &writer)
+            writeTopology(nodes, &writer)
         }
     }
 
-    private func write(_ nodes: NodeMask, _ writer: inout ProtobufWriter) {
+    private func writeTopology(_ nodes: NodeMask, _ writer: inout ProtobufWriter) {
         writer.message(3) { topology in
             for node in nodes.numbers { topology.message(1) { $0.int(1, node) } }
         }
     }
 
-    private func write(_ claim: ClaimRecord, _ writer: inout ProtobufWriter) {
+    private func writeClaim(_ claim: ClaimRecord, _ writer: inout ProtobufWriter) {
         writer.string(2, claim.name)
         writer.string(3, claim.namespace)
         for driver in claim.drivers {
@@ -154,12 +156,12 @@ extension PodResources {
         var writer = ProtobufWriter()
         let devices = executor.devices.ledger
         for (resource, ids) in devices.healthy.sorted(by: { $0.key < $1.key }) {
-            for id in ids { write(resource, id, devices, 1, &writer) }
+            for id in ids { writeDevice(resource, id, devices, field: 1, &writer) }
         }
         writer.packed(2, (executor.topology.cpus?.current.allocatable.numbers ?? []).sorted().map(Int64.init))
         for (node, amounts) in (executor.topology.memory?.ledger.allocatable ?? [:]).sorted(by: { $0.key < $1.key }) {
             for (type, bytes) in amounts.sorted(by: { $0.key < $1.key }) {
-                write(type, bytes, on: NodeMask([node]), 3, &writer)
+                writeMemory(type, bytes, on: NodeMask([node]), field: 3, &writer)
             }
         }
         return writer.bytes

@@ -6,31 +6,31 @@ import NetHTTP
 import Synchronization
 
 final class PortForwardBridge: Sendable {
-    private struct Pair: Sendable {
+    private struct PortStreams: Sendable {
         var port: UInt16
         var data: SPDYStream
         var error: SPDYStream
     }
 
     private let session: SPDYSession
-    private let pairs: [Pair]
+    private let pairs: [PortStreams]
     /// The number of ports whose connection is still open.
-    private let open: Mutex<Int>
+    private let openCount: Mutex<Int>
 
     /// Opens a data stream and an error stream for each port. Returns nil if the session is already closed.
     init?(_ session: SPDYSession, ports: [UInt16]) {
-        var pairs: [Pair] = []
+        var pairs: [PortStreams] = []
         for (i, port) in ports.enumerated() {
-            let place = [("port", String(port)), ("requestid", String(i))]
-            guard let error = session.open([("streamtype", "error")] + place),
-                let data = session.open([("streamtype", "data")] + place)
+            let headers = [("port", String(port)), ("requestid", String(i))]
+            guard let error = session.open([("streamtype", "error")] + headers),
+                let data = session.open([("streamtype", "data")] + headers)
             else { return nil }
             error.finishSending()
-            pairs.append(Pair(port: port, data: data, error: error))
+            pairs.append(PortStreams(port: port, data: data, error: error))
         }
         self.session = session
         self.pairs = pairs
-        open = Mutex(pairs.count)
+        openCount = Mutex(pairs.count)
     }
 
     /// Connects the client's WebSocket to the streams, and forwards data until all of them have ended.
@@ -38,14 +38,14 @@ final class PortForwardBridge: Sendable {
         let (session, pairs, socket) = (session, pairs, channels.socket)
         socket.onClose { _ in session.close() }
         for (i, pair) in pairs.enumerated() {
-            let (data, error) = (UInt8(truncatingIfNeeded: i * 2), UInt8(truncatingIfNeeded: i * 2 + 1))
-            var number = ByteBuffer()
-            number.writeInteger(pair.port, endianness: .little)
-            channels.send(number, on: data)
-            channels.send(number, on: error)
-            pair.error.onReceive { channels.send($0, on: error) }
+            let (dataChannel, errorChannel) = (UInt8(truncatingIfNeeded: i * 2), UInt8(truncatingIfNeeded: i * 2 + 1))
+            var portBytes = ByteBuffer()
+            portBytes.writeInteger(pair.port, endianness: .little)
+            channels.send(portBytes, on: dataChannel)
+            channels.send(portBytes, on: errorChannel)
+            pair.error.onReceive { channels.send($0, on: errorChannel) }
             pair.data.onReceive { bytes in
-                channels.send(bytes, on: data)
+                channels.send(bytes, on: dataChannel)
                 guard !socket.isWritable else { return }
                 session.pauseReading()
                 socket.onWritable { session.resumeReading() }
@@ -63,9 +63,9 @@ final class PortForwardBridge: Sendable {
     }
 
     private func ended(_ socket: WebSocketConnection) {
-        let isLast = open.withLock { open in
-            open -= 1
-            return open == 0
+        let isLast = openCount.withLock { count in
+            count -= 1
+            return count == 0
         }
         guard isLast else { return }
         socket.close()

@@ -12,7 +12,7 @@ extension StreamingProxy {
         _ response: HTTPResponseWriter, url: String, _ options: StreamOptions, _ chosen: RemoteCommandProtocol
     ) async {
         let versions = [("X-Stream-Protocol-Version", "v4.channel.k8s.io")]
-        guard let runtime = await upgraded(response, url: url, headers: versions)?.connection else { return }
+        guard let runtime = await dialRuntime(response, url: url, headers: versions)?.connection else { return }
         guard let session = await SPDYSession.start(on: runtime) else {
             runtime.abort()
             return response.plain(500, "no memory for a SPDY session")
@@ -37,7 +37,7 @@ final class RemoteCommandBridge: Sendable {
     private static let statusBytesMax = 64 << 10
 
     private struct State {
-        var open: Set<UInt8>
+        var openChannels: Set<UInt8>
         var status = ByteBuffer()
     }
 
@@ -46,7 +46,7 @@ final class RemoteCommandBridge: Sendable {
     private let error: SPDYStream
     private let stdin: SPDYStream?
     private let resize: SPDYStream?
-    private let outputs: [(UInt8, SPDYStream)]
+    private let outputs: [(channel: UInt8, stream: SPDYStream)]
     private let state: Mutex<State>
 
     /// Opens the streams that `options` asks for. Returns nil if the session is already closed.
@@ -59,19 +59,19 @@ final class RemoteCommandBridge: Sendable {
         self.version = version
         self.error = error
         stdin = open("stdin", options.stdin)
-        var outputs: [(UInt8, SPDYStream)] = []
+        var outputs: [(channel: UInt8, stream: SPDYStream)] = []
         if let stream = open("stdout", options.stdout) { outputs.append((Channel.stdout, stream)) }
         if let stream = open("stderr", options.stderr && !options.tty) { outputs.append((Channel.stderr, stream)) }
         resize = open("resize", options.tty)
         self.outputs = outputs
-        state = Mutex(State(open: Set(outputs.map(\.0) + [Channel.error])))
+        state = Mutex(State(openChannels: Set(outputs.map(\.channel) + [Channel.error])))
     }
 
     /// Connects the client's WebSocket to the streams, and forwards data until the session ends.
     func join(_ channels: ChannelSocket) {
         let socket = channels.socket
         // Send an empty message to tell the client that the session is established.
-        channels.send(ByteBuffer(), on: outputs.first?.0 ?? Channel.error)
+        channels.send(ByteBuffer(), on: outputs.first?.channel ?? Channel.error)
         socket.onClose { [session] _ in session.close() }
         for (channel, stream) in outputs {
             stream.onReceive { [session] bytes in
@@ -114,7 +114,7 @@ final class RemoteCommandBridge: Sendable {
     /// output is lost.
     private func ended(_ channel: UInt8, _ channels: ChannelSocket) {
         let status = state.withLock { state -> ByteBuffer? in
-            guard state.open.remove(channel) != nil, state.open.isEmpty else { return nil }
+            guard state.openChannels.remove(channel) != nil, state.openChannels.isEmpty else { return nil }
             return state.status
         }
         guard let status else { return }
@@ -127,9 +127,9 @@ final class RemoteCommandBridge: Sendable {
     /// Converts a Status for the v1 protocols, which send nothing for a success and only the message for a failure.
     private static func message(of status: ByteBuffer) -> ByteBuffer {
         do throws(JSONError) {
-            let tree = try JSON.parse(Array(status.readableBytesView))
-            return tree["status"]?.string == "Success"
-                ? ByteBuffer() : ByteBuffer(string: tree["message"]?.string ?? "")
+            let json = try JSON.parse(Array(status.readableBytesView))
+            return json["status"]?.string == "Success"
+                ? ByteBuffer() : ByteBuffer(string: json["message"]?.string ?? "")
         } catch {
             return status
         }

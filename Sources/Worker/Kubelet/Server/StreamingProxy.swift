@@ -39,20 +39,20 @@ struct StreamingProxy: Sendable {
     /// Pipes a SPDY client's connection to the runtime without translation.
     private func passThrough(_ request: HTTPRequest, _ response: HTTPResponseWriter, url: String) async {
         let versions = request.headers["X-Stream-Protocol-Version"].map { ("X-Stream-Protocol-Version", $0) }
-        guard let answer = await upgraded(response, url: url, headers: versions), let runtime = answer.connection else {
+        guard let runtimeResponse = await dialRuntime(response, url: url, headers: versions), let runtime = runtimeResponse.connection else {
             return
         }
-        let kept = answer.headers.filter { $0.name.lowercased() == "x-stream-protocol-version" }.map {
+        let versionHeaders = runtimeResponse.headers.filter { $0.name.lowercased() == "x-stream-protocol-version" }.map {
             ($0.name, $0.value)
         }
-        response.upgradeToRaw(status: 101, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + kept) {
+        response.upgradeToRaw(status: 101, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + versionHeaders) {
             $0.pipe(to: runtime)
         }
     }
 
     /// Opens a SPDY connection to the runtime's streaming server. On failure, sends the error to the client and returns
     /// nil.
-    func upgraded(
+    func dialRuntime(
         _ response: HTTPResponseWriter, url: String, headers: [(String, String)]
     ) async
         -> HTTPUpgradeResponse?
@@ -60,12 +60,12 @@ struct StreamingProxy: Sendable {
         do throws(HTTPClientError) {
             let request = try HTTPClientRequest(
                 method: "POST", url: url, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + headers)
-            let answer = try await client.upgrade(request)
-            guard answer.connection != nil else {
-                response.send(status: answer.status, headers: [("content-type", "text/plain")], body: answer.body)
+            let runtimeResponse = try await client.upgrade(request)
+            guard runtimeResponse.connection != nil else {
+                response.send(status: runtimeResponse.status, headers: [("content-type", "text/plain")], body: runtimeResponse.body)
                 return nil
             }
-            return answer
+            return runtimeResponse
         } catch {
             response.plain(502, "error dialing the container runtime: \(error)")
             return nil
@@ -89,7 +89,7 @@ struct StreamingProxy: Sendable {
                 return await forwardChannels(response, url: url, offered, ports)
             }
             let versions = [("X-Stream-Protocol-Version", "portforward.k8s.io")]
-            guard let runtime = await upgraded(response, url: url, headers: versions)?.connection else { return }
+            guard let runtime = await dialRuntime(response, url: url, headers: versions)?.connection else { return }
             response.upgradeToWebSocket(protocol: Self.tunnelProtocol, headers: []) { Self.tunnel($0, runtime) }
         case .some(let name) where name.hasPrefix("spdy/"): await passThrough(request, response, url: url)
         default: response.plain(400, "Upgrade request required")
@@ -100,8 +100,8 @@ struct StreamingProxy: Sendable {
     private func forwardChannels(
         _ response: HTTPResponseWriter, url: String, _ offered: [String], _ ports: [Int32]
     ) async {
-        let known: [RemoteCommandProtocol] = [.v4, .v4Text]
-        let chosen = offered.isEmpty ? .unnamed : known.first { offered.contains($0.rawValue) }
+        let supported: [RemoteCommandProtocol] = [.v4, .v4Text]
+        let chosen = offered.isEmpty ? .unnamed : supported.first { offered.contains($0.rawValue) }
         guard let chosen else {
             return response.plain(403, "unable to upgrade: no supported subprotocol among \(offered)")
         }
@@ -110,7 +110,7 @@ struct StreamingProxy: Sendable {
             return response.plain(400, "query parameter \"port\" is required")
         }
         let versions = [("X-Stream-Protocol-Version", "portforward.k8s.io")]
-        guard let runtime = await upgraded(response, url: url, headers: versions)?.connection else { return }
+        guard let runtime = await dialRuntime(response, url: url, headers: versions)?.connection else { return }
         guard let session = await SPDYSession.start(on: runtime) else {
             runtime.abort()
             return response.plain(500, "no memory for a SPDY session")

@@ -12,9 +12,12 @@ import Synchronization
 import System
 
 final class ClaimMetrics: Sendable {
-    private static let freshFor: Nanoseconds = .seconds(10)
-    private static let secondsMax: Int64 = 5
-    private static let figures: [(name: String, help: String, value: @Sendable (FileSystemRoom) -> Int64)] = [
+    /// A claim's metric labels: its namespace and its name.
+    typealias ClaimKey = [String]
+
+    private static let cacheTTL: Nanoseconds = .seconds(10)
+    private static let timeoutSeconds: Int64 = 5
+    private static let definitions: [(name: String, help: String, value: @Sendable (FileSystemStats) -> Int64)] = [
         ("capacity_bytes", "Size of the volume's file system.", { $0.disk.totalBytes }),
         ("available_bytes", "Bytes that pods can still write.", { $0.disk.freeBytes }),
         ("used_bytes", "Bytes that are in use.", { $0.usedBytes }),
@@ -29,23 +32,23 @@ final class ClaimMetrics: Sendable {
         var volumes: [String: ReadyVolume]
         init(_ object: JSON, _ volumes: [String: ReadyVolume]) { (self.object, self.volumes) = (object, volumes) }
 
-        /// The mount paths of the pod's claims, keyed by their metric labels: namespace and claim name.
-        var claims: [[String]: String] {
-            var found: [[String]: String] = [:]
+        /// The mount paths of the pod's claims.
+        var claims: [ClaimKey: String] {
+            var results: [ClaimKey: String] = [:]
             for volume in object["spec", "volumes"]?.elements ?? [] {
                 guard let claim = ClaimedVolumes.claimName(volume, of: object), !claim.isEmpty,
                     let ready = volumes[volume["name"]?.string ?? ""], !ready.isDevice, !ready.path.isEmpty
                 else { continue }
-                found[[object.namespace, claim]] = ready.path
+                results[[object.namespace, claim]] = ready.path
             }
-            return found
+            return results
         }
     }
     private struct State {
         var measuredAt: Nanoseconds?
-        var shown: Set<[String]> = []
+        var published: Set<ClaimKey> = []
         /// The claims whose measurement has not returned yet, for example because their server does not answer.
-        var waiting: Set<[String]> = []
+        var pending: Set<ClaimKey> = []
     }
     private let families: [MetricFamily]
     private let logger: Logger
@@ -53,7 +56,7 @@ final class ClaimMetrics: Sendable {
 
     init(_ registry: MetricsRegistry, _ logger: Logger) {
         self.logger = logger
-        families = Self.figures.map {
+        families = Self.definitions.map {
             registry.gauge(
                 "kubelet_volume_stats_\($0.name)", help: $0.help, labels: ["namespace", "persistentvolumeclaim"])
         }
@@ -63,45 +66,48 @@ final class ClaimMetrics: Sendable {
     func measure(_ pods: [Pod]) async {
         let now = Clock.steady()
         let isFresh = state.withLock { state in
-            if let at = state.measuredAt, now &- at < Self.freshFor { return true }
+            if let at = state.measuredAt, now &- at < Self.cacheTTL { return true }
             state.measuredAt = now
             return false
         }
         if isFresh { return }
-        let paths = pods.reduce(into: [[String]: String]()) { $0.merge($1.claims) { first, _ in first } }
-        let asked = state.withLock { state in
-            let asked = paths.filter { !state.waiting.contains($0.key) }
-            state.waiting.formUnion(asked.keys)
-            return asked
+        let paths = pods.reduce(into: [ClaimKey: String]()) { $0.merge($1.claims) { first, _ in first } }
+        let pathsToMeasure = state.withLock { state in
+            let pathsToMeasure = paths.filter { !state.pending.contains($0.key) }
+            state.pending.formUnion(pathsToMeasure.keys)
+            return pathsToMeasure
         }
-        let found = await withTaskGroup(of: ([String], FileSystemRoom?).self) { group in
-            for (claim, path) in asked { group.addTask { [self] in (claim, await room(claim, path)) } }
-            return await group.reduce(into: [[String]: FileSystemRoom]()) { found, one in found[one.0] = one.1 }
+        let results = await withTaskGroup(of: (ClaimKey, FileSystemStats?).self) { group in
+            for (claim, path) in pathsToMeasure { group.addTask { [self] in (claim, await readStats(claim, path)) } }
+            return await group.reduce(into: [ClaimKey: FileSystemStats]()) { results, measurement in
+                let (claim, stats) = measurement
+                results[claim] = stats
+            }
         }
-        show(found)
+        publish(results)
     }
 
-    private func room(_ claim: [String], _ path: String) async -> FileSystemRoom? {
+    private func readStats(_ claim: ClaimKey, _ path: String) async -> FileSystemStats? {
         do {
-            return try await TimedFileOperation.run("measure", path, seconds: Self.secondsMax) { [self] in
-                defer { state.withLock { _ = $0.waiting.remove(claim) } }
-                return FileSystemRoom.read(path)
+            return try await TimedFileOperation.run("measure", path, seconds: Self.timeoutSeconds) { [self] in
+                defer { state.withLock { _ = $0.pending.remove(claim) } }
+                return FileSystemStats.read(path)
             }
         } catch {
-            // After a timeout, keep the claim in `waiting`, because its thread is still blocked.
-            if (error as? FileError)?.code != ETIMEDOUT { state.withLock { _ = $0.waiting.remove(claim) } }
-            logger.debug("a volume is not measured", metadata: ["claim": "\(claim)", "error": "\(error)"])
+            // After a timeout, keep the claim in `pending`, because its thread is still blocked.
+            if (error as? FileError)?.code != ETIMEDOUT { state.withLock { _ = $0.pending.remove(claim) } }
+            logger.debug("failed to measure a volume", metadata: ["claim": "\(claim)", "error": "\(error)"])
             return nil
         }
     }
 
-    private func show(_ found: [[String]: FileSystemRoom]) {
-        for (family, figure) in zip(families, Self.figures) {
-            for (claim, room) in found { family.set(Double(figure.value(room)), claim) }
+    private func publish(_ results: [ClaimKey: FileSystemStats]) {
+        for (family, definition) in zip(families, Self.definitions) {
+            for (claim, stats) in results { family.set(Double(definition.value(stats)), claim) }
         }
         let gone = state.withLock { state in
-            defer { state.shown = Set(found.keys) }
-            return state.shown.subtracting(found.keys)
+            defer { state.published = Set(results.keys) }
+            return state.published.subtracting(results.keys)
         }
         for claim in gone { for family in families { family.remove(claim) } }
     }

@@ -9,7 +9,7 @@ package enum ContainerMetrics {
     /// One cgroup's data, and the labels that all its series share.
     private struct Row {
         var labels: [(String, String)]
-        var usage: GroupUsage
+        var usage: CgroupUsage
         var startedAt: Nanoseconds?
         var interfaces: [InterfaceUsage] = []
         var limits: ContainerResources?
@@ -47,17 +47,17 @@ package enum ContainerMetrics {
         rows[0].fileSystem = stats.nodeFS
         rows += stats.classes.map { Row(labels: labels(id: $0.path), usage: $0.usage) }
         for pod in stats.pods {
-            let place = (pod.spec.namespace, pod.spec.name)
+            let podName = (pod.spec.namespace, pod.spec.name)
             if let usage = pod.group {
-                rows.append(Row(labels: labels(id: pod.groupPath, pod: place), usage: usage, startedAt: pod.startedAt))
+                rows.append(Row(labels: labels(id: pod.cgroupPath, pod: podName), usage: usage, startedAt: pod.startedAt))
             }
             if let sandbox = pod.sandbox {
-                var row = row(sandbox, pod, place, label: "")
+                var row = row(sandbox, pod, podName, label: "")
                 row.interfaces = pod.interfaces
                 rows.append(row)
             }
             rows += pod.containers.map { container in
-                var row = row(container, pod, place)
+                var row = row(container, pod, podName)
                 row.limits = container.limits
                 return row
             }
@@ -66,11 +66,11 @@ package enum ContainerMetrics {
     }
 
     private static func row(
-        _ container: ContainerUsage, _ pod: PodUsage, _ place: (String, String), label: String? = nil
+        _ container: ContainerUsage, _ pod: PodUsage, _ podName: (String, String), label: String? = nil
     ) -> Row {
         Row(
             labels: labels(
-                id: container.groupPath, pod: place, container: label ?? container.name, image: container.image,
+                id: container.cgroupPath, pod: podName, container: label ?? container.name, image: container.image,
                 name: container.id),
             usage: container.group, startedAt: container.startedAt)
     }
@@ -92,8 +92,9 @@ package enum ContainerMetrics {
         var kind: MetricsText.Kind
         var help: String
         var labels: [(String, String)] = []
+        /// Whether the value is in nanoseconds and must be written as seconds.
         var isTime = false
-        var value: @Sendable (GroupUsage) -> Int64
+        var value: @Sendable (CgroupUsage) -> Int64
     }
 
     private static let counters: [Metric] = [
@@ -117,7 +118,7 @@ package enum ContainerMetrics {
     private static let gauges: [Metric] = [
         gauge("container_memory_working_set_bytes", "Memory that cannot be taken back.") { $0.workingSetBytes },
         gauge("container_memory_usage_bytes", "Memory in use, caches included.") { $0.memoryBytes },
-        gauge("container_memory_max_usage_bytes", "The most memory that was ever in use.") { $0.memoryBytesMost },
+        gauge("container_memory_max_usage_bytes", "The most memory that was ever in use.") { $0.peakMemoryBytes },
         gauge("container_memory_rss", "Anonymous memory and swap cache.") { $0.residentBytes },
         gauge("container_memory_cache", "Page cache.") { $0.cacheBytes },
         gauge("container_memory_mapped_file", "Files mapped into memory.") { $0.mappedBytes },
@@ -129,7 +130,7 @@ package enum ContainerMetrics {
     ]
 
     private static func gauge(
-        _ name: String, _ help: String, _ value: @escaping @Sendable (GroupUsage) -> Int64
+        _ name: String, _ help: String, _ value: @escaping @Sendable (CgroupUsage) -> Int64
     ) -> Metric { Metric(name: name, kind: .gauge, help: help, value: value) }
 
     // MARK: other metrics
@@ -148,24 +149,24 @@ package enum ContainerMetrics {
         text.add(
             "container_start_time_seconds", .gauge, "When it started, since 1970.",
             rows.compactMap { row in row.startedAt.map { .init(MetricsText.labels(row.labels), $0 / .second) } })
-        let limited = rows.compactMap { row in row.limits.map { (MetricsText.labels(row.labels), $0) } }
+        let limited = rows.compactMap { row in row.limits.map { (labels: MetricsText.labels(row.labels), limits: $0) } }
         text.add(
-            "container_spec_cpu_shares", .gauge, "CPU shares.", limited.map { .init($0.0, $0.1.cpuShares) })
+            "container_spec_cpu_shares", .gauge, "CPU shares.", limited.map { .init($0.labels, $0.limits.cpuShares) })
         text.add(
             "container_spec_cpu_period", .gauge, "CPU period in microseconds.",
-            limited.map { .init($0.0, $0.1.cpuPeriod > 0 ? $0.1.cpuPeriod : Resources.cpuPeriodMicroseconds) })
+            limited.map { .init($0.labels, $0.limits.cpuPeriod > 0 ? $0.limits.cpuPeriod : Resources.cpuPeriodMicroseconds) })
         text.add(
             "container_spec_cpu_quota", .gauge, "CPU time a period in microseconds.",
-            limited.filter { $0.1.cpuQuota > 0 }.map { .init($0.0, $0.1.cpuQuota) })
+            limited.filter { $0.limits.cpuQuota > 0 }.map { .init($0.labels, $0.limits.cpuQuota) })
         text.add(
             "container_spec_memory_limit_bytes", .gauge, "Memory limit; 0 for none.",
-            limited.map { .init($0.0, $0.1.memoryLimitBytes) })
+            limited.map { .init($0.labels, $0.limits.memoryLimitBytes) })
     }
 
     /// Adds the CPU throttling metrics. Only cgroups with a quota have them.
     private static func addThrottling(_ rows: [Row], _ at: Nanoseconds, _ text: inout MetricsText) {
         let limited = rows.filter { $0.usage.periods > 0 || ($0.limits?.cpuQuota ?? 0) > 0 }
-        func samples(_ value: (GroupUsage) -> Int64) -> [MetricsText.Sample] {
+        func samples(_ value: (CgroupUsage) -> Int64) -> [MetricsText.Sample] {
             limited.map { .init(MetricsText.labels($0.labels), value($0.usage), at: at) }
         }
         text.add("container_cpu_cfs_periods_total", .counter, "Periods with a CPU quota.", samples(\.periods))
@@ -189,23 +190,23 @@ package enum ContainerMetrics {
     }
 
     private static func addPressure(_ rows: [Row], _ at: Nanoseconds, _ text: inout MetricsText) {
-        let resources: [(String, String, (GroupUsage) -> GroupPressure?)] = [
+        let resources: [(String, String, (CgroupUsage) -> CgroupPressure?)] = [
             ("cpu", "a processor", \.cpuPressure), ("memory", "memory", \.memoryPressure),
             ("io", "a disk", \.diskPressure)
         ]
-        for (name, need, pressure) in resources {
-            let known = rows.compactMap { row in pressure(row.usage).map { (MetricsText.labels(row.labels), $0) } }
+        for (name, resourceName, pressure) in resources {
+            let measured = rows.compactMap { row in pressure(row.usage).map { (labels: MetricsText.labels(row.labels), pressure: $0) } }
             text.add(
-                "container_pressure_\(name)_waiting_seconds_total", .counter, "Time in which a process lacked \(need).",
-                known.map { .init($0.0, seconds: $0.1.some.microseconds &* 1000, at: at) })
+                "container_pressure_\(name)_waiting_seconds_total", .counter, "Time in which a process lacked \(resourceName).",
+                measured.map { .init($0.labels, seconds: $0.pressure.some.microseconds &* 1000, at: at) })
             text.add(
-                "container_pressure_\(name)_stalled_seconds_total", .counter, "Time in which all lacked \(need).",
-                known.map { .init($0.0, seconds: $0.1.full.microseconds &* 1000, at: at) })
+                "container_pressure_\(name)_stalled_seconds_total", .counter, "Time in which all lacked \(resourceName).",
+                measured.map { .init($0.labels, seconds: $0.pressure.full.microseconds &* 1000, at: at) })
         }
     }
 
     private static func addDisks(_ rows: [Row], _ stats: NodeStats, _ text: inout MetricsText) {
-        func samples(_ value: (GroupUsage.Disk) -> Int64) -> [MetricsText.Sample] {
+        func samples(_ value: (CgroupUsage.Disk) -> Int64) -> [MetricsText.Sample] {
             rows.flatMap { row in
                 row.usage.disks.map { disk in
                     .init(MetricsText.labels(row.labels + [("device", disk.device)]), value(disk), at: stats.at)
@@ -216,15 +217,15 @@ package enum ContainerMetrics {
         text.add("container_fs_writes_bytes_total", .counter, "Bytes written.", samples(\.writtenBytes))
         text.add("container_fs_reads_total", .counter, "Reads.", samples(\.reads))
         text.add("container_fs_writes_total", .counter, "Writes.", samples(\.writes))
-        let systems = rows.compactMap { row in
-            row.fileSystem.map { (MetricsText.labels(row.labels + [("device", "rootfs")]), $0) }
+        let fileSystems = rows.compactMap { row in
+            row.fileSystem.map { (labels: MetricsText.labels(row.labels + [("device", "rootfs")]), usage: $0) }
         }
         text.add(
             "container_fs_limit_bytes", .gauge, "Size of the file system.",
-            systems.map { .init($0.0, $0.1.disk.totalBytes, at: stats.at) })
+            fileSystems.map { .init($0.labels, $0.usage.disk.totalBytes, at: stats.at) })
         text.add(
             "container_fs_usage_bytes", .gauge, "Bytes used on the file system.",
-            systems.map { .init($0.0, $0.1.disk.totalBytes - $0.1.disk.freeBytes, at: stats.at) })
+            fileSystems.map { .init($0.labels, $0.usage.disk.totalBytes - $0.usage.disk.freeBytes, at: stats.at) })
     }
 
     private static func addNetwork(_ rows: [Row], _ at: Nanoseconds, _ text: inout MetricsText) {

@@ -5,7 +5,7 @@ import System
 
 package struct DirectoryUsage: Sendable, Equatable {
     /// The limit on the hard-linked files that are remembered. Further ones count once for each name.
-    private static let linkedMax = 1 << 20
+    private static let hardLinkedInodesMax = 1 << 20
 
     package var bytes: Int64 = 0
     package var inodes: Int64 = 0
@@ -19,22 +19,24 @@ package struct DirectoryUsage: Sendable, Equatable {
     package static func measure(_ directory: TenantDirectory) throws(FileError) -> DirectoryUsage {
         guard let root = directory.status else { throw FileError("stat", directory.path) }
         var usage = DirectoryUsage()
-        var linked: Set<UInt64> = []
-        usage.count(root)
+        var hardLinkedInodes: Set<UInt64> = []
+        usage.add(root)
+        // The closure returns whether to descend into the entry.
         try directory.forEachFile { entry throws(FileError) in
-            let found = entry.status
-            guard found.device == root.device else { return false }
-            if !found.isDirectory, found.links > 1, linked.count < linkedMax, !linked.insert(found.inode).inserted {
+            let status = entry.status
+            guard status.device == root.device else { return false }
+            // Skip a hard-linked file that was already counted under another name.
+            if !status.isDirectory, status.links > 1, hardLinkedInodes.count < hardLinkedInodesMax, !hardLinkedInodes.insert(status.inode).inserted {
                 return false
             }
-            usage.count(found)
+            usage.add(status)
             return true
         }
         return usage
     }
 
-    private mutating func count(_ found: FileStatus) {
-        bytes &+= found.bytesOnDisk
+    private mutating func add(_ status: FileStatus) {
+        bytes &+= status.bytesOnDisk
         inodes &+= 1
     }
 }

@@ -34,6 +34,7 @@ struct MetricsText {
         /// A sample in seconds, converted from nanoseconds without rounding.
         init(_ labels: String, seconds nanoseconds: Int64, at: Nanoseconds? = nil) {
             let (whole, rest) = max(0, nanoseconds).quotientAndRemainder(dividingBy: .second)
+            // Adding a second and dropping the first digit pads the fraction to nine digits.
             let fraction = String(rest + .second).dropFirst()
             let digits = fraction.reversed().drop { $0 == "0" }.reversed()
             (self.labels, self.at) = (labels, at)
@@ -47,8 +48,12 @@ struct MetricsText {
         return "{" + pairs.sorted { $0.0 < $1.0 }.map { "\($0)=\"\(escaped($1))\"" }.joined(separator: ",") + "}"
     }
 
+    private static func needsEscape(_ byte: UInt8) -> Bool {
+        byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") || byte == UInt8(ascii: "\n")
+    }
+
     private static func escaped(_ value: String) -> String {
-        guard value.utf8.contains(where: { $0 == 34 || $0 == 92 || $0 == 10 }) else { return value }
+        guard value.utf8.contains(where: { needsEscape($0) }) else { return value }
         return value.reduce(into: "") { text, character in
             switch character {
             case "\\": text += "\\\\"

@@ -21,6 +21,7 @@ package struct InterfaceUsage: Sendable, Equatable {
             guard let colon = line.firstIndex(of: ":") else { return nil }
             let name = String(line[..<colon].drop { $0 == " " })
             let values = line[line.index(after: colon)...].split(separator: " ").map { Int64($0) ?? 0 }
+            // Eight columns about received traffic come first, then those about sent traffic.
             guard name != "lo", values.count >= 12 else { return nil }
             return InterfaceUsage(
                 name: name, receivedBytes: values[0], receivedPackets: values[1], receiveErrors: values[2],
@@ -34,15 +35,15 @@ package struct ContainerUsage: Sendable {
     package var name: String
     package var id: String
     /// The path of the container's cgroup; empty if it has none.
-    package var groupPath = ""
+    package var cgroupPath = ""
     package var image = ""
     package var startedAt: Nanoseconds = 0
-    package var group = GroupUsage()
+    package var group = CgroupUsage()
     /// The recent CPU usage in billionths of a core.
     package var cpuRate: Int64?
     /// The disk usage of the container's writable layer.
-    package var rootBytes: Int64?
-    var rootInodes: Int64?
+    package var writableLayerBytes: Int64?
+    var writableLayerInodes: Int64?
     package var logBytes: Int64?
     package var limits = ContainerResources()
 
@@ -69,25 +70,25 @@ package struct VolumeUsage: Sendable, Equatable {
 package struct PodUsage: Sendable {
     package var spec: PodSpec
     /// The path of the pod's cgroup, relative to the cgroup root.
-    package var groupPath: String
+    package var cgroupPath: String
     package var startedAt: Nanoseconds
     /// The usage of the pod's cgroup, which includes all containers and the sandbox.
-    package var group: GroupUsage?
+    package var group: CgroupUsage?
     package var cpuRate: Int64?
     package var sandbox: ContainerUsage?
     package var interfaces: [InterfaceUsage] = []
     package var containers: [ContainerUsage] = []
     package var volumes: [VolumeUsage] = []
 
-    package init(spec: PodSpec, groupPath: String, startedAt: Nanoseconds) {
+    package init(spec: PodSpec, cgroupPath: String, startedAt: Nanoseconds) {
         self.spec = spec
-        self.groupPath = groupPath
+        self.cgroupPath = cgroupPath
         self.startedAt = startedAt
     }
 
     /// The pod's ephemeral storage usage: writable layers, logs, and volumes that are not in memory.
     package var diskBytes: Int64 {
-        containers.reduce(0) { $0 &+ ($1.rootBytes ?? 0) &+ ($1.logBytes ?? 0) }
+        containers.reduce(0) { $0 &+ ($1.writableLayerBytes ?? 0) &+ ($1.logBytes ?? 0) }
             &+ volumes.reduce(0) { $0 &+ ($1.isMemory ? 0 : $1.usedBytes) }
     }
     package var memoryBytes: Int64 {
@@ -113,10 +114,10 @@ package struct NodeStats: Sendable {
     package var cpuRate: Int64?
     package var memoryAvailableBytes: Int64 = 0
     package var swapFreeBytes: Int64 = 0
-    package var group = GroupUsage()
+    package var group = CgroupUsage()
     package var interfaces: [InterfaceUsage] = []
     /// The usage of the QoS classes' cgroups, by path.
-    package var classes: [(path: String, usage: GroupUsage)] = []
+    package var classes: [(path: String, usage: CgroupUsage)] = []
     /// The usage of the parent cgroup of all pods (named `pods`) and of the worker's own cgroup (named `kubelet`).
     package var systemContainers: [ContainerUsage] = []
     package var nodeFS = FileSystemUsage()

@@ -10,11 +10,11 @@ import Synchronization
 import System
 
 package final class StatsCollector: Sendable {
-    private static let freshFor: Nanoseconds = .second
+    private static let cacheTTL: Nanoseconds = .second
     /// The minimum time between the two samples of a rate.
-    private static let rateOver: Nanoseconds = .seconds(5)
+    private static let rateWindow: Nanoseconds = .seconds(5)
     /// How long the usage of volumes is cached, because measuring it loads the disk.
-    private static let volumesFreshFor: Nanoseconds = .seconds(60)
+    private static let volumeCacheTTL: Nanoseconds = .seconds(60)
 
     private struct Sample {
         var cpuNanoseconds: Int64
@@ -26,7 +26,8 @@ package final class StatsCollector: Sendable {
         var samples: [String: Sample] = [:]
         var rates: [String: Int64] = [:]
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
-        var disks: [String: String] = [:]
+        /// The `/dev` name of each device number.
+        var deviceNames: [String: String] = [:]
     }
 
     private let executor: PodExecutor
@@ -42,59 +43,59 @@ package final class StatsCollector: Sendable {
 
     package func collect() async throws(RuntimeError) -> NodeStats {
         let now = Clock.steady()
-        if let last = state.withLock({ $0.last }), now &- last.at < Self.freshFor { return last.stats }
+        if let last = state.withLock({ $0.last }), now &- last.at < Self.cacheTTL { return last.stats }
         let layers = Dictionary(
             try await executor.runtime.containerStats().map { ($0.id, $0) }, uniquingKeysWith: { $1 })
-        let lives = await loop.ask { pods in pods.uids.compactMap { pods.life($0) } } ?? []
+        let podStates = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
         var stats = NodeStats()
         stats.at = Clock.now()
         stats.facts = executor.machine
         readNode(&stats, now)
         stats.systemContainers = systemContainers(since: stats.bootedAt, now)
         stats.imageFS = await imageFileSystem(stats.nodeFS)
-        for life in lives where life.newestSandbox != nil {
+        for life in podStates where life.newestSandbox != nil {
             var pod = usage(of: life, layers, now)
             pod.volumes = await volumes(of: life, now)
             stats.pods.append(pod)
         }
-        let (finished, paths) = (
-            stats,
-            Set(
-                stats.pods.flatMap { pod in
-                    [pod.groupPath] + pod.containers.map(\.groupPath)
-                } + stats.systemContainers.map(\.groupPath) + ["/"])
-        )
-        let uids = Set(lives.map(\.spec.uid))
+        let snapshot = stats
+        // Keep cached values only for the cgroups and pods that still exist.
+        let podPaths = stats.pods.flatMap { pod in [pod.cgroupPath] + pod.containers.map(\.cgroupPath) }
+        let paths = Set(podPaths + stats.systemContainers.map(\.cgroupPath) + ["/"])
+        let uids = Set(podStates.map(\.spec.uid))
         state.withLock { state in
-            state.last = (finished, now)
+            state.last = (snapshot, now)
             state.samples = state.samples.filter { paths.contains($0.key) }
             state.rates = state.rates.filter { paths.contains($0.key) }
             state.volumes = state.volumes.filter { uids.contains($0.key) }
         }
-        return finished
+        return snapshot
     }
 
     // MARK: the node
 
     private func readNode(_ stats: inout NodeStats, _ now: Nanoseconds) {
-        stats.group = named(executor.cgroups.usage("/") ?? GroupUsage())
+        stats.group = withDeviceNames(executor.cgroups.usage("/") ?? CgroupUsage())
         // The fields are user, nice, system, idle, iowait, irq, softirq and steal, in hundredths of a second.
-        let fields = MachineFacts.line("/proc/stat").split(separator: " ").dropFirst().compactMap { Int64($0) }
-        let busy = fields.enumerated().filter { $0.offset != 3 && $0.offset != 4 && $0.offset < 8 }
-        stats.cpuNanoseconds = busy.reduce(Int64(0)) { $0 &+ $1.element } &* 10_000_000
-        stats.cpuRate = rate("/", stats.cpuNanoseconds, now)
+        let fields = MachineFacts.firstLine("/proc/stat").split(separator: " ").dropFirst().compactMap { Int64($0) }
+        let (idle, ioWait, fieldCount) = (3, 4, 8)
+        let nanosecondsPerTick: Int64 = 10_000_000
+        let busy = fields.enumerated().filter { $0.offset != idle && $0.offset != ioWait && $0.offset < fieldCount }
+        stats.cpuNanoseconds = busy.reduce(Int64(0)) { $0 &+ $1.element } &* nanosecondsPerTick
+        stats.cpuRate = cpuRate("/", stats.cpuNanoseconds, now)
         stats.memoryAvailableBytes = MachineFacts.memory("MemAvailable:") ?? 0
         stats.swapFreeBytes = MachineFacts.memory("SwapFree:") ?? 0
-        stats.interfaces = InterfaceUsage.parse(Self.text("/proc/net/dev"))
+        stats.interfaces = InterfaceUsage.parse(Self.readOrEmpty("/proc/net/dev"))
         for quality in [QualityOfService.guaranteed, .burstable, .bestEffort] {
-            let path = executor.groups(of: nil).path(of: quality)
-            if let usage = executor.cgroups.usage(path) { stats.classes.append((path, named(usage))) }
+            let path = executor.cgroupPaths(of: nil).path(of: quality)
+            if let usage = executor.cgroups.usage(path) { stats.classes.append((path, withDeviceNames(usage))) }
         }
         stats.nodeFS = FileSystemUsage(at: executor.configuration.rootDirectory)
-        let load = Self.text("/proc/loadavg").split(separator: " ")
+        // The fourth field of /proc/loadavg is `running/total` tasks.
+        let load = Self.readOrEmpty("/proc/loadavg").split(separator: " ")
         stats.processes = load.count > 3 ? load[3].split(separator: "/").last.flatMap { Int64($0) } ?? 0 : 0
-        stats.processesMax = Int64(MachineFacts.line("/proc/sys/kernel/pid_max")) ?? 0
-        let uptime = Self.text("/proc/uptime").split(separator: ".").first.flatMap { Int64($0) } ?? 0
+        stats.processesMax = Int64(MachineFacts.firstLine("/proc/sys/kernel/pid_max")) ?? 0
+        let uptime = Self.readOrEmpty("/proc/uptime").split(separator: ".").first.flatMap { Int64($0) } ?? 0
         stats.bootedAt = stats.at &- .seconds(uptime)
     }
 
@@ -105,44 +106,44 @@ package final class StatsCollector: Sendable {
         func read(_ name: String, _ path: String?) -> ContainerUsage? {
             guard let path, let group = cgroups.usage(path) else { return nil }
             var usage = ContainerUsage(name: name, id: "")
-            (usage.groupPath, usage.group, usage.startedAt) = (path, group, bootedAt)
-            usage.cpuRate = rate(path, group.cpuNanoseconds, now)
+            (usage.cgroupPath, usage.group, usage.startedAt) = (path, group, bootedAt)
+            usage.cpuRate = cpuRate(path, group.cpuNanoseconds, now)
             return usage
         }
-        let top = executor.groups(of: nil).top
+        let top = executor.cgroupPaths(of: nil).top
         var pods = read("pods", top)
         let capacity = executor.machine.memoryBytes
         pods?.limits.memoryLimitBytes = min(cgroups.memoryLimit(top) ?? capacity, capacity)
-        return [read("kubelet", cgroups.group(listedIn: Self.text("/proc/self/cgroup"))), pods].compactMap(\.self)
+        return [read("kubelet", cgroups.group(listedIn: Self.readOrEmpty("/proc/self/cgroup"))), pods].compactMap(\.self)
     }
 
-    private static func text(_ path: String) -> String {
+    private static func readOrEmpty(_ path: String) -> String {
         do throws(FileError) { return try Files.text(path, limit: 64 << 10) } catch { return "" }
     }
 
     private func imageFileSystem(_ nodeFS: FileSystemUsage) async -> FileSystemUsage {
         do throws(RuntimeError) {
-            guard let found = try await executor.runtime.imageFilesystems().first else { return nodeFS }
-            var usage = FileSystemUsage(at: found.mountpoint)
+            guard let fileSystem = try await executor.runtime.imageFilesystems().first else { return nodeFS }
+            var usage = FileSystemUsage(at: fileSystem.mountpoint)
             if usage.disk.totalBytes == 0 { usage = nodeFS }
-            usage.usedBytes = Int64(clamping: found.usedBytes)
+            usage.usedBytes = Int64(clamping: fileSystem.usedBytes)
             return usage
         } catch {
-            logger.debug("no figures about images", metadata: ["error": "\(error)"])
+            logger.debug("failed to get the usage of the image file system", metadata: ["error": "\(error)"])
             return nodeFS
         }
     }
 
     /// Returns a cgroup's CPU usage since its previous sample, in nanocores. If that sample is too recent, it returns
     /// the previous rate.
-    private func rate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
+    private func cpuRate(_ path: String, _ nanoseconds: Int64, _ now: Nanoseconds) -> Int64? {
         state.withLock { state in
             guard let old = state.samples[path], nanoseconds >= old.cpuNanoseconds else {
                 state.samples[path] = Sample(cpuNanoseconds: nanoseconds, at: now)
                 return nil
             }
             let time = now &- old.at
-            guard time >= Self.rateOver else { return state.rates[path] }
+            guard time >= Self.rateWindow else { return state.rates[path] }
             let rate = Int64(Double(nanoseconds &- old.cpuNanoseconds) * 1e9 / Double(time))
             state.samples[path] = Sample(cpuNanoseconds: nanoseconds, at: now)
             state.rates[path] = rate
@@ -153,16 +154,16 @@ package final class StatsCollector: Sendable {
     // MARK: pods
 
     private func usage(of life: PodLife, _ layers: [String: ContainerStats], _ now: Nanoseconds) -> PodUsage {
-        let path = executor.groups(of: life.newestSandbox).path(of: life.pod)
-        var pod = PodUsage(spec: life.spec, groupPath: path, startedAt: life.acceptedAt)
-        pod.group = executor.cgroups.usage(path).map(named)
-        if let group = pod.group { pod.cpuRate = rate(path, group.cpuNanoseconds, now) }
+        let path = executor.cgroupPaths(of: life.newestSandbox).path(of: life.pod)
+        var pod = PodUsage(spec: life.spec, cgroupPath: path, startedAt: life.acceptedAt)
+        pod.group = executor.cgroups.usage(path).map(withDeviceNames)
+        if let group = pod.group { pod.cpuRate = cpuRate(path, group.cpuNanoseconds, now) }
         if let sandbox = life.readySandbox {
             var usage = ContainerUsage(name: "POD", id: sandbox.id)
             usage.image = executor.configuration.sandboxImage
             usage.startedAt = sandbox.createdAt
-            usage.groupPath = executor.cgroups.group(of: sandbox.id, in: path)
-            usage.group = named(executor.cgroups.usage(usage.groupPath) ?? GroupUsage())
+            usage.cgroupPath = executor.cgroups.group(of: sandbox.id, in: path)
+            usage.group = withDeviceNames(executor.cgroups.usage(usage.cgroupPath) ?? CgroupUsage())
             pod.sandbox = usage
         }
         for container in life.containers where container.isRunning {
@@ -172,11 +173,11 @@ package final class StatsCollector: Sendable {
             usage.startedAt = status.startedAt
             usage.limits = Resources.container(container.spec.json, life.pod, nodeMemoryBytes: 0)
             let layer = layers[status.id]
-            usage.groupPath = executor.cgroups.group(of: status.id, in: path)
-            usage.group = executor.cgroups.usage(usage.groupPath).map(named) ?? GroupUsage(layer)
-            usage.cpuRate = rate(usage.groupPath, usage.group.cpuNanoseconds, now)
-            usage.rootBytes = layer.map { Int64(clamping: $0.filesystemBytes) }
-            usage.rootInodes = layer.map { Int64(clamping: $0.filesystemInodes) }
+            usage.cgroupPath = executor.cgroups.group(of: status.id, in: path)
+            usage.group = executor.cgroups.usage(usage.cgroupPath).map(withDeviceNames) ?? CgroupUsage(layer)
+            usage.cpuRate = cpuRate(usage.cgroupPath, usage.group.cpuNanoseconds, now)
+            usage.writableLayerBytes = layer.map { Int64(clamping: $0.filesystemBytes) }
+            usage.writableLayerInodes = layer.map { Int64(clamping: $0.filesystemInodes) }
             usage.logBytes = Self.logBytes(status)
             pod.containers.append(usage)
         }
@@ -186,10 +187,10 @@ package final class StatsCollector: Sendable {
 
     /// Reads the pod's network counters through any of its processes. With CRI-O, the sandbox itself has no process.
     private func interfaces(of pod: PodUsage) -> [InterfaceUsage] {
-        let groups = ([pod.sandbox].compactMap(\.self) + pod.containers).map(\.groupPath)
+        let groups = ([pod.sandbox].compactMap(\.self) + pod.containers).map(\.cgroupPath)
         for group in groups {
             guard let process = executor.cgroups.firstProcess(group) else { continue }
-            return InterfaceUsage.parse(Self.text("/proc/\(process)/net/dev"))
+            return InterfaceUsage.parse(Self.readOrEmpty("/proc/\(process)/net/dev"))
         }
         return []
     }
@@ -208,15 +209,15 @@ package final class StatsCollector: Sendable {
     }
 
     /// Replaces the disks' device numbers with the `/dev` names that dashboards expect.
-    private func named(_ usage: GroupUsage) -> GroupUsage {
+    private func withDeviceNames(_ usage: CgroupUsage) -> CgroupUsage {
         var result = usage
         for i in result.disks.indices {
             let number = result.disks[i].device
             result.disks[i].device = state.withLock { state in
-                if let name = state.disks[number] { return name }
+                if let name = state.deviceNames[number] { return name }
                 let name =
                     Files.readLink("/sys/dev/block/" + number).map { "/dev/" + Files.lastComponent($0) } ?? number
-                state.disks[number] = name
+                state.deviceNames[number] = name
                 return name
             }
         }
@@ -224,20 +225,20 @@ package final class StatsCollector: Sendable {
     }
 
     private func volumes(of life: PodLife, _ now: Nanoseconds) async -> [VolumeUsage] {
-        let empty = (life.pod["spec", "volumes"]?.elements ?? []).filter { $0["emptyDir"] != nil }
-        guard !empty.isEmpty else { return [] }
+        let emptyDirs = (life.pod["spec", "volumes"]?.elements ?? []).filter { $0["emptyDir"] != nil }
+        guard !emptyDirs.isEmpty else { return [] }
         let uid = life.spec.uid
-        if let known = state.withLock({ $0.volumes[uid] }), now &- known.at < Self.volumesFreshFor {
-            return known.usage
+        if let cached = state.withLock({ $0.volumes[uid] }), now &- cached.at < Self.volumeCacheTTL {
+            return cached.usage
         }
         let ready = executor.volumes(of: uid)
-        let wanted = empty.compactMap { volume -> (String, String, Bool)? in
+        let directories = emptyDirs.compactMap { volume -> (name: String, path: String, isMemory: Bool)? in
             let name = volume["name"]?.string ?? ""
             return ready[name].map { (name, $0.path, volume["emptyDir", "medium"]?.string == "Memory") }
         }
         do {
             let usage = try await TimedFileOperation.run("measure", "the volumes of \(life.spec.fullName)") {
-                try wanted.map { name, path, isMemory in
+                try directories.map { name, path, isMemory in
                     let used = try DirectoryUsage.measure(path)
                     return VolumeUsage(name: name, usedBytes: used.bytes, usedInodes: used.inodes, isMemory: isMemory)
                 }
@@ -245,7 +246,7 @@ package final class StatsCollector: Sendable {
             state.withLock { $0.volumes[uid] = (usage, now) }
             return usage
         } catch {
-            logger.debug("volumes are not measured", metadata: ["pod": "\(life.spec.fullName)", "error": "\(error)"])
+            logger.debug("failed to measure a pod's volumes", metadata: ["pod": "\(life.spec.fullName)", "error": "\(error)"])
             return []
         }
     }
@@ -255,14 +256,14 @@ extension FileSystemUsage {
     /// The usage of the file system at `path`; all zero if it cannot be read.
     init(at path: String) {
         self.init()
-        guard let found = FileSystemRoom.read(path) else { return }
-        disk = found.disk
-        inodes = found.inodes
-        freeInodes = found.freeInodes
+        guard let fileSystem = FileSystemStats.read(path) else { return }
+        disk = fileSystem.disk
+        inodes = fileSystem.inodes
+        freeInodes = fileSystem.freeInodes
     }
 }
 
-extension GroupUsage {
+extension CgroupUsage {
     /// The usage that the runtime reports, as a fallback if a container's cgroup is not at the expected path.
     init(_ stats: ContainerStats?) {
         self.init()

@@ -7,9 +7,9 @@ import Pods
 
 package struct Eviction: Sendable {
     /// A pressure condition stays true for this long after its threshold was last crossed.
-    static let pressureFor: Nanoseconds = .seconds(300)
+    static let pressureTransitionPeriod: Nanoseconds = .seconds(300)
     /// How long to wait for an evicted pod to stop before evicting another.
-    static let victimFor: Nanoseconds = .seconds(30)
+    static let victimStopTimeout: Nanoseconds = .seconds(30)
     private static let graceSeconds: Int64 = 1
 
     package struct Victim: Sendable {
@@ -26,7 +26,7 @@ package struct Eviction: Sendable {
         /// The resource that the node lacks, if any.
         package var shortage: String?
         /// Whether unused images must be removed before any pod is evicted.
-        package var wantsFewerImages = false
+        package var shouldRemoveImages = false
     }
 
     /// An eviction signal that has fallen below its threshold.
@@ -37,7 +37,8 @@ package struct Eviction: Sendable {
     }
 
     private let thresholds: EvictionThresholds
-    private var seenAt: [String: Nanoseconds] = [:]
+    /// The time at which each pressure condition's threshold was last crossed.
+    private var lastCrossedAt: [String: Nanoseconds] = [:]
     private var lastVictim: (uid: String, at: Nanoseconds)?
 
     package init(_ thresholds: EvictionThresholds) { self.thresholds = thresholds }
@@ -47,9 +48,9 @@ package struct Eviction: Sendable {
     package mutating func decide(_ stats: NodeStats, mayFreeImages: Bool, now: Nanoseconds) -> Decision {
         var decision = Decision()
         let shortages = shortages(stats)
-        for shortage in shortages { seenAt[shortage.signal.condition] = now }
-        seenAt = seenAt.filter { now &- $0.value < Self.pressureFor }
-        decision.pressures = seenAt.keys.sorted(by: >)
+        for shortage in shortages { lastCrossedAt[shortage.signal.condition] = now }
+        lastCrossedAt = lastCrossedAt.filter { now &- $0.value < Self.pressureTransitionPeriod }
+        decision.pressures = lastCrossedAt.keys.sorted(by: >)
         let pods = stats.pods.filter { !$0.spec.isCritical }
         decision.victims = pods.compactMap { pod in
             StorageLimits.excess(of: pod).map { message in
@@ -59,24 +60,24 @@ package struct Eviction: Sendable {
                     signal: "ephemeral-storage.limit")
             }
         }
-        guard decision.victims.isEmpty, let first = shortages.first else { return decision }
-        decision.shortage = first.signal.resource
-        decision.wantsFewerImages = first.signal.isOfDisk && mayFreeImages
-        if decision.wantsFewerImages { return decision }
-        if let last = lastVictim, now &- last.at < Self.victimFor,
+        guard decision.victims.isEmpty, let shortage = shortages.first else { return decision }
+        decision.shortage = shortage.signal.resource
+        decision.shouldRemoveImages = shortage.signal.isDiskSignal && mayFreeImages
+        if decision.shouldRemoveImages { return decision }
+        if let last = lastVictim, now &- last.at < Self.victimStopTimeout,
             stats.pods.contains(where: { $0.spec.uid == last.uid })
         {
             return decision
         }
-        guard let pod = Self.ranked(pods, first.signal).first else { return decision }
+        guard let pod = Self.ranked(pods, shortage.signal).first else { return decision }
         lastVictim = (pod.spec.uid, now)
-        let message = Self.message(first, pod)
+        let message = Self.message(shortage, pod)
         decision.victims = [
             Victim(
                 pod: pod.spec,
                 verdict: .init(
                     reason: "Evicted", message: message, graceSeconds: Self.graceSeconds, isDisruption: true),
-                signal: first.signal.rawValue)
+                signal: shortage.signal.rawValue)
         ]
         return decision
     }
@@ -94,7 +95,7 @@ package struct Eviction: Sendable {
                 case .imageInodes: (stats.imageFS.freeInodes, stats.imageFS.inodes)
                 case .processes: (stats.processesMax &- stats.processes, stats.processesMax)
                 }
-            let threshold = amount.of(capacity)
+            let threshold = amount.value(forCapacity: capacity)
             // Skip signals without a capacity. For example, some file systems have no fixed number of inodes.
             guard capacity > 0, available < threshold else { return nil }
             return Shortage(signal: signal, threshold: threshold, available: available)
@@ -114,32 +115,36 @@ package struct Eviction: Sendable {
             case .processes: pod.group?.processes ?? 0
             }
         }
-        return pods.map { ($0, excess($0)) }.sorted { left, right in
-            if (left.1 > 0) != (right.1 > 0) { return left.1 > 0 }
-            if left.0.spec.priority != right.0.spec.priority { return left.0.spec.priority < right.0.spec.priority }
-            return (left.1, right.0.spec.uid) > (right.1, left.0.spec.uid)
-        }.map(\.0)
+        let candidates = pods.map { (pod: $0, excess: excess($0)) }
+        return candidates.sorted { left, right in
+            if (left.excess > 0) != (right.excess > 0) { return left.excess > 0 }
+            if left.pod.spec.priority != right.pod.spec.priority {
+                return left.pod.spec.priority < right.pod.spec.priority
+            }
+            if left.excess != right.excess { return left.excess > right.excess }
+            return left.pod.spec.uid < right.pod.spec.uid
+        }.map(\.pod)
     }
 
     // MARK: messages
 
-    static func text(_ bytes: Int64) -> String { Quantity(bytes, format: .binary).text }
+    static func quantity(_ bytes: Int64) -> String { Quantity(bytes, format: .binary).text }
 
     private static func message(_ shortage: Shortage, _ pod: PodUsage) -> String {
         let resource = shortage.signal.resource
         var text =
             "The node was low on resource: \(resource). "
-            + "Threshold quantity: \(self.text(shortage.threshold)), available: \(self.text(shortage.available)). "
+            + "Threshold quantity: \(self.quantity(shortage.threshold)), available: \(self.quantity(shortage.available)). "
         guard resource != "inodes", resource != "pids" else { return text }
         for container in pod.containers {
             let used =
                 resource == "memory"
-                ? container.group.workingSetBytes : (container.rootBytes ?? 0) &+ (container.logBytes ?? 0)
+                ? container.group.workingSetBytes : (container.writableLayerBytes ?? 0) &+ (container.logBytes ?? 0)
             let json = pod.spec.containers.first { $0.name == container.name }?.json
             let request = json?["resources", "requests"]?[resource].flatMap { Quantity($0) } ?? .zero
             guard Quantity(used) > request else { continue }
             text +=
-                "Container \(container.name) was using \(self.text(used)), request is \(request.text), "
+                "Container \(container.name) was using \(self.quantity(used)), request is \(request.text), "
                 + "has larger consumption of \(resource). "
         }
         return text
@@ -148,16 +153,16 @@ package struct Eviction: Sendable {
 
 extension PodUsage {
     var inodes: Int64 {
-        containers.reduce(0) { $0 &+ ($1.rootInodes ?? 0) } &+ volumes.reduce(0) { $0 &+ $1.usedInodes }
+        containers.reduce(0) { $0 &+ ($1.writableLayerInodes ?? 0) } &+ volumes.reduce(0) { $0 &+ $1.usedInodes }
     }
 }
 
 /// Checks a pod's ephemeral storage limits: per emptyDir volume, for the whole pod, and per container.
 enum StorageLimits {
     /// Returns the eviction message if the pod exceeds one of its limits, worded as in Kubernetes; otherwise nil.
-    static func excess(of pod: PodUsage) -> String? { volume(pod) ?? whole(pod) ?? container(pod) }
+    static func excess(of pod: PodUsage) -> String? { volumeExcess(pod) ?? podExcess(pod) ?? containerExcess(pod) }
 
-    private static func volume(_ pod: PodUsage) -> String? {
+    private static func volumeExcess(_ pod: PodUsage) -> String? {
         for usage in pod.volumes {
             guard let limit = pod.spec.volumeLimits[usage.name], usage.usedBytes > limit.value, limit.value > 0 else {
                 continue
@@ -167,17 +172,17 @@ enum StorageLimits {
         return nil
     }
 
-    private static func whole(_ pod: PodUsage) -> String? {
+    private static func podExcess(_ pod: PodUsage) -> String? {
         let limit = pod.spec.storageLimitBytes
         guard limit > 0, pod.diskBytes > limit else { return nil }
-        return "Pod ephemeral local storage usage exceeds the total limit of containers \(Eviction.text(limit)). "
+        return "Pod ephemeral local storage usage exceeds the total limit of containers \(Eviction.quantity(limit)). "
     }
 
-    private static func container(_ pod: PodUsage) -> String? {
+    private static func containerExcess(_ pod: PodUsage) -> String? {
         for usage in pod.containers {
             let json = pod.spec.containers.first { $0.name == usage.name && $0.kind == .app }?.json
             guard let limit = json?["resources", "limits", "ephemeral-storage"].flatMap({ Quantity($0) }),
-                limit.value > 0, (usage.rootBytes ?? 0) &+ (usage.logBytes ?? 0) > limit.value
+                limit.value > 0, (usage.writableLayerBytes ?? 0) &+ (usage.logBytes ?? 0) > limit.value
             else { continue }
             return "Container \(usage.name) exceeded its local ephemeral storage limit \"\(limit.text)\". "
         }

@@ -16,8 +16,8 @@ final class EvictionLoop: Sendable {
     private let stats: StatsCollector
     private let housekeeping: Housekeeping
     private let logger: Logger
-    private let core: Mutex<Eviction>
-    private let shown = Mutex<[String]>([])
+    private let eviction: Mutex<Eviction>
+    private let publishedPressures = Mutex<[String]>([])
 
     init(
         executor: PodExecutor, loop: KubeletLoop, stats: StatsCollector, housekeeping: Housekeeping, logger: Logger
@@ -27,54 +27,54 @@ final class EvictionLoop: Sendable {
         self.stats = stats
         self.housekeeping = housekeeping
         self.logger = logger
-        core = Mutex(Eviction(executor.configuration.evictionThresholds))
+        eviction = Mutex(Eviction(executor.configuration.evictionThresholds))
     }
 
     /// The node's pressure conditions that are currently true, such as `MemoryPressure`.
-    var pressures: [String] { shown.withLock { $0 } }
+    var pressures: [String] { publishedPressures.withLock { $0 } }
 
     /// Runs until the task is cancelled.
     func run() async {
         while !Task.isCancelled {
-            await look()
+            await check()
             do { try await Task.sleep(for: Self.checkInterval) } catch { return }
         }
     }
 
-    private func look() async {
+    private func check() async {
         do throws(RuntimeError) {
-            let found = try await stats.collect()
-            var decision = core.withLock { $0.decide(found, mayFreeImages: true, now: Clock.steady()) }
+            let usage = try await stats.collect()
+            var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }
             if let shortage = decision.shortage {
-                tell("EvictionThresholdMet", "Attempting to reclaim \(shortage)")
-                if decision.wantsFewerImages, await !housekeeping.removeUnusedImages() {
-                    decision = core.withLock { $0.decide(found, mayFreeImages: false, now: Clock.steady()) }
+                recordWarning("EvictionThresholdMet", "Attempting to reclaim \(shortage)")
+                if decision.shouldRemoveImages, await !housekeeping.removeUnusedImages() {
+                    decision = eviction.withLock { $0.decide(usage, mayFreeImages: false, now: Clock.steady()) }
                 }
             }
-            show(decision.pressures)
+            publish(decision.pressures)
             for victim in decision.victims { evict(victim) }
         } catch {
             logger.debug("failed to get container statistics", metadata: ["error": "\(error)"])
         }
     }
 
-    private func show(_ pressures: [String]) {
-        let hasChanged = shown.withLock { shown in
-            defer { shown = pressures }
-            return shown != pressures
+    private func publish(_ pressures: [String]) {
+        let hasChanged = publishedPressures.withLock { publishedPressures in
+            defer { publishedPressures = pressures }
+            return publishedPressures != pressures
         }
-        if hasChanged { loop.tell(pressures: pressures) }
+        if hasChanged { loop.update(pressures: pressures) }
     }
 
     private func evict(_ victim: Eviction.Victim) {
         logger.notice(
-            "a pod is evicted",
+            "evicting a pod",
             metadata: ["pod": "\(victim.pod.fullName)", "reason": "\(victim.verdict.message)"])
-        executor.times.evicted(victim.signal)
+        executor.operationMetrics.recordEviction(victim.signal)
         loop.evict(victim.pod.uid, victim.verdict)
     }
 
-    private func tell(_ reason: String, _ message: String) {
+    private func recordWarning(_ reason: String, _ message: String) {
         let name = executor.configuration.nodeName
         let node = ObjectReference(
             apiVersion: "", kind: "Node", namespace: "", name: name, uid: name, resourceVersion: "")

@@ -9,6 +9,10 @@ import Pods
 import System
 
 package final class Housekeeping: Sendable {
+    /// The number of rounds between two runs of each task. By default a round takes ten seconds.
+    private static let leftoverCleanupRounds = 6
+    private static let imageGCRounds = 30
+
     private let executor: PodExecutor
     private let loop: KubeletLoop
     private let logger: Logger
@@ -31,20 +35,20 @@ package final class Housekeeping: Sendable {
             do { try await Task.sleep(for: .nanoseconds(executor.configuration.housekeepingEvery)) } catch { return }
             round += 1
             await rotateLogs()
-            await shareCPU()
-            if round % 6 == 1 { await removeLeftovers() }
-            if round % 30 == 0 { await collectImages() }
+            await updateCPUShares()
+            if round % Self.leftoverCleanupRounds == 1 { await removeLeftovers() }
+            if round % Self.imageGCRounds == 0 { await collectImages() }
         }
     }
 
     /// Updates the CPU shares of the QoS cgroups. It retries after a failure, and costs nothing if they are up to date.
-    private func shareCPU() async {
-        guard let burstable = await loop.ask({ $0.knowsWhatRuns ? $0.burstableMilliCPU : nil }) ?? nil else { return }
-        await executor.shareCPU(burstable: burstable)
+    private func updateCPUShares() async {
+        guard let burstable = await loop.query({ $0.knowsWhatRuns ? $0.burstableMilliCPU : nil }) ?? nil else { return }
+        await executor.updateCPUShares(burstable: burstable)
     }
 
     private func rotateLogs() async {
-        let running = await loop.ask { pods in
+        let running = await loop.query { pods in
             pods.uids.flatMap { pods.life($0)?.containers ?? [] }.compactMap { $0.isRunning ? $0.current?.status : nil }
         }
         for status in running ?? [] { await rotation.rotate(status, now: Clock.now()) }
@@ -59,8 +63,8 @@ package final class Housekeeping: Sendable {
         do throws(RuntimeError) {
             let mountpoint =
                 try await executor.runtime.imageFilesystems().first?.mountpoint ?? configuration.rootDirectory
-            guard let found = disk(mountpoint), found.usedPercent >= limits.imageGCHighPercent else { return }
-            _ = try await removeImages { disk(mountpoint)?.usedPercent ?? 0 > limits.imageGCLowPercent }
+            guard let usage = disk(mountpoint), usage.usedPercent >= limits.imageGCHighPercent else { return }
+            _ = try await removeImages { (disk(mountpoint)?.usedPercent ?? 0) > limits.imageGCLowPercent }
         } catch {
             logger.warning("image garbage collection failed", metadata: ["error": "\(error)"])
         }
@@ -75,27 +79,27 @@ package final class Housekeeping: Sendable {
     }
 
     /// Removes unused images for as long as more space is needed. Returns whether it removed any.
-    private func removeImages(while needsRoom: () -> Bool) async throws(RuntimeError) -> Bool {
-        var isAnyGone = false
+    private func removeImages(while needsSpace: () -> Bool) async throws(RuntimeError) -> Bool {
+        var hasRemovedAny = false
         try await executor.images.collect { remove throws(RuntimeError) in
             let used = try await usedImages()
             for image in try await executor.runtime.images() where isUnused(image, used) {
-                guard needsRoom() else { return }
-                if try await remove(image) { isAnyGone = true }
+                guard needsSpace() else { return }
+                if try await remove(image) { hasRemovedAny = true }
             }
         }
-        return isAnyGone
+        return hasRemovedAny
     }
 
     /// Returns the images that existing containers were created from, and those that pods use as volumes.
     private func usedImages() async throws(RuntimeError) -> Set<String> {
         var used = Set(try await executor.runtime.containers().map(\.imageReference))
-        let shown = await loop.ask { pods in
+        let volumeReferences = await loop.query { pods in
             pods.uids.compactMap { pods.life($0) }.filter { !$0.isGone }.flatMap { life in
                 (life.pod["spec", "volumes"]?.elements ?? []).compactMap { $0["image", "reference"]?.string }
             }
         }
-        for reference in Set(shown ?? []) {
+        for reference in Set(volumeReferences ?? []) {
             if let image = try await executor.runtime.image(reference) { used.insert(image.id) }
         }
         return used
@@ -116,11 +120,11 @@ package final class Housekeeping: Sendable {
             // leftover.
             let recorded = try executor.records.uids()
             // Keep static pods from starting meanwhile, because one can return with the same UID.
-            guard let ended = await loop.change({ $0.holdBack(recorded) }) ?? nil else { return }
+            guard let ended = await loop.mutate({ $0.holdBack(recorded) }) ?? nil else { return }
             await removeLeftovers(of: ended)
-            _ = await loop.change { $0.letGo(ended) }
+            _ = await loop.mutate { $0.letGo(ended) }
             await executor.driverVolumes.releaseUnused()
-            await executor.removeOldGroups()
+            await executor.removePreviousDriverCgroups()
         } catch {
             logger.warning("failed to remove leftovers of pods", metadata: ["error": "\(error)"])
         }
@@ -128,8 +132,8 @@ package final class Housekeeping: Sendable {
 
     private func removeLeftovers(of ended: [String]) async {
         do throws(RuntimeError) {
-            let living = Set(try await executor.runtime.sandboxes().map(\.metadata.uid))
-            for uid in ended where !living.contains(uid) {
+            let uidsWithSandbox = Set(try await executor.runtime.sandboxes().map(\.metadata.uid))
+            for uid in ended where !uidsWithSandbox.contains(uid) {
                 do {
                     try await executor.imageMounts.release(uid: uid)
                     try await executor.driverVolumes.release(uid: uid)
@@ -149,7 +153,7 @@ package final class Housekeeping: Sendable {
     private func removeLeftovers(of uid: String) async throws {
         try executor.volumes.tearDown(uid: uid)
         executor.users.release(uid)
-        try await executor.removeGroups(uid: uid)
+        try await executor.removeCgroups(uid: uid)
         try executor.volumes.forget(uid: uid)
     }
 }

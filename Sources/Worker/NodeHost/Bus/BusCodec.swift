@@ -1,5 +1,6 @@
 // The D-Bus wire encoding of values. The bytes come from another process, so every length is checked before use.
 
+/// Encodes values in little-endian order, each aligned to the size that D-Bus prescribes.
 struct BusWriter {
     var bytes: [UInt8] = []
 
@@ -33,42 +34,45 @@ struct BusWriter {
 
     /// Writes an array. Its length field excludes the alignment padding before the first element.
     private mutating func write(_ values: [BusValue], _ element: BusType) {
+        // Write a placeholder for the length, and fill it in after the elements.
         put(UInt32(0))
-        let length = bytes.count - 4
+        let lengthOffset = bytes.count - 4
         align(element.alignment)
         let start = bytes.count
         for value in values { write(value) }
         withUnsafeBytes(of: UInt32(bytes.count - start).littleEndian) {
-            bytes.replaceSubrange(length..<(length + 4), with: $0)
+            bytes.replaceSubrange(lengthOffset..<(lengthOffset + 4), with: $0)
         }
     }
 }
 
+/// Decodes values in little-endian order, and throws if the bytes end early.
 struct BusReader {
     private let bytes: [UInt8]
-    private(set) var at: Int
+    private(set) var offset: Int
 
-    init(_ bytes: [UInt8], at: Int) { (self.bytes, self.at) = (bytes, at) }
+    init(_ bytes: [UInt8], offset: Int) { (self.bytes, self.offset) = (bytes, offset) }
 
-    mutating func align(_ size: Int) { at = (at + size - 1) / size * size }
+    mutating func align(_ size: Int) { offset = (offset + size - 1) / size * size }
 
     private mutating func take(_ count: Int) throws(BusError) -> ArraySlice<UInt8> {
-        guard count >= 0, at <= bytes.count, bytes.count - at >= count else { throw BusError("a message is cut off") }
-        defer { at += count }
-        return bytes[at..<(at + count)]
+        guard count >= 0, offset <= bytes.count, bytes.count - offset >= count else { throw BusError("a message is cut off") }
+        defer { offset += count }
+        return bytes[offset..<(offset + count)]
     }
 
     mutating func byte() throws(BusError) -> UInt8 { try take(1).first ?? 0 }
 
-    mutating func uint32() throws(BusError) -> UInt32 { UInt32(truncatingIfNeeded: try number(4)) }
+    mutating func uint32() throws(BusError) -> UInt32 { UInt32(truncatingIfNeeded: try littleEndianInteger(4)) }
 
-    private mutating func number(_ size: Int) throws(BusError) -> UInt64 {
+    private mutating func littleEndianInteger(_ size: Int) throws(BusError) -> UInt64 {
         align(size)
         return try take(size).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     private mutating func text(_ count: Int) throws(BusError) -> String {
         let text = String(decoding: try take(count), as: UTF8.self)
+        // Skip the terminating NUL.
         _ = try take(1)
         return text
     }
@@ -80,9 +84,9 @@ struct BusReader {
         case .string: return .string(try text(Int(try uint32())))
         case .path: return .path(try text(Int(try uint32())))
         case .signature: return .signature(try text(Int(try byte())))
-        case .int: return .int(Int32(truncatingIfNeeded: try number(4)))
+        case .int: return .int(Int32(truncatingIfNeeded: try littleEndianInteger(4)))
         case .uint: return .uint(try uint32())
-        case .long: return .long(try number(8))
+        case .long: return .long(try littleEndianInteger(8))
         case .bool: return .bool(try uint32() != 0)
         case .file: return .file(try uint32())
         case .variant:
@@ -101,11 +105,11 @@ struct BusReader {
     private mutating func elements(_ type: BusType, _ depth: Int) throws(BusError) -> [BusValue] {
         let count = Int(try uint32())
         align(type.alignment)
-        let end = at + count
+        let end = offset + count
         guard end <= bytes.count else { throw BusError("a message is cut off") }
         var values: [BusValue] = []
-        while at < end { values.append(try value(type, depth: depth + 1)) }
-        guard at == end else { throw BusError("the last element of an array is longer than the array") }
+        while offset < end { values.append(try value(type, depth: depth + 1)) }
+        guard offset == end else { throw BusError("the last element of an array is longer than the array") }
         return values
     }
 }

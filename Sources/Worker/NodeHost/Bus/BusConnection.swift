@@ -5,7 +5,7 @@ import Glibc
 import System
 
 final class BusConnection {
-    private static let answerMilliseconds: Int32 = 25_000
+    private static let replyTimeoutMilliseconds: Int32 = 25_000
     private static let lineBytesMax = 1 << 12
     /// The limit on queued signals. A call fails if more arrive while it waits for its reply.
     private static let signalsMax = 1 << 10
@@ -23,11 +23,12 @@ final class BusConnection {
         socket = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { throw FileError("socket", path) }
         try connect(path)
+        // The handshake is a NUL byte, then text lines. The user ID is sent as its decimal digits in hexadecimal.
         let user = String(getuid()).utf8.map { String($0, radix: 16) }.joined()
         try send([0] + Array("AUTH EXTERNAL \(user)\r\n".utf8))
-        guard try line().hasPrefix("OK ") else { throw BusError("the bus at \(path) refuses this user") }
+        guard try readLine().hasPrefix("OK ") else { throw BusError("the bus at \(path) refuses this user") }
         try send(Array("NEGOTIATE_UNIX_FD\r\n".utf8))
-        guard try line() == "AGREE_UNIX_FD" else { throw BusError("the bus at \(path) passes no files") }
+        guard try readLine() == "AGREE_UNIX_FD" else { throw BusError("the bus at \(path) does not support passing file descriptors") }
         try send(Array("BEGIN\r\n".utf8))
         if isBus { _ = try callBus("Hello") }
     }
@@ -65,8 +66,8 @@ final class BusConnection {
 
     /// Waits for more bytes; false when none came in time.
     private func receive(milliseconds: Int32) throws -> Bool {
-        var wait = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
-        guard poll(&wait, 1, milliseconds) > 0 else { return false }
+        var pollEntry = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+        guard poll(&pollEntry, 1, milliseconds) > 0 else { return false }
         var buffer = [UInt8](repeating: 0, count: 4096)
         var file: Int32 = -1
         let count = tern_receive_file(socket, &buffer, buffer.count, &file)
@@ -79,20 +80,20 @@ final class BusConnection {
         return true
     }
 
-    private func line() throws -> String {
+    private func readLine() throws -> String {
         while true {
-            if let end = received.firstIndex(of: 10) {
+            if let end = received.firstIndex(of: UInt8(ascii: "\n")) {
                 let text = String(decoding: received[..<end], as: UTF8.self)
                 received.removeFirst(end + 1)
                 return String(text.prefix { $0 != "\r" && $0 != "\r\n" })
             }
-            guard received.count < Self.lineBytesMax, try receive(milliseconds: Self.answerMilliseconds) else {
+            guard received.count < Self.lineBytesMax, try receive(milliseconds: Self.replyTimeoutMilliseconds) else {
                 throw BusError("the message bus does not answer")
             }
         }
     }
 
-    private func message(milliseconds: Int32) throws -> BusMessage? {
+    private func nextMessage(milliseconds: Int32) throws -> BusMessage? {
         while true {
             if let size = try BusMessage.size(of: received), received.count >= size {
                 defer { received.removeFirst(size) }
@@ -119,17 +120,17 @@ final class BusConnection {
             .destination: .string(destination)
         ]
         try send(BusMessage(.call, serial: serial, fields, arguments).encoded)
-        while let answer = try message(milliseconds: Self.answerMilliseconds) {
-            if answer.kind == .signal {
+        while let reply = try nextMessage(milliseconds: Self.replyTimeoutMilliseconds) {
+            if reply.kind == .signal {
                 guard signals.count < Self.signalsMax else { throw BusError("\(member): too many signals") }
-                signals.append(answer)
+                signals.append(reply)
             }
-            guard answer.fields[.replySerial] == .uint(serial) else { continue }
-            guard answer.kind == .reply else {
-                let name = answer.fields[.errorName]?.text ?? "an error"
-                throw BusError("\(member): \(name): \(try answer.arguments().first?.text ?? "")", name: name)
+            guard reply.fields[.replySerial] == .uint(serial) else { continue }
+            guard reply.kind == .reply else {
+                let name = reply.fields[.errorName]?.text ?? "an error"
+                throw BusError("\(member): \(name): \(try reply.arguments().first?.text ?? "")", name: name)
             }
-            return try answer.arguments()
+            return try reply.arguments()
         }
         throw BusError("\(member): no answer")
     }
@@ -143,7 +144,7 @@ final class BusConnection {
     /// The next signal; nil when none comes in time.
     func signal(milliseconds: Int32) throws -> BusMessage? {
         if !signals.isEmpty { return signals.removeFirst() }
-        guard let message = try message(milliseconds: milliseconds), message.kind == .signal else { return nil }
+        guard let message = try nextMessage(milliseconds: milliseconds), message.kind == .signal else { return nil }
         return message
     }
 }

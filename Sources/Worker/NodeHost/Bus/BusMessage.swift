@@ -24,6 +24,10 @@ package struct BusMessage: Sendable, Equatable {
 
     package static let bytesMax = 1 << 20
     private static let littleEndian = UInt8(ascii: "l")
+    private static let protocolVersion: UInt8 = 1
+    private static let noFlags: UInt8 = 0
+    /// The header begins with four single bytes: endianness, kind, flags and version. The body length, the serial
+    /// number and the length of the header fields follow, with four bytes each.
     private static let fixedBytes = 16
 
     package var kind: Kind
@@ -49,7 +53,7 @@ package struct BusMessage: Sendable, Equatable {
             list.write(.variant(value))
         }
         var message = BusWriter()
-        message.bytes = [Self.littleEndian, kind.rawValue, 0, 1]
+        message.bytes = [Self.littleEndian, kind.rawValue, Self.noFlags, Self.protocolVersion]
         message.write(.uint(UInt32(body.count)))
         message.write(.uint(serial))
         message.write(.uint(UInt32(list.bytes.count)))
@@ -61,29 +65,31 @@ package struct BusMessage: Sendable, Equatable {
     /// The size of the message at the start of `bytes`; nil until its fixed header has arrived.
     package static func size(of bytes: [UInt8]) throws(BusError) -> Int? {
         guard bytes.count >= fixedBytes else { return nil }
-        guard bytes[0] == littleEndian, bytes[3] == 1 else { throw BusError("no message of D-Bus version 1") }
-        var reader = BusReader(bytes, at: 4)
-        let body = Int(try reader.uint32())
-        _ = try reader.uint32()
-        let fields = Int(try reader.uint32())
-        guard body <= bytesMax, fields <= bytesMax else { throw BusError("a message is too long") }
-        return fixedBytes + (fields + 7) / 8 * 8 + body
+        guard bytes[0] == littleEndian, bytes[3] == protocolVersion else { throw BusError("not a little-endian D-Bus version 1 message") }
+        var reader = BusReader(bytes, offset: 4)
+        let bodyLength = Int(try reader.uint32())
+        _ = try reader.uint32()  // The serial number.
+        let fieldsLength = Int(try reader.uint32())
+        guard bodyLength <= bytesMax, fieldsLength <= bytesMax else { throw BusError("a message is too long") }
+        // The body begins at a multiple of eight bytes.
+        let paddedFieldsLength = (fieldsLength + 7) / 8 * 8
+        return fixedBytes + paddedFieldsLength + bodyLength
     }
 
     /// Decodes one complete message. Unknown header fields are skipped.
     package init(_ bytes: [UInt8]) throws(BusError) {
         guard let size = try Self.size(of: bytes), size == bytes.count, let kind = Kind(rawValue: bytes[1]) else {
-            throw BusError("a message is not whole")
+            throw BusError("a message is incomplete or of an unknown kind")
         }
         self.kind = kind
-        var reader = BusReader(bytes, at: 4)
+        var reader = BusReader(bytes, offset: 4)
         let bodyCount = Int(try reader.uint32())
         serial = try reader.uint32()
         let end = Self.fixedBytes + Int(try reader.uint32())
         fields = [:]
-        while reader.at < end {
+        while reader.offset < end {
             reader.align(8)
-            guard reader.at < end else { break }
+            guard reader.offset < end else { break }
             let code = try reader.byte()
             guard case .variant(let value) = try reader.value(.variant) else { continue }
             if let field = Field(rawValue: code) { fields[field] = value }
@@ -93,7 +99,7 @@ package struct BusMessage: Sendable, Equatable {
 
     /// The arguments. Throws for types that `BusType` does not know.
     package func arguments() throws(BusError) -> [BusValue] {
-        var reader = BusReader(body, at: 0)
+        var reader = BusReader(body, offset: 0)
         var values: [BusValue] = []
         for type in try BusType.parse(fields[.signature]?.text ?? "") { values.append(try reader.value(type)) }
         return values

@@ -17,7 +17,7 @@ package indirect enum BusType: Sendable, Equatable {
     /// The maximum nesting depth. It is lower than the specification's, but more than real messages use.
     static let depthMax = 16
 
-    private static let simple: [(code: UInt8, type: BusType)] = [
+    private static let basicTypes: [(code: UInt8, type: BusType)] = [
         (UInt8(ascii: "y"), .byte), (UInt8(ascii: "b"), .bool), (UInt8(ascii: "i"), .int), (UInt8(ascii: "u"), .uint),
         (UInt8(ascii: "t"), .long), (UInt8(ascii: "s"), .string), (UInt8(ascii: "o"), .path),
         (UInt8(ascii: "g"), .signature), (UInt8(ascii: "h"), .file), (UInt8(ascii: "v"), .variant)
@@ -29,7 +29,7 @@ package indirect enum BusType: Sendable, Equatable {
         case .array(let element): return "a" + element.text
         case .structure(let types): return "(" + types.map(\.text).joined() + ")"
         default:
-            let code = Self.simple.first { $0.type == self }?.code
+            let code = Self.basicTypes.first { $0.type == self }?.code
             return code.map { String(UnicodeScalar($0)) } ?? ""
         }
     }
@@ -47,22 +47,22 @@ package indirect enum BusType: Sendable, Equatable {
     package static func parse(_ signature: String) throws(BusError) -> [BusType] {
         var rest = Array(signature.utf8)[...]
         var types: [BusType] = []
-        while !rest.isEmpty { types.append(try next(&rest, depth: 0)) }
+        while !rest.isEmpty { types.append(try parseType(&rest, depth: 0)) }
         return types
     }
 
-    private static func next(_ rest: inout ArraySlice<UInt8>, depth: Int) throws(BusError) -> BusType {
-        guard depth <= depthMax, let code = rest.popFirst() else { throw BusError("a signature that has no end") }
-        if let known = simple.first(where: { $0.code == code }) { return known.type }
+    private static func parseType(_ rest: inout ArraySlice<UInt8>, depth: Int) throws(BusError) -> BusType {
+        guard depth <= depthMax, let code = rest.popFirst() else { throw BusError("a signature is truncated or nested too deeply") }
+        if let known = basicTypes.first(where: { $0.code == code }) { return known.type }
         switch code {
-        case UInt8(ascii: "a"): return .array(try next(&rest, depth: depth + 1))
+        case UInt8(ascii: "a"): return .array(try parseType(&rest, depth: depth + 1))
         case UInt8(ascii: "("):
             var types: [BusType] = []
-            while rest.first != UInt8(ascii: ")") { types.append(try next(&rest, depth: depth + 1)) }
+            while rest.first != UInt8(ascii: ")") { types.append(try parseType(&rest, depth: depth + 1)) }
             rest.removeFirst()
             guard !types.isEmpty else { throw BusError("a structure without fields") }
             return .structure(types)
-        default: throw BusError("a value of type \(UnicodeScalar(code))")
+        default: throw BusError("unsupported type code \(UnicodeScalar(code))")
         }
     }
 }

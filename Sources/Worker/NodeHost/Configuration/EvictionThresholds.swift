@@ -7,7 +7,7 @@ package struct EvictionThresholds: Sendable, Equatable {
         case bytes(Int64)
         case percent(Double)
 
-        package func of(_ capacity: Int64) -> Int64 {
+        package func value(forCapacity capacity: Int64) -> Int64 {
             switch self {
             case .bytes(let bytes): bytes
             case .percent(let percent): Int64(Double(capacity) * percent / 100)
@@ -41,7 +41,7 @@ package struct EvictionThresholds: Sendable, Equatable {
             }
         }
         /// Whether the signal concerns a disk, so that removing unused images could help.
-        package var isOfDisk: Bool { condition == "DiskPressure" }
+        package var isDiskSignal: Bool { condition == "DiskPressure" }
     }
 
     package private(set) var amounts: [Signal: Amount] = [

@@ -54,7 +54,7 @@ package struct KubeletConfiguration: Sendable {
     package var shutdown: ShutdownPlan?
     package var logind = Logind()
     package var limits = NodeLimits()
-    package var cloud = CloudPlace()
+    package var cloud = CloudProviderSettings()
     /// The limit on the processes and threads of one pod; 0 for no limit.
     package var podProcessesMax: Int64 = 0
     /// Whether containers without a seccomp profile get `RuntimeDefault`.
@@ -109,12 +109,12 @@ extension KubeletConfiguration {
     }
 
     /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups.
-    package var driverFinding: DriverFinding? {
-        makesPodCgroups ? DriverFinding(configured: groupDriver, hasSystemd: hasSystemd) : nil
+    package var driverDetection: CgroupDriverDetection? {
+        makesPodCgroups ? CgroupDriverDetection(configured: groupDriver, hasSystemd: hasSystemd) : nil
     }
 
     /// The settings with Kubernetes' names, as `/configz` shows them.
-    package var shown: JSON {
+    package var configzJSON: JSON {
         func time(_ nanoseconds: Nanoseconds) -> JSON { .string("\(nanoseconds / 1_000_000_000)s") }
         return [
             "address": .string(listenHost), "port": .int(Int64(port)), "clusterDomain": .string(clusterDomain),

@@ -26,7 +26,7 @@ extension MachineFacts {
         reserved = limits.systemReserved + limits.kubeReserved
         reservedMilliCPU =
             processors.map { Int64($0.numbers.count) * 1000 } ?? limits.reservedMilliCPU ?? reserved.milliCPU
-        reservedMemoryBytes = reserved.memoryBytes + (thresholds.amounts[.memory]?.of(memoryBytes) ?? 0)
-        reservedStorageBytes = reserved.storageBytes + (thresholds.amounts[.nodeFS]?.of(diskBytes) ?? 0)
+        reservedMemoryBytes = reserved.memoryBytes + (thresholds.amounts[.memory]?.value(forCapacity: memoryBytes) ?? 0)
+        reservedStorageBytes = reserved.storageBytes + (thresholds.amounts[.nodeFS]?.value(forCapacity: diskBytes) ?? 0)
     }
 }

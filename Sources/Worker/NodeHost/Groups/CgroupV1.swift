@@ -10,23 +10,26 @@ struct CgroupV1: CgroupLayout {
         "cpu", "cpuacct", "cpuset", "memory", "pids", "devices", "freezer", "blkio", "systemd", "hugetlb", "unified"
     ]
 
+    /// `cpuacct.stat` counts in hundredths of a second.
+    private static let nanosecondsPerTick: Int64 = 10_000_000
+
     var hierarchies: [String] { Self.controllers.map { "\(mount)/\($0)" }.filter(Files.isDirectory) }
 
-    func processes(_ group: String) -> String { "\(mount)/cpuacct\(group)" }
+    func processDirectory(_ group: String) -> String { "\(mount)/cpuacct\(group)" }
 
     /// The writes that a new cpuset cgroup needs: it has no CPUs or memory nodes until they are copied from its parent.
-    func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
+    func setupWrites(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
         guard directory.hasPrefix("\(mount)/cpuset/") else { return [] }
         var values: [(String, String)] = []
         for file in ["cpuset.cpus", "cpuset.mems"] {
-            let own = try Files.text(directory + "/" + file)
-            guard own.allSatisfy(\.isWhitespace) else { continue }
+            let current = try Files.text(directory + "/" + file)
+            guard current.allSatisfy(\.isWhitespace) else { continue }
             values.append((directory + "/" + file, try Files.text(Files.parent(of: directory) + "/" + file)))
         }
         return values
     }
 
-    func limits(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
+    func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
         var values: [(String, String)] = []
         let (cpu, memory) = ("\(mount)/cpu\(group)", "\(mount)/memory\(group)")
         if resources.cpuShares > 0 { values.append((cpu + "/cpu.shares", String(resources.cpuShares))) }
@@ -48,27 +51,27 @@ struct CgroupV1: CgroupLayout {
 
     func memoryLimitFile(_ group: String) -> String { "\(mount)/memory\(group)/memory.limit_in_bytes" }
 
-    func usage(_ group: String) -> GroupUsage? {
-        let (cpu, account) = ("\(mount)/cpu\(group)", "\(mount)/cpuacct\(group)")
-        guard Files.isDirectory(account) else { return nil }
-        var usage = GroupUsage()
-        usage.cpuNanoseconds = GroupFile.number(account + "/cpuacct.usage") ?? 0
-        let ticks = GroupFile.table(account + "/cpuacct.stat")
-        usage.userNanoseconds = (ticks["user"] ?? 0) &* 10_000_000
-        usage.systemNanoseconds = (ticks["system"] ?? 0) &* 10_000_000
-        let periods = GroupFile.table(cpu + "/cpu.stat")
+    func usage(_ group: String) -> CgroupUsage? {
+        let (cpu, accounting) = ("\(mount)/cpu\(group)", "\(mount)/cpuacct\(group)")
+        guard Files.isDirectory(accounting) else { return nil }
+        var usage = CgroupUsage()
+        usage.cpuNanoseconds = CgroupFile.number(accounting + "/cpuacct.usage") ?? 0
+        let ticks = CgroupFile.table(accounting + "/cpuacct.stat")
+        usage.userNanoseconds = (ticks["user"] ?? 0) &* Self.nanosecondsPerTick
+        usage.systemNanoseconds = (ticks["system"] ?? 0) &* Self.nanosecondsPerTick
+        let periods = CgroupFile.table(cpu + "/cpu.stat")
         usage.periods = periods["nr_periods"] ?? 0
         usage.throttledPeriods = periods["nr_throttled"] ?? 0
         usage.throttledNanoseconds = periods["throttled_time"] ?? 0
         readMemory("\(mount)/memory\(group)", &usage)
-        usage.processes = GroupFile.number("\(mount)/pids\(group)/pids.current") ?? 0
+        usage.processes = CgroupFile.number("\(mount)/pids\(group)/pids.current") ?? 0
         usage.disks = disks("\(mount)/blkio\(group)")
         return usage
     }
 
-    private func readMemory(_ path: String, _ usage: inout GroupUsage) {
-        let stat = GroupFile.table(path + "/memory.stat")
-        usage.memoryBytes = GroupFile.number(path + "/memory.usage_in_bytes") ?? 0
+    private func readMemory(_ path: String, _ usage: inout CgroupUsage) {
+        let stat = CgroupFile.table(path + "/memory.stat")
+        usage.memoryBytes = CgroupFile.number(path + "/memory.usage_in_bytes") ?? 0
         usage.inactiveFileBytes = stat["total_inactive_file"] ?? 0
         usage.activeFileBytes = stat["total_active_file"] ?? 0
         usage.residentBytes = stat["total_rss"] ?? 0
@@ -77,20 +80,20 @@ struct CgroupV1: CgroupLayout {
         usage.swapBytes = stat["total_swap"] ?? 0
         usage.pageFaults = stat["total_pgfault"] ?? 0
         usage.majorPageFaults = stat["total_pgmajfault"] ?? 0
-        usage.memoryBytesMost = GroupFile.number(path + "/memory.max_usage_in_bytes") ?? 0
-        usage.kernelBytes = GroupFile.number(path + "/memory.kmem.usage_in_bytes") ?? 0
-        usage.memoryFailures = GroupFile.number(path + "/memory.failcnt") ?? 0
-        usage.outOfMemoryKills = GroupFile.table(path + "/memory.oom_control")["oom_kill"] ?? 0
+        usage.peakMemoryBytes = CgroupFile.number(path + "/memory.max_usage_in_bytes") ?? 0
+        usage.kernelBytes = CgroupFile.number(path + "/memory.kmem.usage_in_bytes") ?? 0
+        usage.memoryFailures = CgroupFile.number(path + "/memory.failcnt") ?? 0
+        usage.outOfMemoryKills = CgroupFile.table(path + "/memory.oom_control")["oom_kill"] ?? 0
     }
 
     /// Reads the I/O counters from lines such as `8:0 Read 4096`.
-    private func disks(_ path: String) -> [GroupUsage.Disk] {
-        var disks: [String: GroupUsage.Disk] = [:]
+    private func disks(_ path: String) -> [CgroupUsage.Disk] {
+        var disks: [String: CgroupUsage.Disk] = [:]
         for (file, isBytes) in [("io_service_bytes", true), ("io_serviced", false)] {
-            for line in GroupFile.lines("\(path)/blkio.throttle.\(file)_recursive") where line.count == 3 {
+            for line in CgroupFile.lines("\(path)/blkio.throttle.\(file)_recursive") where line.count == 3 {
                 guard let value = Int64(line[2]) else { continue }
                 let device = String(line[0])
-                var disk = disks[device] ?? GroupUsage.Disk(device: device)
+                var disk = disks[device] ?? CgroupUsage.Disk(device: device)
                 switch (line[1], isBytes) {
                 case ("Read", true): disk.readBytes = value
                 case ("Write", true): disk.writtenBytes = value

@@ -10,19 +10,19 @@ struct CgroupV2: CgroupLayout {
 
     var hierarchies: [String] { [mount] }
 
-    func processes(_ group: String) -> String { mount + group }
+    func processDirectory(_ group: String) -> String { mount + group }
 
-    func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
+    func setupWrites(_ directory: String) throws(FileError) -> [(path: String, value: String)] {
         // Enable the hugetlb controller only if it exists; many kernels lack it.
-        let hasPages = try Files.text(directory + "/cgroup.controllers").split(separator: " ").contains {
+        let hasHugePages = try Files.text(directory + "/cgroup.controllers").split(separator: " ").contains {
             $0.hasPrefix("hugetlb")
         }
-        return (Self.controllers + (hasPages ? ["hugetlb"] : [])).map {
+        return (Self.controllers + (hasHugePages ? ["hugetlb"] : [])).map {
             (directory + "/cgroup.subtree_control", "+" + $0)
         }
     }
 
-    func limits(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
+    func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
         var values: [(String, String)] = []
         let path = mount + group
         if resources.cpuShares > 0 {
@@ -44,11 +44,11 @@ struct CgroupV2: CgroupLayout {
 
     func memoryLimitFile(_ group: String) -> String { "\(mount)\(group)/memory.max" }
 
-    func usage(_ group: String) -> GroupUsage? {
+    func usage(_ group: String) -> CgroupUsage? {
         let path = mount + group
         guard Files.isDirectory(path) else { return nil }
-        var usage = GroupUsage()
-        let cpu = GroupFile.table(path + "/cpu.stat")
+        var usage = CgroupUsage()
+        let cpu = CgroupFile.table(path + "/cpu.stat")
         usage.cpuNanoseconds = (cpu["usage_usec"] ?? 0) &* 1000
         usage.userNanoseconds = (cpu["user_usec"] ?? 0) &* 1000
         usage.systemNanoseconds = (cpu["system_usec"] ?? 0) &* 1000
@@ -56,20 +56,20 @@ struct CgroupV2: CgroupLayout {
         usage.throttledPeriods = cpu["nr_throttled"] ?? 0
         usage.throttledNanoseconds = (cpu["throttled_usec"] ?? 0) &* 1000
         readMemory(path, &usage)
-        usage.processes = GroupFile.number(path + "/pids.current") ?? 0
+        usage.processes = CgroupFile.number(path + "/pids.current") ?? 0
         usage.disks = disks(path)
-        usage.cpuPressure = GroupFile.pressure(path + "/cpu.pressure")
-        usage.memoryPressure = GroupFile.pressure(path + "/memory.pressure")
-        usage.diskPressure = GroupFile.pressure(path + "/io.pressure")
+        usage.cpuPressure = CgroupFile.pressure(path + "/cpu.pressure")
+        usage.memoryPressure = CgroupFile.pressure(path + "/memory.pressure")
+        usage.diskPressure = CgroupFile.pressure(path + "/io.pressure")
         return usage
     }
 
-    private func readMemory(_ path: String, _ usage: inout GroupUsage) {
-        let stat = GroupFile.table(path + "/memory.stat")
-        let events = GroupFile.table(path + "/memory.events")
+    private func readMemory(_ path: String, _ usage: inout CgroupUsage) {
+        let stat = CgroupFile.table(path + "/memory.stat")
+        let events = CgroupFile.table(path + "/memory.events")
         // The root cgroup has no `memory.current`, so add up its anonymous and file memory.
         usage.memoryBytes =
-            GroupFile.number(path + "/memory.current") ?? (stat["anon"] ?? 0) &+ (stat["file"] ?? 0)
+            CgroupFile.number(path + "/memory.current") ?? ((stat["anon"] ?? 0) &+ (stat["file"] ?? 0))
         usage.inactiveFileBytes = stat["inactive_file"] ?? 0
         usage.activeFileBytes = stat["active_file"] ?? 0
         usage.residentBytes = stat["anon"] ?? 0
@@ -78,17 +78,17 @@ struct CgroupV2: CgroupLayout {
         usage.kernelBytes = stat["kernel"] ?? 0
         usage.pageFaults = stat["pgfault"] ?? 0
         usage.majorPageFaults = stat["pgmajfault"] ?? 0
-        usage.swapBytes = GroupFile.number(path + "/memory.swap.current") ?? 0
-        usage.memoryBytesMost = GroupFile.number(path + "/memory.peak") ?? 0
+        usage.swapBytes = CgroupFile.number(path + "/memory.swap.current") ?? 0
+        usage.peakMemoryBytes = CgroupFile.number(path + "/memory.peak") ?? 0
         usage.memoryFailures = events["max"] ?? 0
         usage.outOfMemoryKills = events["oom_kill"] ?? 0
     }
 
     /// Reads the I/O counters from lines such as `8:0 rbytes=1 wbytes=2 rios=3 wios=4`.
-    private func disks(_ path: String) -> [GroupUsage.Disk] {
-        GroupFile.lines(path + "/io.stat").compactMap { line in
+    private func disks(_ path: String) -> [CgroupUsage.Disk] {
+        CgroupFile.lines(path + "/io.stat").compactMap { line in
             guard let device = line.first else { return nil }
-            var disk = GroupUsage.Disk(device: String(device))
+            var disk = CgroupUsage.Disk(device: String(device))
             for field in line.dropFirst() {
                 let parts = field.split(separator: "=")
                 guard parts.count == 2, let value = Int64(parts[1]) else { continue }

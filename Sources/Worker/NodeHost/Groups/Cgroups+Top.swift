@@ -6,7 +6,7 @@ import System
 
 extension Cgroups {
     /// Moves the processes in the root cgroup into a child, so that pods can get controllers. Returns the errors.
-    package func clearTop() -> [FileError] {
+    package func evacuateRootCgroup() -> [FileError] {
         // Only the root of a container's cgroup namespace has `cgroup.type`; the real root and cgroup v1 do not.
         guard Files.exists(mount + "/cgroup.type") else { return [] }
         do throws(FileError) {

@@ -11,12 +11,12 @@ protocol CgroupLayout: Sendable {
     /// The mount points of the hierarchies in which every cgroup is created.
     var hierarchies: [String] { get }
     /// Returns the directory whose `cgroup.procs` lists the cgroup's processes.
-    func processes(_ group: String) -> String
+    func processDirectory(_ group: String) -> String
     /// Returns the files and values that apply the limits. A limit of 0 is left unchanged.
-    func limits(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)]
+    func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)]
     /// Returns the files and values to write before child cgroups can be created in `directory`.
-    func preparation(_ directory: String) throws(FileError) -> [(path: String, value: String)]
-    func usage(_ group: String) -> GroupUsage?
+    func setupWrites(_ directory: String) throws(FileError) -> [(path: String, value: String)]
+    func usage(_ group: String) -> CgroupUsage?
     /// Returns the file with the cgroup's memory limit in bytes. Without a limit, it holds `max` or a huge number.
     func memoryLimitFile(_ group: String) -> String
 }
@@ -24,7 +24,8 @@ protocol CgroupLayout: Sendable {
 package struct Cgroups: Sendable {
     private let layout: any CgroupLayout
     private let units: SystemdUnits
-    let places = Places(8)
+    /// Limits the concurrent calls of `runBlocking`.
+    let semaphore = AsyncSemaphore(8)
     let mount: String
 
     package init(mount: String = "/sys/fs/cgroup", units: SystemdUnits = SystemdUnits()) {
@@ -36,7 +37,7 @@ package struct Cgroups: Sendable {
     package var isVersion2: Bool { layout is CgroupV2 }
 
     /// Whether a cgroup has this cgroup v2 file. Some files depend on the kernel's build and boot options.
-    package func has(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
+    package func hasFile(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
 
     /// Creates the cgroup with its parents and sets the limits. Returns the kernel's errors; throws if systemd does not
     /// create the cgroup.
@@ -44,15 +45,16 @@ package struct Cgroups: Sendable {
         try startSlices(group, resources)
         var problems: [FileError] = []
         for hierarchy in layout.hierarchies {
-            do throws(FileError) { try makeOne(group, in: hierarchy, &problems) } catch { problems.append(error) }
+            do throws(FileError) { try makeDirectories(group, in: hierarchy, &problems) } catch { problems.append(error) }
         }
-        return problems + write(layout.limits(group, resources))
+        return problems + write(layout.limitWrites(group, resources))
     }
 
     /// Has systemd create the slice and its missing parents. `make` then adds the directories for controllers that
     /// systemd does not manage.
     private func startSlices(_ group: String, _ resources: ContainerResources) throws {
-        guard Self.unit(group) != nil else { return }
+        guard Self.sliceName(group) != nil else { return }
+        // `-.slice` is systemd's root slice.
         var (parent, path) = ("-.slice", "")
         for name in group.split(separator: "/").map(String.init) {
             path += "/" + name
@@ -65,30 +67,30 @@ package struct Cgroups: Sendable {
     }
 
     /// Returns the name of the cgroup's systemd slice, or nil if systemd does not manage the cgroup.
-    private static func unit(_ group: String) -> String? {
+    private static func sliceName(_ group: String) -> String? {
         let name = Files.lastComponent(group)
         return name.hasSuffix(".slice") ? name : nil
     }
 
-    package func exists(_ group: String) -> Bool { Files.isDirectory(layout.processes(group)) }
+    package func exists(_ group: String) -> Bool { Files.isDirectory(layout.processDirectory(group)) }
 
-    private func makeOne(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError) {
+    private func makeDirectories(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError) {
         var path = hierarchy
         for part in group.split(separator: "/") {
             // Collect errors and continue, because a missing controller only means that its limits cannot be set.
-            problems += write(try layout.preparation(path))
+            problems += write(try layout.setupWrites(path))
             path += "/" + part
             try Files.makeDirectory(path)
         }
-        problems += write(try layout.preparation(path))
+        problems += write(try layout.setupWrites(path))
     }
 
     /// Changes the limits of an existing cgroup. Returns the kernel's errors.
-    package func limit(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
-        if let unit = Self.unit(group) {
+    package func setLimits(_ group: String, _ resources: ContainerResources) throws -> [FileError] {
+        if let unit = Self.sliceName(group) {
             try units.set(unit, SliceProperties.limits(resources, isVersion2: isVersion2))
         }
-        return write(layout.limits(group, resources))
+        return write(layout.limitWrites(group, resources))
     }
 
     private func write(_ values: [(path: String, value: String)]) -> [FileError] {
@@ -102,35 +104,35 @@ package struct Cgroups: Sendable {
     /// Removes a pod's cgroup and its children, after the runtime has removed the containers. Any remaining process is
     /// a leftover from a killed runtime; it gets SIGKILL, and a later call completes the removal. Returns the kernel's
     /// errors, and throws if systemd fails to stop the slice.
-    package func remove(_ group: String) throws -> [FileError] { try remove(group, endsProcesses: true) }
+    package func remove(_ group: String) throws -> [FileError] { try remove(group, killsProcesses: true) }
 
     /// Removes a cgroup only if neither it nor any descendant has a process.
     package func removeIfUnused(_ group: String) throws {
-        guard exists(group), try !hasProcesses(layout.processes(group)) else { return }
-        if let problem = try remove(group, endsProcesses: false).first { throw problem }
+        guard exists(group), try !hasProcesses(layout.processDirectory(group)) else { return }
+        if let problem = try remove(group, killsProcesses: false).first { throw problem }
     }
 
-    private func remove(_ group: String, endsProcesses: Bool) throws -> [FileError] {
-        if let unit = Self.unit(group), exists(group) {
+    private func remove(_ group: String, killsProcesses: Bool) throws -> [FileError] {
+        if let unit = Self.sliceName(group), exists(group) {
             // Kill the processes first, because systemd would send each a SIGTERM and wait for it.
-            if endsProcesses { try killTree(layout.processes(group)) }
+            if killsProcesses { try killTree(layout.processDirectory(group)) }
             try units.stop(unit)
         }
         var problems: [FileError] = []
         for hierarchy in layout.hierarchies {
-            do throws(FileError) { try removeTree(hierarchy + group, endsProcesses) } catch { problems.append(error) }
+            do throws(FileError) { try removeTree(hierarchy + group, killsProcesses) } catch { problems.append(error) }
         }
         return problems
     }
 
-    private func removeTree(_ path: String, _ endsProcesses: Bool) throws(FileError) {
+    private func removeTree(_ path: String, _ killsProcesses: Bool) throws(FileError) {
         guard Files.isRealDirectory(path) else { return }
         for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
-            try removeTree(path + "/" + name, endsProcesses)
+            try removeTree(path + "/" + name, killsProcesses)
         }
         guard rmdir(path) != 0, errno != ENOENT else { return }
         let problem = FileError("rmdir", path)
-        if problem.code == EBUSY && endsProcesses { try killProcesses(path) }
+        if problem.code == EBUSY && killsProcesses { try killProcesses(path) }
         throw problem
     }
 
@@ -159,18 +161,19 @@ package struct Cgroups: Sendable {
     // MARK: reading
 
     /// Returns the usage of a cgroup including its descendants, or nil if it does not exist.
-    package func usage(_ group: String) -> GroupUsage? { layout.usage(group) }
+    package func usage(_ group: String) -> CgroupUsage? { layout.usage(group) }
 
     /// Returns the cgroup's memory limit in bytes. Without a limit it is nil (v2) or a huge number (v1).
-    package func memoryLimit(_ group: String) -> Int64? { GroupFile.number(layout.memoryLimitFile(group)) }
+    package func memoryLimit(_ group: String) -> Int64? { CgroupFile.number(layout.memoryLimitFile(group)) }
 
     /// The cgroup of one of the pod's containers. Each runtime names it differently.
     package func group(of container: String, in pod: String) -> String {
         let names =
-            Self.unit(pod) == nil
+            Self.sliceName(pod) == nil
             ? [container, "crio-\(container)"]
             : ["cri-containerd", "crio", "docker"].map { "\($0)-\(container).scope" }
-        return "\(pod)/\(names.first { exists("\(pod)/\($0)") } ?? names[0])"
+        let name = names.first { exists("\(pod)/\($0)") } ?? names[0]
+        return "\(pod)/\(name)"
     }
 
     /// Extracts a process's memory cgroup from the text of `/proc/<pid>/cgroup`. Returns nil for the root cgroup, whose
@@ -178,10 +181,13 @@ package struct Cgroups: Sendable {
     package func group(listedIn text: String) -> String? {
         for line in text.split(separator: "\n") {
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3,
-                isVersion2 ? fields[1].isEmpty : fields[1].split(separator: ",").contains("memory")
-            else { continue }
-            return fields[2] == "/" || fields[2].hasPrefix("/..") ? nil : String(fields[2])
+            // A line is `hierarchy:controllers:path`. With cgroup v2 the list of controllers is empty.
+            guard fields.count == 3 else { continue }
+            let (controllers, path) = (fields[1], fields[2])
+            guard isVersion2 ? controllers.isEmpty : controllers.split(separator: ",").contains("memory") else {
+                continue
+            }
+            return path == "/" || path.hasPrefix("/..") ? nil : String(path)
         }
         return nil
     }
@@ -189,7 +195,7 @@ package struct Cgroups: Sendable {
     /// Returns the ID of any process in the cgroup or in a direct child, where crun puts them; nil if there is none.
     package func firstProcess(_ group: String) -> Int? {
         do throws(FileError) {
-            let path = layout.processes(group)
+            let path = layout.processDirectory(group)
             if let process = try Self.firstProcess(in: path) { return process }
             for name in try Files.list(path) where Files.isRealDirectory(path + "/" + name) {
                 if let process = try Self.firstProcess(in: path + "/" + name) { return process }

@@ -16,18 +16,18 @@ package struct UnitProperty: Sendable, Equatable {
 package enum SliceProperties {
     /// systemd stores a CPU quota in whole percent of one CPU, that is, in steps of this many microseconds per second.
     private static let quotaStep: Int64 = 10_000
-    private static let microseconds: Int64 = 1_000_000
+    private static let microsecondsPerSecond: Int64 = 1_000_000
 
     /// Returns the properties of a new slice, apart from its limits. `parent` is the name of its parent slice.
     package static func new(in parent: String) -> [UnitProperty] {
-        let accounts = ["MemoryAccounting", "CPUAccounting", "IOAccounting", "TasksAccounting"]
+        let accountingFlags = ["MemoryAccounting", "CPUAccounting", "IOAccounting", "TasksAccounting"]
         // Disable the default dependencies, so that systemd does not stop the slice before the kubelet during a
         // shutdown.
         return [
             UnitProperty("Description", .string("Kubernetes pods")),
             UnitProperty("Wants", .array(.string, [.string(parent)])),
             UnitProperty("DefaultDependencies", .bool(false))
-        ] + accounts.map { UnitProperty($0, .bool(true)) }
+        ] + accountingFlags.map { UnitProperty($0, .bool(true)) }
     }
 
     /// Returns the properties for the limits in `resources`. A limit of 0 means unchanged and gets no property.
@@ -56,8 +56,8 @@ package enum SliceProperties {
     private static func quota(_ resources: ContainerResources) -> Int64 {
         guard resources.cpuQuota > 0 else { return -1 }
         let period = resources.cpuPeriod > 0 ? resources.cpuPeriod : Resources.cpuPeriodMicroseconds
-        let (time, isOver) = resources.cpuQuota.multipliedReportingOverflow(by: microseconds)
-        guard !isOver, time / period < .max - quotaStep else { return -1 }
+        let (time, didOverflow) = resources.cpuQuota.multipliedReportingOverflow(by: microsecondsPerSecond)
+        guard !didOverflow, time / period < .max - quotaStep else { return -1 }
         return (time / period + quotaStep - 1) / quotaStep * quotaStep
     }
 }

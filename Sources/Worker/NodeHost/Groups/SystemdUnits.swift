@@ -12,10 +12,10 @@ package struct SystemdUnits: Sendable {
     /// The socket of the system's message bus.
     package var bus: String
     /// systemd's private socket, which is used on machines without a message bus.
-    package var ownSocket: String
+    package var privateSocket: String
 
-    package init(bus: String = "/run/dbus/system_bus_socket", ownSocket: String = "/run/systemd/private") {
-        (self.bus, self.ownSocket) = (bus, ownSocket)
+    package init(bus: String = "/run/dbus/system_bus_socket", privateSocket: String = "/run/systemd/private") {
+        (self.bus, self.privateSocket) = (bus, privateSocket)
     }
 
     /// Whether systemd runs this machine.
@@ -24,7 +24,8 @@ package struct SystemdUnits: Sendable {
     /// Starts a transient unit. If the unit already exists, only the properties in `changes` are updated.
     func start(_ unit: String, _ properties: [UnitProperty], changes: [UnitProperty]) throws {
         do {
-            try run(
+            // The arguments are the job mode, the properties and an empty list of auxiliary units.
+            try runJob(
                 "StartTransientUnit", unit,
                 [
                     .string("replace"), Self.argument(properties),
@@ -33,7 +34,7 @@ package struct SystemdUnits: Sendable {
         } catch let error as BusError where error.name == "org.freedesktop.systemd1.UnitExists" {
             try set(unit, changes)
             // Start the unit too, because it may have stopped in the meantime.
-            try run("StartUnit", unit, [.string("replace")])
+            try runJob("StartUnit", unit, [.string("replace")])
         }
     }
 
@@ -46,7 +47,7 @@ package struct SystemdUnits: Sendable {
     /// Stops a unit and all its processes. A missing unit is not an error.
     package func stop(_ unit: String) throws {
         do {
-            try run("StopUnit", unit, [.string("replace")])
+            try runJob("StopUnit", unit, [.string("replace")])
             _ = try call(connect().connection, "ResetFailedUnit", unit)
         } catch let error as BusError where error.name == "org.freedesktop.systemd1.NoSuchUnit" {
             return
@@ -62,8 +63,8 @@ package struct SystemdUnits: Sendable {
     // MARK: the bus
 
     private func connect() throws -> (connection: BusConnection, isBus: Bool) {
-        let isBus = Files.exists(bus) || !Files.exists(ownSocket)
-        return (try BusConnection(isBus ? bus : ownSocket, isBus: isBus), isBus)
+        let isBus = Files.exists(bus) || !Files.exists(privateSocket)
+        return (try BusConnection(isBus ? bus : privateSocket, isBus: isBus), isBus)
     }
 
     private func call(
@@ -73,7 +74,7 @@ package struct SystemdUnits: Sendable {
     }
 
     /// Calls a method that starts a systemd job, and waits until the job has finished.
-    private func run(_ member: String, _ unit: String, _ arguments: [BusValue]) throws {
+    private func runJob(_ member: String, _ unit: String, _ arguments: [BusValue]) throws {
         let (connection, isBus) = try connect()
         if isBus {
             // Subscribe to `JobRemoved` first. Matching on the sender ensures that the signal comes from systemd.
@@ -84,26 +85,27 @@ package struct SystemdUnits: Sendable {
                         + "path='\(Self.path)',arg2='\(unit)'"))
         }
         guard case .path(let job)? = try call(connection, member, unit, arguments).first else {
-            throw BusError("\(member) \(unit): systemd names no job")
+            throw BusError("\(member) \(unit): systemd returned no job")
         }
-        let end = Clock.steady() &+ .seconds(Self.jobSecondsMax)
-        while let milliseconds = Self.milliseconds(until: end) {
+        let deadline = Clock.steady() &+ .seconds(Self.jobSecondsMax)
+        while let milliseconds = Self.milliseconds(until: deadline) {
             guard let signal = try connection.signal(milliseconds: milliseconds),
                 signal.fields[.member] == .string("JobRemoved")
             else { continue }
             // The signal's arguments are the job's ID, path, unit and result.
-            let facts = try signal.arguments()
-            guard facts.count > 3, facts[1] == .path(job) else { continue }
-            guard facts[3].text == "done" else {
-                throw BusError("\(member) \(unit): the job ended with \"\(facts[3].text ?? "")\"")
+            let values = try signal.arguments()
+            guard values.count > 3, values[1] == .path(job) else { continue }
+            let result = values[3].text
+            guard result == "done" else {
+                throw BusError("\(member) \(unit): the job ended with \"\(result ?? "")\"")
             }
             return
         }
-        throw BusError("\(member) \(unit): systemd did not do it within \(Self.jobSecondsMax) seconds")
+        throw BusError("\(member) \(unit): the job did not finish within \(Self.jobSecondsMax) seconds")
     }
 
-    private static func milliseconds(until end: Nanoseconds) -> Int32? {
-        let rest = (end &- Clock.steady()) / 1_000_000
-        return rest > 0 ? Int32(clamping: rest) : nil
+    private static func milliseconds(until deadline: Nanoseconds) -> Int32? {
+        let remaining = (deadline &- Clock.steady()) / 1_000_000
+        return remaining > 0 ? Int32(clamping: remaining) : nil
     }
 }

@@ -6,25 +6,25 @@ import NetHTTP
 import System
 
 enum LogArchive {
-    static let ending = ".gz"
+    static let compressedSuffix = ".gz"
     /// The suffix of a file that is still being written.
-    static let unfinished = ".tmp"
-    /// The log is compressed in pieces of this size, which bounds the memory use. Each piece is a complete gzip member,
+    static let temporarySuffix = ".tmp"
+    /// The log is compressed in chunks of this size, which bounds the memory use. Each chunk is a complete gzip member,
     /// and the format allows members to be concatenated.
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     static func compress(_ name: String, in folder: TenantDirectory) throws {
         let log = try folder.open(name, links: .refused).reading()
-        let new = try folder.create(name + unfinished, mode: 0o640)
-        var piece = try Files.read(log, limit: pieceBytes)
-        while !piece.isEmpty {
-            guard let packed = Gzip.compress(ByteBuffer(bytes: piece)) else {
+        let archive = try folder.create(name + temporarySuffix, mode: 0o640)
+        var chunk = try Files.read(log, limit: chunkBytes)
+        while !chunk.isEmpty {
+            guard let compressed = Gzip.compress(ByteBuffer(bytes: chunk)) else {
                 throw FileError("compress", "\(folder.path)/\(name)", ENOMEM)
             }
-            try new.append(Array(packed.readableBytesView))
-            piece = try Files.read(log, limit: pieceBytes)
+            try archive.append(Array(compressed.readableBytesView))
+            chunk = try Files.read(log, limit: chunkBytes)
         }
-        try folder.rename(name + unfinished, to: name + ending)
+        try folder.rename(name + temporarySuffix, to: name + compressedSuffix)
         try folder.remove(name)
     }
 }

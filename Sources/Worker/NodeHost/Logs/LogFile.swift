@@ -9,10 +9,10 @@ package enum LogFile {
 
     /// Opens the directory that contains the log `path`. Neither that directory nor its parent may be a symbolic link.
     package static func folder(of path: String) throws(FileError) -> TenantDirectory {
-        let own = Files.parent(of: path)
-        let all = Files.parent(of: Files.parent(of: own))
-        return try TenantDirectory(all.isEmpty ? "/" : all).directory(
-            String(own.dropFirst(all.count)), links: .refused)
+        let containerDirectory = Files.parent(of: path)
+        let logsRoot = Files.parent(of: Files.parent(of: containerDirectory))
+        return try TenantDirectory(logsRoot.isEmpty ? "/" : logsRoot).directory(
+            String(containerDirectory.dropFirst(logsRoot.count)), links: .refused)
     }
 
     /// Opens a container's log, which must be a regular file. The only link that is followed is Docker's, to its own
@@ -29,10 +29,11 @@ package enum LogFile {
     /// The offset at which the last `count` lines begin.
     package static func offset(ofLast count: Int, _ file: OpenFile, size: Int64) throws(FileError) -> Int64 {
         guard count > 0 else { return size }
-        var found = 0
+        var newlines = 0
         let newline = try lastNewline(file, size) { position in
-            if position != size - 1 { found += 1 }
-            return found == count
+            // The newline at the end of the file does not begin another line.
+            if position != size - 1 { newlines += 1 }
+            return newlines == count
         }
         return newline.map { $0 + 1 } ?? 0
     }

@@ -14,18 +14,19 @@ package struct LogLine: Sendable, Equatable {
 
     /// Parses a line in the CRI or Docker log format; nil if it is malformed.
     package init?(_ raw: ArraySlice<UInt8>) {
-        guard let line = raw.first == UInt8(ascii: "{") ? Self.docker(raw) : Self.plain(raw) else { return nil }
+        guard let line = raw.first == UInt8(ascii: "{") ? Self.parseDocker(raw) : Self.parseCRI(raw) else { return nil }
         self = line
     }
 
     private init?(time: String, stream: String, isPartial: Bool, bytes: [UInt8]) {
         guard stream == "stdout" || stream == "stderr" else { return nil }
-        self.time = time.hasSuffix("+00:00") ? "\(time.dropLast(6))Z" : time
+        self.time = time.hasSuffix(Self.utcOffset) ? "\(time.dropLast(Self.utcOffset.count))Z" : time
         (self.stream, self.isPartial, self.bytes) = (stream, isPartial, bytes)
     }
 
-    private static func plain(_ raw: ArraySlice<UInt8>) -> LogLine? {
+    private static func parseCRI(_ raw: ArraySlice<UInt8>) -> LogLine? {
         let space = UInt8(ascii: " ")
+        // The parts are the time, the stream, the tag (`F` or `P`) and the text.
         let parts = raw.split(separator: space, maxSplits: 3, omittingEmptySubsequences: false)
         guard parts.count >= 3 else { return nil }
         let isPartial = parts[2].first == UInt8(ascii: "P")
@@ -34,7 +35,7 @@ package struct LogLine: Sendable, Equatable {
             isPartial: isPartial, bytes: (parts.count > 3 ? Array(parts[3]) : []) + (isPartial ? [] : newline))
     }
 
-    private static func docker(_ raw: ArraySlice<UInt8>) -> LogLine? {
+    private static func parseDocker(_ raw: ArraySlice<UInt8>) -> LogLine? {
         let entry: JSON
         do throws(JSONError) { entry = try JSON.parse(Array(raw)) } catch { return nil }
         guard let text = entry["log"]?.string, let time = entry["time"]?.string, let stream = entry["stream"]?.string
@@ -42,5 +43,6 @@ package struct LogLine: Sendable, Equatable {
         return LogLine(time: time, stream: stream, isPartial: text.utf8.last != newline[0], bytes: Array(text.utf8))
     }
 
+    private static let utcOffset = "+00:00"
     private static let newline = [UInt8(ascii: "\n")]
 }

@@ -27,15 +27,16 @@ package struct LogRotation: Sendable {
         guard !name.isEmpty else { return }
         do {
             let folder = try LogFile.folder(of: path)
-            guard let found = folder.status(name), found.isKind(S_IFREG), found.size > bytesMax else { return }
+            guard let file = folder.status(name), file.isKind(S_IFREG), file.size > bytesMax else { return }
             await compressOld(name, in: folder)
+            // The suffix is the time as `YYYYMMDD-hhmmss`.
             let stamp = String(TimeText.text(now).filter(\.isNumber))
-            let aside = "\(name).\(stamp.prefix(8))-\(stamp.dropFirst(8))"
-            try folder.rename(name, to: aside)
+            let rotatedName = "\(name).\(stamp.prefix(8))-\(stamp.dropFirst(8))"
+            try folder.rename(name, to: rotatedName)
             do throws(RuntimeError) {
                 try await runtime.reopenLog(status.id)
             } catch {
-                try folder.rename(aside, to: name)
+                try folder.rename(rotatedName, to: name)
                 throw error
             }
             try removeOld(name, in: folder)
@@ -50,8 +51,8 @@ package struct LogRotation: Sendable {
     /// continues.
     private func compressOld(_ name: String, in folder: TenantDirectory) async {
         do {
-            for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.ending) {
-                if old.hasSuffix(LogArchive.unfinished) {
+            for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.compressedSuffix) {
+                if old.hasSuffix(LogArchive.temporarySuffix) {
                     try folder.remove(old)
                 } else {
                     try await TimedFileOperation.run("compress", old, seconds: Self.compressionSecondsMax) {
@@ -65,7 +66,7 @@ package struct LogRotation: Sendable {
     }
 
     private func removeOld(_ name: String, in folder: TenantDirectory) throws(FileError) {
-        let aside = try folder.names().filter { $0.hasPrefix(name + ".") }
-        for old in aside.dropLast(filesMax - 1) { try folder.remove(old) }
+        let rotatedNames = try folder.names().filter { $0.hasPrefix(name + ".") }
+        for old in rotatedNames.dropLast(filesMax - 1) { try folder.remove(old) }
     }
 }

@@ -22,7 +22,7 @@ package struct RuntimeMetrics: Sendable {
     }
 
     /// Records a call to the runtime. `method` is its CRI name, such as `RunPodSandbox`.
-    package func note(_ method: String, seconds: Double, isGood: Bool) {
+    package func record(_ method: String, seconds: Double, isGood: Bool) {
         let labels = [Self.operation(method)]
         calls.add(1, labels)
         if !isGood { errors.add(1, labels) }

@@ -4,7 +4,7 @@ import Glibc
 import System
 
 /// An inhibitor lock, which delays a shutdown until this object is released or the process exits.
-package final class ShutdownDelay: Sendable {
+package final class InhibitorLock: Sendable {
     private let file: Int32
     init(file: Int32) { self.file = file }
     deinit { close(file) }
@@ -14,9 +14,10 @@ package struct Logind: Sendable {
     private static let service = "org.freedesktop.login1"
     private static let path = "/org/freedesktop/login1"
     private static let interface = "org.freedesktop.login1.Manager"
-    private static let lookMilliseconds: Int32 = 500
+    private static let pollMilliseconds: Int32 = 500
     /// How often to check whether logind has reloaded its settings, and the pause between checks.
-    private static let (rereads, rereadMicroseconds) = (30, UInt32(100_000))
+    private static let reloadChecks = 30
+    private static let reloadCheckMicroseconds: UInt32 = 100_000
 
     /// The socket of the system's message bus.
     package var bus: String
@@ -29,12 +30,12 @@ package struct Logind: Sendable {
         (self.bus, self.settings) = (bus, settings)
     }
 
-    private func longestDelay(_ connection: BusConnection) throws -> UInt64 {
-        let answer = try connection.call(
+    private func maxDelayMicroseconds(_ connection: BusConnection) throws -> UInt64 {
+        let reply = try connection.call(
             Self.service, Self.path, "org.freedesktop.DBus.Properties", "Get",
             [.string(Self.interface), .string("InhibitDelayMaxUSec")])
-        guard case .variant(.long(let microseconds))? = answer.first else {
-            throw BusError("InhibitDelayMaxUSec is no number")
+        guard case .variant(.long(let microseconds))? = reply.first else {
+            throw BusError("InhibitDelayMaxUSec is not a number")
         }
         return microseconds
     }
@@ -42,23 +43,25 @@ package struct Logind: Sendable {
     /// Ensures that logind allows a shutdown to be delayed for `seconds`, raising `InhibitDelayMaxSec` if necessary.
     package func allowDelay(seconds: Int64) throws {
         let connection = try BusConnection(bus)
-        let wanted = UInt64(max(0, seconds)) * 1_000_000
-        guard try longestDelay(connection) < wanted else { return }
+        let neededMicroseconds = UInt64(max(0, seconds)) * 1_000_000
+        guard try maxDelayMicroseconds(connection) < neededMicroseconds else { return }
         try Files.makeDirectory(settings)
         try Files.write(
             "# Written by the Tern worker for --shutdown-grace-period.\n[Login]\nInhibitDelayMaxSec=\(seconds)\n",
             to: settings + "/99-kubelet.conf")
+        // SIGHUP makes logind reload its settings.
         _ = try connection.call(
             "org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", "KillUnit",
             [.string("systemd-logind.service"), .string("all"), .int(SIGHUP)])
-        for _ in 0..<Self.rereads {
-            if try longestDelay(connection) >= wanted { return }
-            usleep(Self.rereadMicroseconds)
+        for _ in 0..<Self.reloadChecks {
+            if try maxDelayMicroseconds(connection) >= neededMicroseconds { return }
+            usleep(Self.reloadCheckMicroseconds)
         }
         throw BusError("systemd-logind does not allow a delay of \(seconds) seconds")
     }
 
-    package func delayShutdown() throws -> ShutdownDelay {
+    /// Takes an inhibitor lock.
+    package func delayShutdown() throws -> InhibitorLock {
         let connection = try BusConnection(bus)
         _ = try connection.call(
             Self.service, Self.path, Self.interface, "Inhibit",
@@ -66,32 +69,32 @@ package struct Logind: Sendable {
                 .string("shutdown"), .string("kubelet"), .string("Kubelet needs time to handle node shutdown"),
                 .string("delay")
             ])
-        guard let file = connection.takeFile() else { throw BusError("Inhibit: no file came with the answer") }
-        return ShutdownDelay(file: file)
+        guard let file = connection.takeFile() else { throw BusError("Inhibit: the reply has no file descriptor") }
+        return InhibitorLock(file: file)
     }
 
     /// Whether logind itself sent the signal. This must be checked, because any local user can send such a signal.
-    private func isOwn(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
+    private func isFromLogind(_ signal: BusMessage, _ connection: BusConnection) throws -> Bool {
         let owner = try connection.callBus("GetNameOwner", .string(Self.service))
         return owner.first?.text != nil && owner.first?.text == signal.fields[.sender]?.text
     }
 
     package enum ShutdownEvent: Sendable { case watching, shutdown, cancellation }
 
-    /// Watches for shutdowns until `isOver` returns true. Calls `onEvent` when watching has started, when a shutdown
+    /// Watches for shutdowns until `shouldStop` returns true. Calls `onEvent` when watching has started, when a shutdown
     /// begins, and when one is cancelled.
-    package func watch(isOver: () -> Bool, _ onEvent: (ShutdownEvent) -> Void) throws {
+    package func watch(shouldStop: () -> Bool, _ onEvent: (ShutdownEvent) -> Void) throws {
         let connection = try BusConnection(bus)
         _ = try connection.callBus(
             "AddMatch",
             .string("type='signal',interface='\(Self.interface)',member='PrepareForShutdown',path='\(Self.path)'"))
         onEvent(.watching)
-        while !isOver() {
-            guard let signal = try connection.signal(milliseconds: Self.lookMilliseconds),
+        while !shouldStop() {
+            guard let signal = try connection.signal(milliseconds: Self.pollMilliseconds),
                 signal.fields[.member] == .string("PrepareForShutdown"),
-                case .bool(let begins)? = try signal.arguments().first, try isOwn(signal, connection)
+                case .bool(let isStarting)? = try signal.arguments().first, try isFromLogind(signal, connection)
             else { continue }
-            onEvent(begins ? .shutdown : .cancellation)
+            onEvent(isStarting ? .shutdown : .cancellation)
         }
     }
 }

@@ -5,18 +5,18 @@ import Pods
 extension CPUTopology {
     /// Reads this machine's topology from sysfs.
     package static func read(_ system: String = "/sys/devices/system") -> CPUTopology {
-        func number(_ path: String) -> Int? { Int(MachineFacts.line(path)) }
-        let online = CPUSet(MachineFacts.line("\(system)/cpu/online"))?.numbers ?? []
+        func number(_ path: String) -> Int? { Int(MachineFacts.firstLine(path)) }
+        let online = CPUSet(MachineFacts.firstLine("\(system)/cpu/online"))?.numbers ?? []
         var nodes: [Int: Int] = [:]
-        for node in CPUSet(MachineFacts.line("\(system)/node/online"))?.numbers.sorted() ?? [] {
-            for cpu in CPUSet(MachineFacts.line("\(system)/node/node\(node)/cpulist"))?.numbers ?? [] {
+        for node in CPUSet(MachineFacts.firstLine("\(system)/node/online"))?.numbers.sorted() ?? [] {
+            for cpu in CPUSet(MachineFacts.firstLine("\(system)/node/node\(node)/cpulist"))?.numbers ?? [] {
                 nodes[cpu] = node
             }
         }
         let places = online.map { cpu -> (Int, Place) in
             let folder = "\(system)/cpu/cpu\(cpu)/topology"
             // Number each core by its lowest hardware thread, which is unique across sockets.
-            let siblings = CPUSet(MachineFacts.line("\(folder)/thread_siblings_list"))?.numbers
+            let siblings = CPUSet(MachineFacts.firstLine("\(folder)/thread_siblings_list"))?.numbers
             let core = siblings?.min() ?? cpu
             return (cpu, Place(core: core, socket: number("\(folder)/physical_package_id") ?? 0, node: nodes[cpu] ?? 0))
         }

@@ -43,15 +43,15 @@ package struct MachineFacts: Sendable, Equatable {
         facts.milliCPU = max(1, Int64(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) * 1000
         facts.memoryBytes = memoryBytes()
         facts.swapBytes = memory("SwapTotal:") ?? 0
-        facts.processesMax = Int64(line("/proc/sys/kernel/pid_max")) ?? facts.processesMax
+        facts.processesMax = Int64(firstLine("/proc/sys/kernel/pid_max")) ?? facts.processesMax
         facts.diskBytes = Disk.read(nearest: rootDirectory)?.totalBytes ?? 0
-        facts.machineID = line("/etc/machine-id")
-        facts.systemUUID = line("/sys/class/dmi/id/product_uuid").nonEmpty ?? facts.machineID
-        facts.bootID = line("/proc/sys/kernel/random/boot_id")
-        facts.kernelVersion = line("/proc/sys/kernel/osrelease")
+        facts.machineID = firstLine("/etc/machine-id")
+        facts.systemUUID = firstLine("/sys/class/dmi/id/product_uuid").nonEmpty ?? facts.machineID
+        facts.bootID = firstLine("/proc/sys/kernel/random/boot_id")
+        facts.kernelVersion = firstLine("/proc/sys/kernel/osrelease")
         facts.osImage = osName() ?? "Linux"
-        facts.hasAppArmor = line("/sys/module/apparmor/parameters/enabled") == "Y"
-        let throttlingPaths = (CPUSet(line("/sys/devices/system/cpu/possible"))?.numbers.sorted() ?? [])
+        facts.hasAppArmor = firstLine("/sys/module/apparmor/parameters/enabled") == "Y"
+        let throttlingPaths = (CPUSet(firstLine("/sys/devices/system/cpu/possible"))?.numbers.sorted() ?? [])
             .map { "/sys/devices/system/cpu/cpu\($0)/thermal_throttle" }.filter(Files.exists)
         // Skip masking on large machines, because runc needs one mount per path in every container, which is slow.
         facts.throttlingPaths = throttlingPaths.count > throttlingPathsMax ? [] : throttlingPaths
@@ -62,7 +62,7 @@ package struct MachineFacts: Sendable, Equatable {
     }
 
     /// Records the huge pages, and the memory that is reserved on each NUMA node.
-    package mutating func set(_ machine: MachineMemory, reserved: [Int: [String: Int64]]?) {
+    package mutating func setMemory(_ machine: MachineMemory, reserved: [Int: [String: Int64]]?) {
         hugePages = machine.hugePages
         for (name, bytes) in (reserved ?? [:]).values.joined() {
             if HugePages.isResource(name) { reservedHugePages[name, default: 0] += bytes }
@@ -71,7 +71,8 @@ package struct MachineFacts: Sendable, Equatable {
         reservedMemoryBytes = max(reservedMemoryBytes, memory)
     }
 
-    package static func line(_ path: String) -> String {
+    /// Returns the first line of a file, or an empty string if it cannot be read.
+    package static func firstLine(_ path: String) -> String {
         do throws(FileError) { return String(try Files.text(path, limit: 4096).prefix { $0 != "\n" }) } catch {
             return ""
         }
@@ -113,7 +114,7 @@ package struct Disk: Sendable, Equatable {
 
     package var usedPercent: Int { totalBytes > 0 ? Int(Double(totalBytes - freeBytes) * 100 / Double(totalBytes)) : 0 }
 
-    package static func read(_ path: String) -> Disk? { FileSystemRoom.read(path)?.disk }
+    package static func read(_ path: String) -> Disk? { FileSystemStats.read(path)?.disk }
 
     /// The disk of a directory, or of its nearest parent while the directory does not exist yet.
     static func read(nearest path: String) -> Disk? {
@@ -125,27 +126,27 @@ package struct Disk: Sendable, Equatable {
 }
 
 /// The capacity and usage of a file system, in bytes and in inodes.
-package struct FileSystemRoom {
+package struct FileSystemStats {
     package private(set) var disk: Disk
     /// The bytes in use. Blocks that are reserved for root count neither as used nor as free.
     package var usedBytes: Int64
     package private(set) var inodes: Int64
     package var freeInodes: Int64
 
-    package static func read(_ path: String) -> FileSystemRoom? {
-        var found = statvfs()
-        guard statvfs(path, &found) == 0 else { return nil }
-        return FileSystemRoom(found)
+    package static func read(_ path: String) -> FileSystemStats? {
+        var info = statvfs()
+        guard statvfs(path, &info) == 0 else { return nil }
+        return FileSystemStats(info)
     }
 
     /// Converts a `statvfs` result. Values saturate, because a volume's server may report huge numbers for "no limit".
-    package init(_ found: statvfs) {
+    package init(_ info: statvfs) {
         func bytes(_ blocks: UInt) -> Int64 {
-            let (bytes, isOver) = blocks.multipliedReportingOverflow(by: found.f_frsize)
-            return isOver ? .max : Int64(clamping: bytes)
+            let (bytes, didOverflow) = blocks.multipliedReportingOverflow(by: info.f_frsize)
+            return didOverflow ? .max : Int64(clamping: bytes)
         }
-        disk = Disk(totalBytes: bytes(found.f_blocks), freeBytes: bytes(found.f_bavail))
-        usedBytes = bytes(found.f_blocks - min(found.f_bfree, found.f_blocks))
-        (inodes, freeInodes) = (Int64(clamping: found.f_files), Int64(clamping: found.f_favail))
+        disk = Disk(totalBytes: bytes(info.f_blocks), freeBytes: bytes(info.f_bavail))
+        usedBytes = bytes(info.f_blocks - min(info.f_bfree, info.f_blocks))
+        (inodes, freeInodes) = (Int64(clamping: info.f_files), Int64(clamping: info.f_favail))
     }
 }

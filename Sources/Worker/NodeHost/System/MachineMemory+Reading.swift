@@ -8,7 +8,7 @@ extension MachineMemory {
     /// Reads the memory of this machine's NUMA nodes from sysfs.
     package static func read(_ system: String = "/sys/devices/system") -> MachineMemory {
         var nodes: [Int: [String: Int64]] = [:]
-        for node in CPUSet(MachineFacts.line("\(system)/node/online"))?.numbers ?? [] {
+        for node in CPUSet(MachineFacts.firstLine("\(system)/node/online"))?.numbers ?? [] {
             let folder = "\(system)/node/node\(node)"
             guard let bytes = memory(of: folder) else { continue }
             nodes[node] = HugePages.read("\(folder)/hugepages").merging(["memory": bytes]) { $1 }
@@ -34,16 +34,16 @@ extension HugePages {
     /// Returns the bytes of preallocated huge pages by resource name, from subdirectories such as `hugepages-2048kB`.
     fileprivate static func read(_ directory: String) -> [String: Int64] {
         guard Files.isDirectory(directory) else { return [:] }
-        var found: [String: Int64] = [:]
+        var bytesByResource: [String: Int64] = [:]
         do throws(FileError) {
             for name in try Files.list(directory) {
                 guard name.hasPrefix(prefix), name.hasSuffix("kB"),
                     let kilobytes = Int64(name.dropFirst(prefix.count).dropLast(2)), kilobytes > 0,
-                    let count = Int64(MachineFacts.line("\(directory)/\(name)/nr_hugepages"))
+                    let count = Int64(MachineFacts.firstLine("\(directory)/\(name)/nr_hugepages"))
                 else { continue }
-                found[prefix + Quantity(kilobytes * 1024, format: .binary).text] = count * kilobytes * 1024
+                bytesByResource[prefix + Quantity(kilobytes * 1024, format: .binary).text] = count * kilobytes * 1024
             }
         } catch { return [:] }
-        return found
+        return bytesByResource
     }
 }

@@ -37,6 +37,6 @@ package struct ProgramRunner: Sendable {
 
     /// The default runner, with which every call fails.
     package static let none = ProgramRunner { call in
-        throw ConfigurationError("this kubelet runs no programs: \(call.arguments.first ?? "")")
+        throw ConfigurationError("this kubelet cannot run external programs: \(call.arguments.first ?? "")")
     }
 }

@@ -21,22 +21,22 @@ package enum TimedFileOperation {
             running.subtract(1, ordering: .relaxed)
             throw FileError(operation, path, EAGAIN)
         }
-        let answer = Answer<Value>()
+        let firstResult = FirstResult<Value>()
         let timer = Task {
             do { try await Task.sleep(for: .seconds(seconds)) } catch { return }
-            answer.give(.failure(FileError(operation, path, ETIMEDOUT)))
+            firstResult.complete(.failure(FileError(operation, path, ETIMEDOUT)))
         }
         defer { timer.cancel() }
         return try await withCheckedThrowingContinuation { continuation in
-            answer.wait(continuation)
-            let isStarted = start {
+            firstResult.wait(continuation)
+            let isStarted = startThread {
                 let result = Result { try body() }
                 running.subtract(1, ordering: .relaxed)
-                answer.give(result)
+                firstResult.complete(result)
             }
             guard !isStarted else { return }
             running.subtract(1, ordering: .relaxed)
-            answer.give(.failure(FileError(operation, path, EAGAIN)))
+            firstResult.complete(.failure(FileError(operation, path, EAGAIN)))
         }
     }
 
@@ -45,7 +45,7 @@ package enum TimedFileOperation {
         init(_ body: @escaping () -> Void) { self.body = body }
     }
 
-    private static func start(_ body: @escaping @Sendable () -> Void) -> Bool {
+    private static func startThread(_ body: @escaping @Sendable () -> Void) -> Bool {
         let work = Unmanaged.passRetained(Work(body))
         let code = tern_start_thread(
             { raw in
@@ -56,7 +56,7 @@ package enum TimedFileOperation {
     }
 
     /// Delivers the first result to the waiter exactly once, even if the result arrives before the waiter does.
-    private final class Answer<Value: Sendable>: Sendable {
+    private final class FirstResult<Value: Sendable>: Sendable {
         private struct State {
             var waiter: CheckedContinuation<Value, any Error>?
             var first: Result<Value, any Error>?
@@ -71,7 +71,7 @@ package enum TimedFileOperation {
             if let first { continuation.resume(with: first) }
         }
 
-        func give(_ result: Result<Value, any Error>) {
+        func complete(_ result: Result<Value, any Error>) {
             let waiting = state.withLock { state in
                 defer { state.waiter = nil }
                 if state.first == nil { state.first = result }

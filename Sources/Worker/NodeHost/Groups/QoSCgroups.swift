@@ -6,7 +6,7 @@ import Pods
 import Synchronization
 import System
 
-package final class QualityGroups: Sendable {
+package final class QoSCgroups: Sendable {
     private struct Shares: Equatable {
         var burstable: Int64
         var groups: PodGroups
@@ -29,13 +29,13 @@ package final class QualityGroups: Sendable {
     }
 
     /// Whether these shares are already applied. It returns false instead of waiting for a slow update in progress.
-    package func isShared(burstable amount: Int64, _ groups: PodGroups) -> Bool {
+    package func areSharesApplied(burstable amount: Int64, _ groups: PodGroups) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }
 
     /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
     /// cgroups.
-    package func share(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
+    package func applyShares(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)
             guard current != wanted else { return [] }

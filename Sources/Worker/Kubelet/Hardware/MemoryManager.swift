@@ -7,7 +7,7 @@ import Pods
 import Synchronization
 import System
 
-package final class MemoryKeeper: Sendable {
+package final class MemoryManager: Sendable {
     private static let bytesMax = 4 << 20
 
     private let path: String

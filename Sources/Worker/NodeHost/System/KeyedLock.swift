@@ -1,24 +1,25 @@
-// Runs tasks with the same key one at a time, in order of arrival. Tasks with different keys run concurrently.
+// An async lock for each key. Tasks with the same key run one at a time, in order of arrival; tasks with different keys
+// run concurrently.
 import Synchronization
 
-package final class Turns: Sendable {
+package final class KeyedLock: Sendable {
     /// The waiting tasks for each key that is currently locked.
     private let waiting = Mutex<[String: [CheckedContinuation<Void, Never>]]>([:])
 
     package init() {}
 
     /// Runs `body` when all earlier work on `key` has ended.
-    package func pass<Value: Sendable>(
+    package func withLock<Value: Sendable>(
         _ key: String, _ body: @Sendable () async throws -> Value
     ) async throws -> Value {
-        await begin(key)
-        defer { end(key) }
+        await acquire(key)
+        defer { release(key) }
         return try await body()
     }
 
-    private func begin(_ key: String) async {
+    private func acquire(_ key: String) async {
         await withCheckedContinuation { continuation in
-            let isNow = waiting.withLock { waiting in
+            let isAcquired = waiting.withLock { waiting in
                 guard waiting[key] != nil else {
                     waiting[key] = []
                     return true
@@ -26,11 +27,11 @@ package final class Turns: Sendable {
                 waiting[key]?.append(continuation)
                 return false
             }
-            if isNow { continuation.resume() }
+            if isAcquired { continuation.resume() }
         }
     }
 
-    private func end(_ key: String) {
+    private func release(_ key: String) {
         let next = waiting.withLock { waiting -> CheckedContinuation<Void, Never>? in
             guard var rest = waiting[key], !rest.isEmpty else {
                 waiting[key] = nil

@@ -1,7 +1,7 @@
 // Pressure stall information (PSI) of a cgroup: how long its tasks waited for CPU, memory or I/O. Only cgroup v2 has
 // it, and a kernel may have it disabled.
 
-package struct GroupPressure: Sendable, Equatable {
+package struct CgroupPressure: Sendable, Equatable {
     package struct Stall: Sendable, Equatable {
         /// The stalled share of the last 10, 60 and 300 seconds, in percent.
         package var averages = [0.0, 0.0, 0.0]
@@ -15,7 +15,7 @@ package struct GroupPressure: Sendable, Equatable {
 
     /// Parses lines such as `some avg10=0.00 avg60=0.12 avg300=0.00 total=4711`; nil if they are malformed.
     package init?(_ text: String) {
-        var isKnown = false
+        var hasSomeLine = false
         for line in text.split(separator: "\n") {
             let words = line.split(separator: " ")
             var stall = Stall()
@@ -28,11 +28,11 @@ package struct GroupPressure: Sendable, Equatable {
                 }
             }
             switch words.first {
-            case "some": (some, isKnown) = (stall, true)
+            case "some": (some, hasSomeLine) = (stall, true)
             case "full": full = stall
             default: return nil
             }
         }
-        guard isKnown else { return nil }
+        guard hasSomeLine else { return nil }
     }
 }

@@ -7,9 +7,9 @@ import Pods
 import Synchronization
 import System
 
-package final class ShutdownGuard: Sendable {
-    private static let retryFirst: Nanoseconds = .second
-    private static let retryLast: Nanoseconds = .seconds(60)
+package final class ShutdownManager: Sendable {
+    private static let initialRetryDelay: Nanoseconds = .second
+    private static let maxRetryDelay: Nanoseconds = .seconds(60)
     private static let checkInterval: Duration = .milliseconds(100)
     /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
@@ -32,72 +32,73 @@ package final class ShutdownGuard: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        var pause = Self.retryFirst
+        var retryDelay = Self.initialRetryDelay
         while !Task.isCancelled {
             do {
                 try await watch()
-                pause = Self.retryFirst
+                retryDelay = Self.initialRetryDelay
             } catch {
-                logger.warning("pods would not end in order on a shutdown", metadata: ["error": "\(error)"])
+                logger.warning("graceful node shutdown is unavailable", metadata: ["error": "\(error)"])
             }
-            do { try await Task.sleep(for: .nanoseconds(pause)) } catch { return }
-            pause = min(pause * 2, Self.retryLast)
+            do { try await Task.sleep(for: .nanoseconds(retryDelay)) } catch { return }
+            retryDelay = min(retryDelay * 2, Self.maxRetryDelay)
         }
     }
 
     private func watch() async throws {
         let (logind, seconds) = (logind, plan.seconds)
         try await TimedFileOperation.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }
-        var delay: ShutdownDelay?
-        let (events, post) = AsyncStream.makeStream(of: Logind.ShutdownEvent.self)
-        let isOver = Flag()
+        var inhibitorLock: InhibitorLock?
+        let (events, continuation) = AsyncStream.makeStream(of: Logind.ShutdownEvent.self)
+        let shouldStop = Flag()
         let watcher = Task {
-            defer { post.finish() }
+            defer { continuation.finish() }
             try await TimedFileOperation.run("watch", logind.bus, seconds: Self.watchSeconds) {
-                try logind.watch(isOver: { isOver.isSet }) { post.yield($0) }
+                try logind.watch(shouldStop: { shouldStop.isSet }) { continuation.yield($0) }
             }
         }
-        defer { isOver.set() }
+        defer { shouldStop.set() }
         for await event in events {
             switch event {
             case .watching: break
             case .shutdown:
-                tell("Shutdown manager detected shutdown event")
-                loop.tell(isShuttingDown: true)
-                await endPods()
-                delay = nil
+                recordEvent("Shutdown manager detected shutdown event")
+                loop.update(isShuttingDown: true)
+                await terminatePods()
+                // Release the lock, so that the shutdown proceeds.
+                inhibitorLock = nil
                 continue
             case .cancellation:
-                tell("Shutdown manager detected shutdown cancellation")
-                loop.tell(isShuttingDown: false)
+                recordEvent("Shutdown manager detected shutdown cancellation")
+                loop.update(isShuttingDown: false)
             }
             // Take the inhibitor lock only after the watch has started, so that no delayed shutdown goes unnoticed.
-            if delay == nil {
-                delay = try await TimedFileOperation.run("call", logind.bus) { try logind.delayShutdown() }
+            if inhibitorLock == nil {
+                inhibitorLock = try await TimedFileOperation.run("call", logind.bus) { try logind.delayShutdown() }
             }
         }
-        isOver.set()
+        shouldStop.set()
         try await watcher.value
     }
 
     /// Terminates the priority groups in order. When a group's time is up, the next one starts anyway.
-    func endPods() async {
+    func terminatePods() async {
         for (i, group) in plan.groups.enumerated() {
             let plan = plan
-            let pods = await loop.ask { pods in
+            let pods = await loop.query { pods in
                 pods.active.sorted().filter { pods.life($0).map { plan.group(of: $0.spec.priority) == i } ?? false }
             }
             guard let pods, !pods.isEmpty else { continue }
-            logger.notice("pods end before the shutdown", metadata: ["pods": "\(pods.count)"])
+            logger.notice("terminating pods before the shutdown", metadata: ["pods": "\(pods.count)"])
             for uid in pods { loop.evict(uid, ShutdownPlan.verdict(group)) }
-            let end = Clock.steady() &+ .seconds(group.seconds)
-            while Clock.steady() < end, await loop.ask({ !$0.active.isDisjoint(with: pods) }) ?? false {
+            let deadline = Clock.steady() &+ .seconds(group.seconds)
+            while Clock.steady() < deadline, await loop.query({ !$0.active.isDisjoint(with: pods) }) ?? false {
                 do { try await Task.sleep(for: Self.checkInterval) } catch { return }
             }
         }
     }
 
-    private func tell(_ message: String) {
+    private func recordEvent(_ message: String) {
         let name = executor.configuration.nodeName
         let node = ObjectReference(
             apiVersion: "", kind: "Node", namespace: "", name: name, uid: name, resourceVersion: "")

@@ -1,7 +1,7 @@
-// An async counting semaphore. Work that finds no free slot waits, in order of arrival.
+// An async counting semaphore. Work that finds no free permit waits, in order of arrival.
 import Synchronization
 
-package final class Places: Sendable {
+package final class AsyncSemaphore: Sendable {
     private struct State {
         var free: Int
         var waiting: [CheckedContinuation<Void, Never>] = []
@@ -10,16 +10,16 @@ package final class Places: Sendable {
 
     package init(_ count: Int) { state = Mutex(State(free: count)) }
 
-    /// Waits for a free slot, and holds it while `body` runs.
-    package func pass<Value: Sendable>(_ body: @Sendable () async -> Value) async -> Value {
-        await begin()
-        defer { end() }
+    /// Waits for a free permit, and holds it while `body` runs.
+    package func withPermit<Value: Sendable>(_ body: @Sendable () async -> Value) async -> Value {
+        await acquire()
+        defer { release() }
         return await body()
     }
 
-    private func begin() async {
+    private func acquire() async {
         await withCheckedContinuation { continuation in
-            let isNow = state.withLock { state in
+            let isAcquired = state.withLock { state in
                 guard state.free == 0 else {
                     state.free -= 1
                     return true
@@ -27,11 +27,11 @@ package final class Places: Sendable {
                 state.waiting.append(continuation)
                 return false
             }
-            if isNow { continuation.resume() }
+            if isAcquired { continuation.resume() }
         }
     }
 
-    private func end() {
+    private func release() {
         let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
             guard !state.waiting.isEmpty else {
                 state.free += 1

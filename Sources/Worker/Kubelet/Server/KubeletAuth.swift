@@ -14,22 +14,23 @@ struct KubeletCaller: Sendable, Hashable {
     var groups: [String]
 }
 
-final class KubeletAuthority: Sendable {
-    static let keptFor: Nanoseconds = .seconds(10)
+final class KubeletAuth: Sendable {
+    static let cacheTTL: Nanoseconds = .seconds(10)
     static let entriesMax = 1024
 
-    private struct Right: Hashable {
+    private struct Permission: Hashable {
         var caller: KubeletCaller
         var verb: String
         var subresource: String
     }
-    private struct Kept {
-        var callers: [String: (KubeletCaller, Nanoseconds)] = [:]
-        var rights: [Right: (Bool, Nanoseconds)] = [:]
+    private struct Cache {
+        /// The results of TokenReviews, by token.
+        var callers: [String: (caller: KubeletCaller, until: Nanoseconds)] = [:]
+        var permissions: [Permission: (isAllowed: Bool, until: Nanoseconds)] = [:]
     }
     private let client: any ObjectClient
     private let nodeName: String
-    private let kept = Mutex(Kept())
+    private let cache = Mutex(Cache())
 
     init(client: any ObjectClient, nodeName: String) {
         self.client = client
@@ -37,7 +38,7 @@ final class KubeletAuthority: Sendable {
     }
 
     /// The authenticated caller; nil if the request has no valid credentials.
-    func caller(_ request: HTTPRequest) async throws(StatusError) -> KubeletCaller? {
+    func authenticate(_ request: HTTPRequest) async throws(StatusError) -> KubeletCaller? {
         if let certificate = request.clientCertificate {
             return KubeletCaller(
                 name: certificate.commonName, groups: certificate.organizations + ["system:authenticated"])
@@ -48,7 +49,7 @@ final class KubeletAuthority: Sendable {
 
     private func review(_ token: String) async throws(StatusError) -> KubeletCaller? {
         let now = Clock.steady()
-        if let (caller, until) = kept.withLock({ $0.callers[token] }), until > now { return caller }
+        if let (caller, until) = cache.withLock({ $0.callers[token] }), until > now { return caller }
         let body: JSON = [
             "apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": ["token": .string(token)]
         ]
@@ -59,18 +60,18 @@ final class KubeletAuthority: Sendable {
         else { return nil }
         let caller = KubeletCaller(
             name: name, groups: (answer["status", "user", "groups"]?.elements ?? []).compactMap(\.string))
-        kept.withLock { kept in
-            if kept.callers.count >= Self.entriesMax { kept.callers = kept.callers.filter { $0.value.1 > now } }
-            if kept.callers.count < Self.entriesMax { kept.callers[token] = (caller, now &+ Self.keptFor) }
+        cache.withLock { cache in
+            if cache.callers.count >= Self.entriesMax { cache.callers = cache.callers.filter { $0.value.until > now } }
+            if cache.callers.count < Self.entriesMax { cache.callers[token] = (caller, now &+ Self.cacheTTL) }
         }
         return caller
     }
 
     func isAllowed(_ caller: KubeletCaller, verb: String, subresource: String) async throws(StatusError) -> Bool {
         if caller.groups.contains("system:masters") { return true }
-        let right = Right(caller: caller, verb: verb, subresource: subresource)
+        let permission = Permission(caller: caller, verb: verb, subresource: subresource)
         let now = Clock.steady()
-        if let (answer, until) = kept.withLock({ $0.rights[right] }), until > now { return answer }
+        if let (answer, until) = cache.withLock({ $0.permissions[permission] }), until > now { return answer }
         let body: JSON = [
             "apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview",
             "spec": [
@@ -84,9 +85,9 @@ final class KubeletAuthority: Sendable {
         let answer = try await client.create(
             GroupVersionResource("authorization.k8s.io", "v1", "subjectaccessreviews"), namespace: nil, body)
         let isAllowed = answer["status", "allowed"]?.bool == true
-        kept.withLock { kept in
-            if kept.rights.count >= Self.entriesMax { kept.rights = kept.rights.filter { $0.value.1 > now } }
-            if kept.rights.count < Self.entriesMax { kept.rights[right] = (isAllowed, now &+ Self.keptFor) }
+        cache.withLock { cache in
+            if cache.permissions.count >= Self.entriesMax { cache.permissions = cache.permissions.filter { $0.value.until > now } }
+            if cache.permissions.count < Self.entriesMax { cache.permissions[permission] = (isAllowed, now &+ Self.cacheTTL) }
         }
         return isAllowed
     }

@@ -2,8 +2,8 @@
 // addresses, zone and region, and then removes the taint that keeps pods away. No I/O.
 import API
 
-package struct CloudPlace: Sendable, Equatable {
-    package static let uninitialized = "node.cloudprovider.kubernetes.io/uninitialized"
+package struct CloudProviderSettings: Sendable, Equatable {
+    package static let uninitializedTaint = "node.cloudprovider.kubernetes.io/uninitialized"
     static let addressAnnotation = "alpha.kubernetes.io/provided-node-ip"
 
     /// Whether a cloud controller initializes the node (`--cloud-provider external`).
@@ -17,7 +17,7 @@ package struct CloudPlace: Sendable, Equatable {
 
     /// The taints with which the Node is registered.
     package var taints: [(key: String, value: String, effect: String)] {
-        hasController ? [(Self.uninitialized, "true", "NoSchedule")] : []
+        hasController ? [(Self.uninitializedTaint, "true", "NoSchedule")] : []
     }
 
     package func annotations(_ addresses: [String]) -> [String: String] {
@@ -25,8 +25,8 @@ package struct CloudPlace: Sendable, Equatable {
     }
 
     /// Whether the cloud controller has initialized the Node. From then on it manages the Node's addresses.
-    package func owns(_ node: JSON) -> Bool {
+    package func managesAddresses(of node: JSON) -> Bool {
         hasController
-            && !(node["spec", "taints"]?.elements ?? []).contains { $0["key"]?.string == Self.uninitialized }
+            && !(node["spec", "taints"]?.elements ?? []).contains { $0["key"]?.string == Self.uninitializedTaint }
     }
 }

@@ -5,59 +5,59 @@ import Pods
 import Synchronization
 import System
 
-package final class RuntimeGroups: Sendable {
+package final class CgroupDriverTracker: Sendable {
     private let runtime: any ContainerRuntime
     private let root: String
     /// The state of detecting the cgroup driver; nil if the kubelet creates no cgroups and so does not ask the runtime.
-    private let finding: Mutex<DriverFinding?>
+    private let detection: Mutex<CgroupDriverDetection?>
 
-    package init(root: String = "/", _ finding: DriverFinding?, runtime: any ContainerRuntime) {
+    package init(root: String = "/", _ detection: CgroupDriverDetection?, runtime: any ContainerRuntime) {
         (self.root, self.runtime) = (root, runtime)
-        self.finding = Mutex(finding)
+        self.detection = Mutex(detection)
     }
 
     /// The paths of the pods' cgroups; nil while the cgroup driver is unknown.
     package var known: PodGroups? {
-        finding.withLock { finding in
-            guard let finding else { return PodGroups(root: root, driver: .cgroupfs) }
-            return finding.driver.map { PodGroups(root: root, driver: $0) }
+        detection.withLock { detection in
+            guard let detection else { return PodGroups(root: root, driver: .cgroupfs) }
+            return detection.driver.map { PodGroups(root: root, driver: $0) }
         }
     }
 
     /// The reason why the cgroup driver prevents pods from starting, if any.
-    package var problem: String? { finding.withLock { $0?.problem(now: Clock.steady()) } }
+    package var problem: String? { detection.withLock { $0?.problem(now: Clock.steady()) } }
 
     /// Returns the cgroup layout for a new pod. Throws if the driver cannot be determined.
     package func current() async throws -> PodGroups {
         if let known { return known }
-        try await look()
+        try await refresh()
         guard let known else { throw ConfigurationError("the container runtime: \(problem ?? "no cgroup driver")") }
         return known
     }
 
     /// Returns the cgroup layout with which an existing sandbox was created.
-    package func places(of sandbox: Sandbox) -> PodGroups {
+    package func paths(of sandbox: Sandbox) -> PodGroups {
         PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
     }
 
     /// Asks the runtime for its cgroup driver, unless it has answered recently.
-    package func look() async throws(RuntimeError) {
-        guard finding.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
+    package func refresh() async throws(RuntimeError) {
+        guard detection.withLock({ $0?.isDue(now: Clock.steady()) }) == true else { return }
         let answer = try await runtime.groupDriver()
-        change { $0.answered(answer, now: Clock.steady()) }
+        update { $0.recordAnswer(answer, now: Clock.steady()) }
     }
 
-    package func wasAway() { change { $0.wasAway() } }
-    package func accepted() { change { $0.accepted() } }
-    package func refused(_ message: String, group: String) {
-        change { $0.refused(message, group: group, now: Clock.steady()) }
+    package func recordUnreachable() { update { $0.recordUnreachable() } }
+    package func recordSandboxSuccess() { update { $0.recordSandboxSuccess() } }
+    package func recordSandboxError(_ message: String, group: String) {
+        update { $0.recordSandboxError(message, group: group, now: Clock.steady()) }
     }
 
-    private func change(_ body: (inout DriverFinding) -> Void) {
-        finding.withLock { finding in
-            guard var changed = finding else { return }
+    private func update(_ body: (inout CgroupDriverDetection) -> Void) {
+        detection.withLock { detection in
+            guard var changed = detection else { return }
             body(&changed)
-            finding = changed
+            detection = changed
         }
     }
 }

@@ -3,7 +3,7 @@
 import System
 
 /// The resource usage of a cgroup. Counters accumulate from its creation.
-package struct GroupUsage: Sendable, Equatable {
+package struct CgroupUsage: Sendable, Equatable {
     package struct Disk: Sendable, Equatable {
         /// The device number, `major:minor`.
         package var device: String
@@ -21,7 +21,7 @@ package struct GroupUsage: Sendable, Equatable {
     package var throttledPeriods: Int64 = 0
     package var throttledNanoseconds: Int64 = 0
     package var memoryBytes: Int64 = 0
-    package var memoryBytesMost: Int64 = 0
+    package var peakMemoryBytes: Int64 = 0
     package var residentBytes: Int64 = 0
     package var cacheBytes: Int64 = 0
     package var mappedBytes: Int64 = 0
@@ -36,9 +36,9 @@ package struct GroupUsage: Sendable, Equatable {
     package var processes: Int64 = 0
     package var disks: [Disk] = []
     /// The pressure stall figures; nil where the kernel does not measure them.
-    package var cpuPressure: GroupPressure?
-    package var memoryPressure: GroupPressure?
-    package var diskPressure: GroupPressure?
+    package var cpuPressure: CgroupPressure?
+    package var memoryPressure: CgroupPressure?
+    package var diskPressure: CgroupPressure?
 
     package init() {}
 
@@ -46,14 +46,14 @@ package struct GroupUsage: Sendable, Equatable {
     package var workingSetBytes: Int64 { max(0, memoryBytes &- inactiveFileBytes) }
 }
 
-enum GroupFile {
+enum CgroupFile {
     private static let bytesMax = 64 << 10
 
     private static func text(_ path: String) -> String? {
         do throws(FileError) { return try Files.text(path, limit: bytesMax) } catch { return nil }
     }
 
-    static func pressure(_ path: String) -> GroupPressure? { text(path).flatMap { GroupPressure($0) } }
+    static func pressure(_ path: String) -> CgroupPressure? { text(path).flatMap { CgroupPressure($0) } }
 
     static func number(_ path: String) -> Int64? { text(path).flatMap { Int64($0.prefix { $0 != "\n" }) } }
 
