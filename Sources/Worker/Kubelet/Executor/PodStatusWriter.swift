@@ -17,6 +17,7 @@ package struct PodStatusWriter: Sendable {
         var body = status
         for key in known.object?.keys ?? [] where status[key] == nil { body[key] = .null }
         patch["status"] = body
+        Self.keepTerminalPhase(of: pod, in: &patch)
         // Make the write conditional, because another client may have added a condition that the kubelet has not seen.
         if !pod.resourceVersion.isEmpty { patch["metadata", "resourceVersion"] = .string(pod.resourceVersion) }
         let written: JSON
@@ -34,10 +35,22 @@ package struct PodStatusWriter: Sendable {
             }
             patch["status", "conditions"] = .array(kubeletConditions + foreignConditions)
             patch["metadata", "resourceVersion"] = .string(current.resourceVersion)
+            Self.keepTerminalPhase(of: current, in: &patch)
             written = try await client.patch(
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .merge, patch)
         }
         return Int64(written.resourceVersion) ?? 0
+    }
+
+    /// Keeps the patch from reviving a pod that another writer, such as the pod garbage collector, has ended. Mirror
+    /// pods are exempt, because a static pod can run again under the same mirror.
+    private static func keepTerminalPhase(of stored: JSON, in patch: inout JSON) {
+        let terminalPhases = ["Succeeded", "Failed"]
+        guard let storedPhase = stored["status", "phase"]?.string, terminalPhases.contains(storedPhase),
+            let newPhase = patch["status", "phase"]?.string, !terminalPhases.contains(newPhase),
+            !StaticPod.isMirror(stored)
+        else { return }
+        patch["status", "phase"] = .string(storedPhase)
     }
 
     /// Writes the last status of a pod that has ended, then deletes the object.
