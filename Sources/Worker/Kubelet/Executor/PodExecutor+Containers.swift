@@ -182,7 +182,8 @@ extension PodExecutor {
             return readyVolume
         } catch {
             throw ConfigurationError(
-                "volume \"\(volume)\" is an image volume that cannot be mounted: \(error)", reason: "CreateContainerError")
+                "volume \"\(volume)\" is an image volume that cannot be mounted: \(error)",
+                reason: "CreateContainerError")
         }
     }
 

@@ -197,10 +197,12 @@ package enum ContainerMetrics {
         for (name, resourceName, pressure) in resources {
             let measured = rows.compactMap { row in pressure(row.usage).map { (labels: MetricsText.labels(row.labels), pressure: $0) } }
             text.add(
-                "container_pressure_\(name)_waiting_seconds_total", .counter, "Time in which a process lacked \(resourceName).",
+                "container_pressure_\(name)_waiting_seconds_total", .counter,
+                "Time in which a process lacked \(resourceName).",
                 measured.map { .init($0.labels, seconds: $0.pressure.some.microseconds &* 1000, at: at) })
             text.add(
-                "container_pressure_\(name)_stalled_seconds_total", .counter, "Time in which all lacked \(resourceName).",
+                "container_pressure_\(name)_stalled_seconds_total", .counter,
+                "Time in which all lacked \(resourceName).",
                 measured.map { .init($0.labels, seconds: $0.pressure.full.microseconds &* 1000, at: at) })
         }
     }

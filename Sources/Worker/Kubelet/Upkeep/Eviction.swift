@@ -134,7 +134,8 @@ package struct Eviction: Sendable {
         let resource = shortage.signal.resource
         var text =
             "The node was low on resource: \(resource). "
-            + "Threshold quantity: \(self.quantity(shortage.threshold)), available: \(self.quantity(shortage.available)). "
+            + "Threshold quantity: \(self.quantity(shortage.threshold)), "
+            + "available: \(self.quantity(shortage.available)). "
         guard resource != "inodes", resource != "pids" else { return text }
         for container in pod.containers {
             let used =

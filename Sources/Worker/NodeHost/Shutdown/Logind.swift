@@ -81,8 +81,8 @@ package struct Logind: Sendable {
 
     package enum ShutdownEvent: Sendable { case watching, shutdown, cancellation }
 
-    /// Watches for shutdowns until `shouldStop` returns true. Calls `onEvent` when watching has started, when a shutdown
-    /// begins, and when one is cancelled.
+    /// Watches for shutdowns until `shouldStop` returns true. Calls `onEvent` when watching has started, when a
+    /// shutdown begins, and when one is cancelled.
     package func watch(shouldStop: () -> Bool, _ onEvent: (ShutdownEvent) -> Void) throws {
         let connection = try BusConnection(bus)
         _ = try connection.callBus(
