@@ -39,14 +39,14 @@ struct Tern: AsyncParsableCommand {
     static func main() async {
         var arguments = Array(CommandLine.arguments.dropFirst())
         do {
-            try checkName(arguments.first ?? "")
+            try requireKnownCommand(arguments.first ?? "")
             arguments = try translated(arguments)
         } catch { exit(withError: error) }
         await main(arguments)
     }
 
     /// Throws for an unknown command, and suggests the one that was probably meant.
-    private static func checkName(_ word: String) throws {
+    private static func requireKnownCommand(_ word: String) throws {
         let names = configuration.subcommands.compactMap { $0.configuration.commandName }
         guard !word.isEmpty, !word.hasPrefix("-"), word != "help", !names.contains(word) else { return }
         let hint = CommandHint.meant(word, among: names).map { " Did you mean '\($0)'?" } ?? ""
@@ -58,7 +58,7 @@ struct Tern: AsyncParsableCommand {
     private static func translated(_ arguments: [String]) throws -> [String] {
         if arguments.first == WorkerCommand.configuration.commandName {
             let settings = try KubeletSettings(Array(arguments.dropFirst()))
-            for note in settings.notes { complain("warning: \(note)") }
+            for warning in settings.warnings { printError("warning: \(warning)") }
             return Array(arguments.prefix(1)) + settings.arguments
         }
         guard arguments.first == KVCommand.configuration.commandName else { return arguments }
@@ -66,18 +66,18 @@ struct Tern: AsyncParsableCommand {
         do throws(EtcdFlagError) {
             flags = try EtcdFlags(arguments: Array(arguments.dropFirst()), environment: environment())
         } catch { throw ValidationError("\(error)") }
-        for warning in flags.warnings { complain("warning: \(warning)") }
+        for warning in flags.warnings { printError("warning: \(warning)") }
         return Array(arguments.prefix(1)) + flags.arguments
     }
 
     private static func environment() -> [String: String] {
-        var found: [String: String] = [:]
+        var variables: [String: String] = [:]
         var next = environ
         while let entry = next.pointee {
             let parts = String(cString: entry).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            if parts.count == 2 { found[String(parts[0])] = String(parts[1]) }
+            if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }
             next += 1
         }
-        return found
+        return variables
     }
 }

@@ -6,63 +6,64 @@ import Operations
 import Synchronization
 import Worker
 
-final class CredentialProgram: Sendable {
-    private static let secondsMax = 120
+final class ExecCredentialPlugin: Sendable {
+    private static let timeoutSeconds = 120
     /// A token is renewed this many seconds before it expires.
-    private static let marginSeconds = 10.0
+    private static let renewalMarginSeconds = 10.0
 
-    private struct Answer {
+    private struct Credentials {
         var token: String?
         var certificate: String?
         var key: String?
-        var end = Double.infinity
+        /// In seconds since the epoch.
+        var expiresAt = Double.infinity
     }
 
     private let program: UserContext.Program
-    private let answer: Mutex<Answer>
+    private let credentials: Mutex<Credentials>
 
     init(_ program: UserContext.Program) throws {
         self.program = program
-        answer = Mutex(try Self.ask(program))
+        credentials = Mutex(try Self.runPlugin(program))
     }
 
-    /// The certificate that the program gave, if any.
+    /// The client certificate that the plugin returned, if any.
     var identity: TLSIdentity? {
         get throws {
-            let now = answer.withLock { $0 }
-            guard let certificate = now.certificate, let key = now.key else { return nil }
+            let current = credentials.withLock { $0 }
+            guard let certificate = current.certificate, let key = current.key else { return nil }
             return try TLSIdentity(certificatePEM: certificate, keyPEM: key)
         }
     }
 
     /// The current token, renewed first if it is about to expire. If the plugin fails, the previous token is returned.
     var token: String? {
-        answer.withLock { answer in
-            if answer.end < Timestamp.nowSeconds() + Self.marginSeconds {
-                do { answer = try Self.ask(program) } catch { complain("\(program.command): \(error)") }
+        credentials.withLock { credentials in
+            if credentials.expiresAt < Timestamp.nowSeconds() + Self.renewalMarginSeconds {
+                do { credentials = try Self.runPlugin(program) } catch { printError("\(program.command): \(error)") }
             }
-            return answer.token
+            return credentials.token
         }
     }
 
-    private static func ask(_ program: UserContext.Program) throws -> Answer {
-        let question: JSON = [
+    private static func runPlugin(_ program: UserContext.Program) throws -> Credentials {
+        let request: JSON = [
             "apiVersion": .string(program.apiVersion), "kind": "ExecCredential", "spec": ["interactive": false]
         ]
         var variables = program.variables
-        variables["KUBERNETES_EXEC_INFO"] = question.text
+        variables["KUBERNETES_EXEC_INFO"] = request.text
         let command = program.command.contains("/") ? program.command : Subprocess.find(program.command)
         guard let command else { throw CommandFailure("\(program.command) of the kubeconfig is not on PATH") }
-        let ran = try Subprocess.converse(
-            [command] + program.arguments, input: [], variables: variables, timeoutSeconds: secondsMax)
-        guard ran.status == 0 else {
-            throw CommandFailure("\(program.command) of the kubeconfig failed: \(ran.errors)")
+        let result = try Subprocess.converse(
+            [command] + program.arguments, input: [], variables: variables, timeoutSeconds: timeoutSeconds)
+        guard result.status == 0 else {
+            throw CommandFailure("\(program.command) of the kubeconfig failed: \(result.errors)")
         }
-        let status = try JSON.parse(ran.output)["status"]
-        var answer = Answer(
+        let status = try JSON.parse(result.output)["status"]
+        var credentials = Credentials(
             token: status?["token"]?.string, certificate: status?["clientCertificateData"]?.string,
             key: status?["clientKeyData"]?.string)
-        if let end = status?["expirationTimestamp"]?.string.flatMap({ Timestamp.parse($0) }) { answer.end = end }
-        return answer
+        if let expiresAt = status?["expirationTimestamp"]?.string.flatMap({ Timestamp.parse($0) }) { credentials.expiresAt = expiresAt }
+        return credentials
     }
 }

@@ -6,8 +6,8 @@ import NetHTTP
 import Operations
 
 struct DashboardProxy: HTTPService {
-    private static let passedOn = ["accept"]
-    private static let passedBack = [
+    private static let forwardedRequestHeaders = ["accept"]
+    private static let forwardedResponseHeaders = [
         "content-type", "cache-control", "content-security-policy", "x-content-type-options", "referrer-policy",
         "retry-after"
     ]
@@ -16,47 +16,48 @@ struct DashboardProxy: HTTPService {
     let cluster: UserCluster
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
-        var asked = DashboardGate.Request(target: request.target)
-        asked.method = request.method
-        asked.host = request.header("host")
-        asked.cookie = request.header("cookie")
-        asked.key = request.query("key")
-        asked.isUpgrade = request.isUpgrade != nil
-        switch gate.judge(asked) {
+        var gateRequest = DashboardGate.Request(target: request.target)
+        gateRequest.method = request.method
+        gateRequest.host = request.header("host")
+        gateRequest.cookie = request.header("cookie")
+        gateRequest.key = request.query("key")
+        gateRequest.isUpgrade = request.isUpgrade != nil
+        switch gate.judge(gateRequest) {
         case .enter:
+            // The URL has the right key: sets the session cookie, and redirects to a URL without the key.
             response.send(
                 status: 303,
                 headers: [
                     ("location", "/dashboard/"), ("set-cookie", gate.cookie), ("cache-control", "no-store"),
                     ("referrer-policy", "no-referrer")
                 ], body: ByteBuffer())
-        case .refused(let status, let why): plain(response, status, why)
+        case .refused(let status, let reason): sendText(response, status, reason)
         case .forward: Task { await forward(request, response) }
         }
     }
 
-    private func plain(_ response: HTTPResponseWriter, _ status: Int, _ text: String) {
+    private func sendText(_ response: HTTPResponseWriter, _ status: Int, _ text: String) {
         response.send(
             status: status, headers: [("content-type", "text/plain; charset=utf-8")],
             body: ByteBuffer(string: text + "\n"))
     }
 
     private func forward(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
-        let headers = Self.passedOn.compactMap { name in request.header(name).map { (name, $0) } }
+        let headers = Self.forwardedRequestHeaders.compactMap { name in request.header(name).map { (name, $0) } }
         do {
             let stream = try await cluster.http.stream(cluster.request(request.target, headers: headers))
             response.onClose { stream.body.cancel() }
-            let back = Self.passedBack.compactMap { name in stream.header(name).map { (name, $0) } }
-            response.sendHead(status: stream.status, headers: back)
+            let responseHeaders = Self.forwardedResponseHeaders.compactMap { name in stream.header(name).map { (name, $0) } }
+            response.sendHead(status: stream.status, headers: responseHeaders)
             do {
                 while let chunk = try await stream.body.next() {
                     response.write(chunk)
                     if !response.isWritable {
-                        await withCheckedContinuation { waiting in response.onWritable { waiting.resume() } }
+                        await withCheckedContinuation { continuation in response.onWritable { continuation.resume() } }
                     }
                 }
                 response.end()
             } catch { response.reset() }
-        } catch { plain(response, 502, "no master answers: \(error)") }
+        } catch { sendText(response, 502, "no master answers: \(error)") }
     }
 }

@@ -18,16 +18,16 @@ struct UserClusterArguments: ParsableArguments {
     @Option(help: "A context of the kubeconfig. [default: its current one]")
     var context: String?
 
-    func open() throws -> UserCluster { try UserCluster(try chosen()) }
+    func open() throws -> UserCluster { try UserCluster(try selectedContext()) }
 
     /// Whether the kubeconfig belongs to a development cluster (one that `tern up` wrote) or to real machines.
-    func place() throws -> ServicePlace {
-        let isDevelopment = try paths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
+    func clusterKind() throws -> ServicePlace {
+        let isDevelopment = try kubeconfigPaths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
         return isDevelopment ? .development : .machines
     }
 
-    private func chosen() throws -> UserContext {
-        let files = try paths().filter(Files.exists).map { path in
+    private func selectedContext() throws -> UserContext {
+        let files = try kubeconfigPaths().filter(Files.exists).map { path in
             (folder: Files.parent(of: path), content: try YAML.parse(try Files.read(path)))
         }
         guard !files.isEmpty else {
@@ -36,20 +36,21 @@ struct UserClusterArguments: ParsableArguments {
         return try UserContext(files: files, context: context)
     }
 
-    private func paths() throws -> [String] {
+    /// The files to merge: `--kubeconfig`, else those in `$KUBECONFIG`, else the first default location that exists.
+    private func kubeconfigPaths() throws -> [String] {
         if let kubeconfig {
             guard Files.exists(kubeconfig) else { throw CommandFailure("\(kubeconfig) is not there") }
             return [kubeconfig]
         }
-        if let list = variable("KUBECONFIG"), !list.isEmpty { return list.split(separator: ":").map(String.init) }
-        var found: [String] = []
-        if case .success(let layout) = Result(catching: { try Layout.current() }) { found.append(layout.kubeconfig) }
-        if let home = variable("HOME") { found.append("\(home)/.kube/config") }
-        found.append("/etc/tern/kubeconfig")
-        return Array(found.filter(Files.exists).prefix(1))
+        if let list = environmentVariable("KUBECONFIG"), !list.isEmpty { return list.split(separator: ":").map(String.init) }
+        var candidates: [String] = []
+        if case .success(let layout) = Result(catching: { try Layout.current() }) { candidates.append(layout.kubeconfig) }
+        if let home = environmentVariable("HOME") { candidates.append("\(home)/.kube/config") }
+        candidates.append("/etc/tern/kubeconfig")
+        return Array(candidates.filter(Files.exists).prefix(1))
     }
 
-    private func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+    private func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 }
 
 /// A connection to the API as the user.
@@ -67,8 +68,8 @@ struct UserCluster: Sendable {
         self.endpoint = endpoint
         prefix = path.hasSuffix("/") ? String(path.dropLast()) : path
         namespace = context.namespace
-        let program = try context.program.map { try CredentialProgram($0) }
-        var identity = try program?.identity
+        let plugin = try context.program.map { try ExecCredentialPlugin($0) }
+        var identity = try plugin?.identity
         if let certificate = context.certificate, let key = context.key {
             identity = try TLSIdentity(certificatePEM: try Self.text(certificate), keyPEM: try Self.text(key))
         }
@@ -77,8 +78,8 @@ struct UserCluster: Sendable {
             trustRootsPEM: authority, identity: identity, serverName: context.serverName,
             skipsVerification: context.skipsVerification)
         var settings = HTTPClientConfiguration(tls: tls)
-        if let program {
-            settings.bearerToken = { program.token }
+        if let plugin {
+            settings.bearerToken = { plugin.token }
         } else if let source = context.token {
             let token = try Self.text(source).filter { !$0.isWhitespace }
             settings.bearerToken = { token }
@@ -102,12 +103,12 @@ struct UserCluster: Sendable {
 
     /// Reads an API object. Throws the server's message if it refuses.
     func read(_ target: String) async throws -> JSON {
-        let answer: HTTPClientResponse
-        do { answer = try await http.send(request(target, headers: [("accept", "application/json")])) } catch {
+        let response: HTTPClientResponse
+        do { response = try await http.send(request(target, headers: [("accept", "application/json")])) } catch {
             throw CommandFailure("\(endpoint.authority) does not answer: \(error)")
         }
-        let tree = Result { try JSON.parse(Array(answer.body.readableBytesView)) }.success
-        if answer.status == 200, let tree { return tree }
-        throw CommandFailure(tree?["message"]?.string ?? "the server answers \(answer.status)")
+        let json = Result { try JSON.parse(Array(response.body.readableBytesView)) }.success
+        if response.status == 200, let json { return json }
+        throw CommandFailure(json?["message"]?.string ?? "the server answers \(response.status)")
     }
 }

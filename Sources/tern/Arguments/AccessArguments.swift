@@ -70,7 +70,7 @@ struct AccessArguments: ParsableArguments {
     /// The access settings from the flags. `issuers` are the cluster's own token issuers.
     func settings(issuers: [String]) throws -> AccessSettings {
         var settings = AccessSettings()
-        settings.authentication = try authentication(issuers)
+        settings.authentication = try authentication(ownIssuers: issuers)
         if settings.authentication.anonymous != nil && anonymousAuth != nil {
             throw ValidationError("--anonymous-auth cannot be set when --authentication-config says it")
         }
@@ -79,19 +79,19 @@ struct AccessArguments: ParsableArguments {
         settings.frontProxy = frontProxy
         settings.frontProxyAuthority = try requestheaderClientCaFile.map { try Files.text($0) }
         settings.audit = try audit.settings()
-        settings.outboundProxy = .ofEnvironment
+        settings.outboundProxy = .fromEnvironment
         settings.isFair = enablePriorityAndFairness
         settings.readsMax = maxRequestsInflight
         settings.writesMax = maxMutatingRequestsInflight
         return settings
     }
 
-    private func list(_ text: String) -> [String] {
+    private func splitList(_ text: String) -> [String] {
         text.split(separator: ",").map { String($0.filter { $0 != " " }) }.filter { !$0.isEmpty }
     }
 
-    private func authentication(_ issuers: [String]) throws -> AuthenticationSettings {
-        if let path = authenticationConfig { return try Self.authentication(path, issuers) }
+    private func authentication(ownIssuers issuers: [String]) throws -> AuthenticationSettings {
+        if let path = authenticationConfig { return try Self.readAuthentication(path, ownIssuers: issuers) }
         guard let oidcIssuerUrl, let oidcClientId else { return AuthenticationSettings() }
         var flags = OpenIDFlags()
         flags.issuerURL = oidcIssuerUrl
@@ -102,13 +102,13 @@ struct AccessArguments: ParsableArguments {
         flags.groupsPrefix = oidcGroupsPrefix
         flags.requiredClaims = oidcRequiredClaim
         flags.authority = try oidcCaFile.map { try Files.text($0) } ?? ""
-        flags.algorithms = list(oidcSigningAlgs)
+        flags.algorithms = splitList(oidcSigningAlgs)
         do { return try AuthenticationSettings(flags: flags, disallowed: issuers) } catch {
             throw ValidationError("\(error)")
         }
     }
 
-    private static func authentication(_ path: String, _ issuers: [String]) throws -> AuthenticationSettings {
+    private static func readAuthentication(_ path: String, ownIssuers issuers: [String]) throws -> AuthenticationSettings {
         do {
             return try AuthenticationSettings(
                 file: try ConfigurationFile.read(path), disallowed: issuers)
@@ -119,34 +119,34 @@ struct AccessArguments: ParsableArguments {
 
     private var frontProxy: FrontProxySettings {
         var settings = FrontProxySettings()
-        settings.allowedNames = list(requestheaderAllowedNames)
-        settings.userHeaders = list(requestheaderUsernameHeaders)
-        settings.uidHeaders = list(requestheaderUidHeaders)
-        settings.groupHeaders = list(requestheaderGroupHeaders)
-        settings.extraPrefixes = list(requestheaderExtraHeadersPrefix)
+        settings.allowedNames = splitList(requestheaderAllowedNames)
+        settings.userHeaders = splitList(requestheaderUsernameHeaders)
+        settings.uidHeaders = splitList(requestheaderUidHeaders)
+        settings.groupHeaders = splitList(requestheaderGroupHeaders)
+        settings.extraPrefixes = splitList(requestheaderExtraHeadersPrefix)
         return settings
     }
 
-    private static let rereadSeconds = 60
+    private static let reloadIntervalSeconds = 60
 
     /// Checks the authentication and authorization files once a minute, and applies changes. An invalid file is logged
     /// and ignored.
-    func follow(_ master: MasterNode, issuers: [String], _ logger: Logger) {
-        authorization.follow(master, logger)
+    func watchConfigFiles(_ master: MasterNode, issuers: [String], _ logger: Logger) {
+        authorization.watchConfigFiles(master, logger)
         guard let path = authenticationConfig else { return }
         Task {
-            var known: [UInt8] = []
-            do { known = try Files.read(path) } catch { logger.warning("\(error)") }
+            var lastContent: [UInt8] = []
+            do { lastContent = try Files.read(path) } catch { logger.warning("\(error)") }
             while true {
-                try await Task.sleep(for: .seconds(Self.rereadSeconds))
+                try await Task.sleep(for: .seconds(Self.reloadIntervalSeconds))
                 do {
-                    let text = try Files.read(path)
-                    if text == known { continue }
-                    known = text
-                    master.replaceIssuers(try Self.authentication(path, issuers).issuers)
+                    let content = try Files.read(path)
+                    if content == lastContent { continue }
+                    lastContent = content
+                    master.replaceIssuers(try Self.readAuthentication(path, ownIssuers: issuers).issuers)
                     logger.notice("token issuers replaced", metadata: ["file": "\(path)"])
                 } catch {
-                    logger.error("token issuers stay as they are: \(error)")
+                    logger.error("cannot reload --authentication-config, keeping the current issuers: \(error)")
                 }
             }
         }

@@ -16,22 +16,22 @@ struct AdmissionArguments: ParsableArguments {
     @Option(help: "Admission plugins to disable, comma-separated.")
     var disableAdmissionPlugins: [String] = []
 
-    private static func names(_ lists: [String]) -> [String] {
+    private static func splitNames(_ lists: [String]) -> [String] {
         lists.flatMap { $0.split(separator: ",") }.map { $0.filter { $0 != " " } }
     }
 
-    private func choice() throws -> PluginChoice {
+    private func pluginChoice() throws -> PluginChoice {
         do {
             return try PluginChoice(
-                enable: Self.names(enableAdmissionPlugins), disable: Self.names(disableAdmissionPlugins))
+                enable: Self.splitNames(enableAdmissionPlugins), disable: Self.splitNames(disableAdmissionPlugins))
         } catch { throw ValidationError(error.description) }
     }
 
-    func validate() throws { _ = try choice() }
+    func validate() throws { _ = try pluginChoice() }
 
     /// Applies the admission flags. `file` is the value of `--admission-control-config-file`.
     func apply(to settings: inout AccessSettings, file: String?) throws {
-        settings.plugins = try choice()
+        settings.plugins = try pluginChoice()
         guard settings.plugins.enabled.contains(.eventRateLimit) else { return }
         guard let file else {
             throw ValidationError("the plugin EventRateLimit needs limits in --admission-control-config-file")

@@ -56,12 +56,12 @@ struct AuditArguments: ParsableArguments {
         if auditLogMaxsize < 1 { throw ValidationError("--audit-log-maxsize must be at least 1") }
         for (flag, value) in [("--audit-log-maxage", auditLogMaxage), ("--audit-log-maxbackup", auditLogMaxbackup)]
         where value < 0 { throw ValidationError("\(flag) must not be negative") }
-        for (flag, value, only) in [
+        for (flag, value, supported) in [
             ("--audit-log-format", auditLogFormat, "json"), ("--audit-log-version", auditLogVersion, "audit.k8s.io/v1"),
             ("--audit-webhook-version", auditWebhookVersion, "audit.k8s.io/v1")
-        ] where value != only { throw ValidationError("\(flag) is \(only), not \(value)") }
+        ] where value != supported { throw ValidationError("\(flag) is \(supported), not \(value)") }
         _ = try (logDelivery(), webhookDelivery())
-        _ = try Self.seconds(auditWebhookInitialBackoff, "--audit-webhook-initial-backoff")
+        _ = try Self.parseSeconds(auditWebhookInitialBackoff, "--audit-webhook-initial-backoff")
     }
 
     /// The warnings about audit settings that record nothing.
@@ -102,7 +102,7 @@ struct AuditArguments: ParsableArguments {
         }
         var webhook = AuditWebhookSettings(endpoint: server.endpoint, target: server.target, tls: server.tls)
         webhook.bearerToken = server.token
-        webhook.backoffSeconds = try Self.seconds(auditWebhookInitialBackoff, "--audit-webhook-initial-backoff")
+        webhook.backoffSeconds = try Self.parseSeconds(auditWebhookInitialBackoff, "--audit-webhook-initial-backoff")
         webhook.delivery = try webhookDelivery()
         return webhook
     }
@@ -116,7 +116,7 @@ extension AuditArguments {
             wait: auditLogBatchMaxWait,
             throttle: auditLogBatchThrottleEnable ? (auditLogBatchThrottleQps, auditLogBatchThrottleBurst) : nil)
         guard auditLogTruncateEnabled else { return delivery }
-        return try Self.shortened(delivery, "log", auditLogTruncateMaxEventSize, auditLogTruncateMaxBatchSize)
+        return try Self.withTruncation(delivery, "log", auditLogTruncateMaxEventSize, auditLogTruncateMaxBatchSize)
     }
 
     private func webhookDelivery() throws -> AuditDelivery {
@@ -126,47 +126,49 @@ extension AuditArguments {
             throttle: auditWebhookBatchThrottleEnable
                 ? (auditWebhookBatchThrottleQps, auditWebhookBatchThrottleBurst) : nil)
         guard auditWebhookTruncateEnabled else { return delivery }
-        return try Self.shortened(
+        return try Self.withTruncation(
             delivery, "webhook", auditWebhookTruncateMaxEventSize, auditWebhookTruncateMaxBatchSize)
     }
 
-    private static func shortened(
-        _ delivery: AuditDelivery, _ name: String, _ event: Int, _ batch: Int
+    /// Adds the size limits for truncation. `backend` is "log" or "webhook", as in the names of the flags.
+    private static func withTruncation(
+        _ delivery: AuditDelivery, _ backend: String, _ eventBytesMax: Int, _ batchBytesMax: Int
     ) throws -> AuditDelivery {
-        guard event > 0, batch >= event else {
+        guard eventBytesMax > 0, batchBytesMax >= eventBytesMax else {
             throw ValidationError(
-                "--audit-\(name)-truncate-max-event-size must be positive, and -max-batch-size not smaller")
+                "--audit-\(backend)-truncate-max-event-size must be positive, and -max-batch-size not smaller")
         }
-        var shortened = delivery
-        (shortened.eventBytesMax, shortened.batchBytesMax) = (event, batch)
-        return shortened
+        var truncating = delivery
+        truncating.eventBytesMax = eventBytesMax
+        truncating.batchBytesMax = batchBytesMax
+        return truncating
     }
 
     /// The delivery settings of one backend. As in kube-apiserver, the batch flags are checked only in batch mode.
     private static func delivery(
-        _ name: String, _ mode: String, buffer: Int, batch: Int, wait: String, throttle: (Double, Int)?
+        _ backend: String, _ mode: String, buffer: Int, batch: Int, wait: String, throttle: (qps: Double, burst: Int)?
     ) throws -> AuditDelivery {
         guard let mode = AuditDelivery.Mode(rawValue: mode) else {
-            let known = AuditDelivery.Mode.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("--audit-\(name)-mode is one of \(known), not \(mode)")
+            let modeNames = AuditDelivery.Mode.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("--audit-\(backend)-mode is one of \(modeNames), not \(mode)")
         }
         var delivery = AuditDelivery(mode: mode, batchEventsMax: batch)
         guard mode == .batch else { return delivery }
         for (flag, value) in [("buffer-size", buffer), ("max-size", batch)] where value < 1 {
-            throw ValidationError("--audit-\(name)-batch-\(flag) must be at least 1")
+            throw ValidationError("--audit-\(backend)-batch-\(flag) must be at least 1")
         }
         delivery.bufferEventsMax = buffer
-        delivery.batchWaitSeconds = try seconds(wait, "--audit-\(name)-batch-max-wait")
+        delivery.batchWaitSeconds = try parseSeconds(wait, "--audit-\(backend)-batch-max-wait")
         if let (rate, burst) = throttle {
             guard rate > 0, burst > 0 else {
-                throw ValidationError("--audit-\(name)-batch-throttle-qps and -burst must be positive")
+                throw ValidationError("--audit-\(backend)-batch-throttle-qps and -burst must be positive")
             }
             delivery.throttle = AuditDelivery.Throttle(batchesPerSecond: rate, burst: burst)
         }
         return delivery
     }
 
-    private static func seconds(_ text: String, _ flag: String) throws -> Double {
+    private static func parseSeconds(_ text: String, _ flag: String) throws -> Double {
         guard let milliseconds = GoDuration.milliseconds(text), milliseconds >= 0 else {
             throw ValidationError("\(flag) is a time like 10s or 1m30s, not \(text)")
         }

@@ -26,30 +26,31 @@ struct AuthorizationArguments: ParsableArguments {
     @Option(help: "How long the webhook's other answers are cached. [default: 30s]")
     var authorizationWebhookCacheUnauthorizedTtl: String?
 
-    private var hasOlderFlags: Bool {
+    /// Whether any flag is set that `--authorization-config` replaces.
+    private var hasLegacyFlags: Bool {
         !authorizationMode.isEmpty || authorizationWebhookConfigFile != nil || authorizationWebhookVersion != nil
             || authorizationWebhookCacheAuthorizedTtl != nil || authorizationWebhookCacheUnauthorizedTtl != nil
     }
 
     func validate() throws {
-        if authorizationConfig != nil && hasOlderFlags {
+        if authorizationConfig != nil && hasLegacyFlags {
             throw ValidationError(
                 "--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* "
                     + "flags are defined")
         }
-        _ = try flags()
+        _ = try settingsFromFlags()
     }
 
     func apply(to settings: inout AccessSettings) throws {
-        let chosen = try authorizationConfig.map { try Self.file($0) } ?? flags()
-        settings.authorization = chosen
-        settings.authorizationServers = try Self.servers(chosen)
+        let authorization = try authorizationConfig.map { try Self.readSettings($0) } ?? settingsFromFlags()
+        settings.authorization = authorization
+        settings.authorizationServers = try Self.servers(authorization)
     }
 
-    private func flags() throws -> AuthorizationSettings {
-        if !hasOlderFlags { return AuthorizationSettings() }
-        let given = authorizationMode.isEmpty ? ["Node,RBAC"] : authorizationMode
-        let modes = given.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+    private func settingsFromFlags() throws -> AuthorizationSettings {
+        if !hasLegacyFlags { return AuthorizationSettings() }
+        let modeLists = authorizationMode.isEmpty ? ["Node,RBAC"] : authorizationMode
+        let modes = modeLists.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
         do { return try AuthorizationSettings(modes: modes.map(String.init), webhook: try webhook()) } catch {
             throw ValidationError("\(error)")
         }
@@ -62,17 +63,17 @@ struct AuthorizationArguments: ParsableArguments {
         guard ["v1", "v1beta1"].contains(rules.version) else {
             throw ValidationError("--authorization-webhook-version is v1 or v1beta1")
         }
-        rules.authorizedTTL = try Self.time(
+        rules.authorizedTTL = try Self.cacheTTL(
             authorizationWebhookCacheAuthorizedTtl, "--authorization-webhook-cache-authorized-ttl", rules.authorizedTTL)
-        rules.unauthorizedTTL = try Self.time(
+        rules.unauthorizedTTL = try Self.cacheTTL(
             authorizationWebhookCacheUnauthorizedTtl, "--authorization-webhook-cache-unauthorized-ttl",
             rules.unauthorizedTTL)
         return rules
     }
 
-    /// Parses a cache duration; nil if it is zero, which disables the cache.
-    private static func time(_ text: String?, _ flag: String, _ standard: Duration?) throws -> Duration? {
-        guard let text else { return standard }
+    /// Parses a cache duration, or returns `defaultValue` without one. Zero yields nil, which disables the cache.
+    private static func cacheTTL(_ text: String?, _ flag: String, _ defaultValue: Duration?) throws -> Duration? {
+        guard let text else { return defaultValue }
         guard let time = WebhookAuthorizerRules.time(text), time >= .zero else {
             throw ValidationError("\(flag) must be a duration such as 5m, not \(text)")
         }
@@ -82,9 +83,9 @@ struct AuthorizationArguments: ParsableArguments {
 
 /// Reading and reloading the configuration file and the webhooks' kubeconfigs.
 extension AuthorizationArguments {
-    private static let rereadSeconds = 60
+    private static let reloadIntervalSeconds = 60
 
-    private static func file(_ path: String) throws -> AuthorizationSettings {
+    private static func readSettings(_ path: String) throws -> AuthorizationSettings {
         do {
             return try AuthorizationSettings(file: try ConfigurationFile.read(path))
         } catch {
@@ -92,14 +93,15 @@ extension AuthorizationArguments {
         }
     }
 
+    /// The webhooks' servers, by the path of their kubeconfig.
     private static func servers(_ settings: AuthorizationSettings) throws -> [String: AuthorizationServer] {
-        var found: [String: AuthorizationServer] = [:]
-        for rules in settings.webhooks where found[rules.kubeconfig] == nil {
-            do { found[rules.kubeconfig] = try server(rules.kubeconfig) } catch {
+        var serversByKubeconfig: [String: AuthorizationServer] = [:]
+        for rules in settings.webhooks where serversByKubeconfig[rules.kubeconfig] == nil {
+            do { serversByKubeconfig[rules.kubeconfig] = try server(rules.kubeconfig) } catch {
                 throw ValidationError("the kubeconfig \(rules.kubeconfig) of an authorization webhook: \(error)")
             }
         }
-        return found
+        return serversByKubeconfig
     }
 
     private static func server(_ path: String) throws -> AuthorizationServer {
@@ -109,22 +111,22 @@ extension AuthorizationArguments {
     }
 
     /// Reads the file again when it changes. An invalid file is ignored.
-    func follow(_ master: MasterNode, _ logger: Logger) {
+    func watchConfigFiles(_ master: MasterNode, _ logger: Logger) {
         guard let path = authorizationConfig else { return }
         Task {
-            var known: [UInt8] = []
-            do { known = try Files.read(path) } catch { logger.warning("\(error)") }
+            var lastContent: [UInt8] = []
+            do { lastContent = try Files.read(path) } catch { logger.warning("\(error)") }
             while true {
-                try await Task.sleep(for: .seconds(Self.rereadSeconds))
+                try await Task.sleep(for: .seconds(Self.reloadIntervalSeconds))
                 do {
-                    let text = try Files.read(path)
-                    if text == known { continue }
-                    known = text
-                    let settings = try Self.file(path)
+                    let content = try Files.read(path)
+                    if content == lastContent { continue }
+                    lastContent = content
+                    let settings = try Self.readSettings(path)
                     master.replaceAuthorizers(settings, servers: try Self.servers(settings))
                     logger.notice("authorizers replaced", metadata: ["file": "\(path)"])
                 } catch {
-                    logger.error("authorizers stay as they are: \(error)")
+                    logger.error("cannot reload --authorization-config, keeping the current authorizers: \(error)")
                 }
             }
         }

@@ -17,7 +17,7 @@ struct ControlPlaneArguments: ParsableArguments {
         do { _ = try applied(to: ControlPlaneNames()) } catch { throw ValidationError("\(error)") }
     }
 
-    var areGiven: Bool { controlPlaneEndpoint != nil || !tlsSan.isEmpty }
+    var isAnySet: Bool { controlPlaneEndpoint != nil || !tlsSan.isEmpty }
 
     /// Returns `names` with the given flags applied. An omitted flag keeps the existing value.
     func applied(to names: ControlPlaneNames) throws(ControlPlaneNameError) -> ControlPlaneNames {
@@ -28,7 +28,7 @@ struct ControlPlaneArguments: ParsableArguments {
     }
 
     /// The options as shell words, for a command that the operator types.
-    var words: String {
+    var shellArguments: String {
         // Quotes values with a bracket or a star, which a shell would expand as a pattern.
         func quoted(_ text: String) -> String {
             text.contains { "[*".contains($0) } || text.isEmpty ? "\"\(text)\"" : text

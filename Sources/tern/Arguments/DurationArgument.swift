@@ -8,9 +8,8 @@ struct DurationArgument: ExpressibleByArgument {
     init(seconds: Int32) { milliseconds = Int64(seconds) * 1000 }
 
     init?(argument: String) {
-        guard let parsed = GoDuration.milliseconds(Int64(argument) == nil ? argument : argument + "s") else {
-            return nil
-        }
+        let isBareNumber = Int64(argument) != nil
+        guard let parsed = GoDuration.milliseconds(isBareNumber ? argument + "s" : argument) else { return nil }
         milliseconds = parsed
     }
 

@@ -2,7 +2,7 @@
 import ArgumentParser
 import Worker
 
-struct GroupArguments: ParsableArguments {
+struct CgroupArguments: ParsableArguments {
     @Option(
         help: "systemd or cgroupfs; used only if the container runtime does not report its cgroup driver."
     )
@@ -17,7 +17,7 @@ struct GroupArguments: ParsableArguments {
     )
     var singleProcessOomKill = false
 
-    func set(_ configuration: inout WorkerConfiguration) throws {
+    func apply(to configuration: inout WorkerConfiguration) throws {
         if let cgroupDriver, !configuration.setGroupDriver(cgroupDriver) {
             throw ValidationError("--cgroup-driver is systemd or cgroupfs, not \(cgroupDriver)")
         }

@@ -6,20 +6,20 @@ import Operations
 import Worker
 
 struct KubeletSettings {
-    private static let flag = "--config"
+    private static let configFlag = "--config"
 
     /// Flags of `tern worker`, those of the file first.
     private(set) var arguments: [String]
     /// Names of the flags that come from the file, without dashes.
-    private(set) var fromFile: Set<String> = []
-    /// Notes on the file for the operator.
-    private(set) var notes: [String] = []
+    private(set) var flagNamesFromFile: Set<String> = []
+    /// Warnings about the file's fields that have no effect or are overridden by flags.
+    private(set) var warnings: [String] = []
 
-    /// The configuration file that the arguments name, if any.
+    /// The configuration file that the arguments name, if any. The last `--config` wins.
     static func path(_ arguments: [String]) -> String? {
         for (i, word) in arguments.enumerated().reversed() {
-            if word.hasPrefix(flag + "=") { return String(word.dropFirst(flag.count + 1)) }
-            if word == flag { return i + 1 < arguments.count ? arguments[i + 1] : nil }
+            if word.hasPrefix(configFlag + "=") { return String(word.dropFirst(configFlag.count + 1)) }
+            if word == configFlag { return i + 1 < arguments.count ? arguments[i + 1] : nil }
         }
         return nil
     }
@@ -32,23 +32,23 @@ struct KubeletSettings {
         do { file = try KubeletFile(try ConfigurationFile.read(path)) } catch {
             throw ValidationError("--config \(path): \(error)")
         }
-        let given = Set(arguments.filter { $0.hasPrefix("--") }.map(Self.name))
+        let commandLineNames = Set(arguments.filter { $0.hasPrefix("--") }.map(Self.flagName))
         // Drops the file's settings that the command line also has. Otherwise a repeatable flag would add to the file's
         // values instead of replacing them.
-        let settings = file.settings.filter { !given.contains(Self.name("--\($0.flag)")) }
+        let settings = file.settings.filter { !commandLineNames.contains(Self.flagName("--\($0.flag)")) }
         self.arguments = settings.map(\.argument) + arguments
-        fromFile = Set(file.settings.map { Self.name("--\($0.flag)") })
+        flagNamesFromFile = Set(file.settings.map { Self.flagName("--\($0.flag)") })
         if !file.withoutEffect.isEmpty {
-            notes.append("\(path): fields without effect here: \(file.withoutEffect.joined(separator: ", "))")
+            warnings.append("\(path): fields without effect here: \(file.withoutEffect.joined(separator: ", "))")
         }
         let replaced = Set(file.settings.map(\.field)).subtracting(settings.map(\.field)).sorted()
-        if !replaced.isEmpty { notes.append("\(path): flags replace \(replaced.joined(separator: ", "))") }
+        if !replaced.isEmpty { warnings.append("\(path): flags replace \(replaced.joined(separator: ", "))") }
     }
 
     /// Returns a flag's name without dashes, value and `no-`, so that a switch and its negation compare equal.
-    private static func name(_ argument: String) -> String {
+    private static func flagName(_ argument: String) -> String {
         let name = argument.dropFirst(2).prefix { $0 != "=" }
-        return String(name.hasPrefix("no-") ? name.dropFirst(3) : name)
+        return String(name.hasPrefix("no-") ? name.dropFirst("no-".count) : name)
     }
 }
 
@@ -57,9 +57,9 @@ extension ServiceFlags {
     /// writing it back would copy the file's settings into the service's flags.
     func withKubeletFile() throws -> ServiceFlags {
         guard role == .worker, let path = self["--config"], Files.exists(path) else { return self }
-        var whole = self
+        var merged = self
         let fields = try KubeletFile(try ConfigurationFile.read(path)).settings
-        whole.flags = fields.flatMap { field in ["--\(field.flag)"] + [field.value].compactMap(\.self) } + flags
-        return whole
+        merged.flags = fields.flatMap { field in ["--\(field.flag)"] + [field.value].compactMap(\.self) } + flags
+        return merged
     }
 }

@@ -21,7 +21,7 @@ struct NetworkArguments: ParsableArguments {
     var proxy = true
 
     /// Copies the network settings into the master's configuration, which passes them to workers that join.
-    func tell(_ configuration: inout MasterConfiguration) {
+    func apply(to configuration: inout MasterConfiguration) {
         configuration.overlay = overlay
         configuration.hasPolicies = networkPolicy
         configuration.hasProxy = proxy

@@ -37,7 +37,7 @@ struct NodeArguments: ParsableArguments {
     var protectKernelDefaults = false
 
     /// Applies the node's flags. `isAddressChosen` says that the operator named the node's address.
-    func set(_ configuration: inout WorkerConfiguration, isAddressChosen: Bool) throws {
+    func apply(to configuration: inout WorkerConfiguration, isAddressChosen: Bool) throws {
         guard configuration.setCloud(cloudProvider, id: providerId, isAddressChosen: isAddressChosen) else {
             throw ValidationError("--cloud-provider is external, not \(cloudProvider)")
         }

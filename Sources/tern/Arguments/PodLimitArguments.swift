@@ -5,7 +5,7 @@ import ArgumentParser
 struct PodLimitArguments: ParsableArguments {
     /// The flags that masters and workers of a new cluster get. With this limit, a pod that leaks threads fails long
     /// before the machine runs out of PIDs.
-    static let ofNewClusters = ["--seccomp-default", "--pod-max-pids", "8192"]
+    static let newClusterFlags = ["--seccomp-default", "--pod-max-pids", "8192"]
 
     @Flag(
         inversion: .prefixedNo, exclusivity: .chooseLast,

@@ -28,10 +28,11 @@ struct TopologyArguments: ParsableArguments {
     var memorySwapBehavior = "NoSwap"
     @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Refuse to start on a machine with swap.")
     var failSwapOn = false
+    /// The sysfs directory with the machine's CPU and NUMA topology.
     @Option(help: .hidden)
     var systemDevices = "/sys/devices/system"
 
-    func set(_ configuration: inout WorkerConfiguration) throws {
+    func apply(to configuration: inout WorkerConfiguration) throws {
         configuration.setSystemDirectory(systemDevices)
         guard configuration.setTopology(policy: topologyManagerPolicy, scope: topologyManagerScope) else {
             throw ValidationError(

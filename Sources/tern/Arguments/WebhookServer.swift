@@ -13,19 +13,20 @@ struct WebhookServer {
     /// Path and query.
     let target: String
     let tls: ClientTLS?
+    /// Returns the current bearer token; nil if the kubeconfig has none.
     let token: (@Sendable () -> String?)?
 
     init(kubeconfig path: String) throws {
         let folder = Files.parent(of: path)
         let context = try UserContext(files: [(folder: folder, content: try ConfigurationFile.read(path))])
-        let unread = context.unread + (context.program == nil ? [] : ["exec"])
-        guard unread.isEmpty else {
-            throw CommandFailure("\(unread.joined(separator: ", ")): use a token or a certificate, and no proxy")
+        let unsupportedFields = context.unread + (context.program == nil ? [] : ["exec"])
+        guard unsupportedFields.isEmpty else {
+            throw CommandFailure("\(unsupportedFields.joined(separator: ", ")): use a token or a certificate, and no proxy")
         }
         guard let (endpoint, target) = HTTPEndpoint.parse(url: context.server) else {
             throw CommandFailure("the server is no URL: \(context.server)")
         }
-        self.endpoint = OutboundProxy.ofEnvironment.route(endpoint)
+        self.endpoint = OutboundProxy.fromEnvironment.route(endpoint)
         self.target = target
         tls = endpoint.isSecure ? try Self.tls(context) : nil
         token = try context.token.map { try Self.token($0) }
@@ -49,22 +50,22 @@ struct WebhookServer {
     }
 
     private static func token(_ source: UserContext.Source) throws -> @Sendable () -> String? {
-        let first = try text(source).filter { !$0.isWhitespace }
-        guard case .file = source else { return { first } }
-        let last = KnownToken(first)
-        return { last.renewed { try text(source).filter { !$0.isWhitespace } } }
+        let initialToken = try text(source).filter { !$0.isWhitespace }
+        guard case .file = source else { return { initialToken } }
+        let cachedToken = CachedToken(initialToken)
+        return { cachedToken.refreshed { try text(source).filter { !$0.isWhitespace } } }
     }
 }
 
 /// The last token read from a token file. It stays in use while the file is unreadable or empty.
-private final class KnownToken: Sendable {
+private final class CachedToken: Sendable {
     private let token: Mutex<String>
     init(_ token: String) { self.token = Mutex(token) }
 
-    func renewed(_ read: () throws -> String) -> String {
-        let found = Result { try read() }
+    func refreshed(_ read: () throws -> String) -> String {
+        let result = Result { try read() }
         return token.withLock { token in
-            if case .success(let new) = found, !new.isEmpty { token = new }
+            if case .success(let new) = result, !new.isEmpty { token = new }
             return token
         }
     }

@@ -21,11 +21,12 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup var machine: MachineServices
 
     func validate() throws {
-        guard keep.map({ $0 >= 1 }) ?? true else { throw ValidationError("--keep is 1 or more") }
+        if let keep, keep < 1 { throw ValidationError("--keep is 1 or more") }
     }
 
     func run() async throws {
         let settings = try machine.settings(.master)
+        // The identity is the directory with the cluster's CAs and keys.
         let identity = "\(machine.dataDir)/pki"
         guard settings != nil || Files.exists("\(identity)/sa.key") else {
             throw CommandFailure("this machine is no master: \(identity) has no identity")
@@ -34,27 +35,28 @@ struct BackupCommand: AsyncParsableCommand {
         let name = BackupName(UnixTime.text(Int64(Timestamp.nowSeconds() * 1000)))
         let file = "\(directory)/\(name.file)"
         guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
-        let work = "\(directory)/.\(name.file).\(getpid())"
-        guard mkdir(work, 0o700) == 0 else { throw FileError("mkdir", work) }
-        defer { Self.remove(work) }
+        let workDirectory = "\(directory)/.\(name.file).\(getpid())"
+        guard mkdir(workDirectory, 0o700) == 0 else { throw FileError("mkdir", workDirectory) }
+        defer { Self.removeDirectory(workDirectory) }
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
-        let member = EndpointArguments(master: endpoint ?? "https://\(address.bracketed):2379", identity: identity)
-        try await member.saveSnapshot(to: "\(work)/\(BackupName.store)")
-        let contents = try SnapshotContents(path: "\(work)/\(BackupName.store)")
-        try copyIdentity(identity, to: "\(work)/pki")
-        if settings != nil { try Subprocess.run(["cp", machine.file(.master), "\(work)/master.env"]) }
-        try pack(work, into: file)
-        say("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
+        let member = EndpointArguments(master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort)", identity: identity)
+        try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
+        let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
+        try copyIdentity(identity, to: "\(workDirectory)/pki")
+        if settings != nil { try Subprocess.run(["cp", machine.settingsFile(.master), "\(workDirectory)/master.env"]) }
+        try pack(workDirectory, into: file)
+        printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
         if let keep { try prune(keep) }
     }
 
     private func copyIdentity(_ identity: String, to target: String) throws {
         guard mkdir(target, 0o700) == 0 else { throw FileError("mkdir", target) }
-        let further = SealedIdentity.furtherFiles.filter { Files.exists("\(identity)/\($0)") }
-        for file in SealedIdentity.files + further { try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target]) }
+        let optionalFiles = SealedIdentity.furtherFiles.filter { Files.exists("\(identity)/\($0)") }
+        for file in SealedIdentity.files + optionalFiles { try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target]) }
     }
 
-    private func pack(_ work: String, into file: String) throws {
+    /// Packs `workDirectory` into the gzipped tar archive `file`, which appears only once it is complete.
+    private func pack(_ workDirectory: String, into file: String) throws {
         let partial = "\(file).part"
         // Creates the file with mode 0600 before `tar` fills it, so that no other user can ever read the keys.
         let descriptor = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
@@ -63,7 +65,7 @@ struct BackupCommand: AsyncParsableCommand {
         do {
             guard fchmod(descriptor, 0o600) == 0 else { throw FileError("chmod", partial) }
             try Subprocess.run(
-                ["tar", "-C", work, "--owner=0", "--group=0", "-czf", partial, "."], timeoutSeconds: 3600)
+                ["tar", "-C", workDirectory, "--owner=0", "--group=0", "-czf", partial, "."], timeoutSeconds: 3600)
             try Files.keep(partial, as: file)
         } catch {
             unlink(partial)
@@ -71,8 +73,8 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
-    private static func remove(_ work: String) {
-        do { try Subprocess.run(["rm", "-rf", work]) } catch { complain("\(error)") }
+    private static func removeDirectory(_ workDirectory: String) {
+        do { try Subprocess.run(["rm", "-rf", workDirectory]) } catch { printError("\(error)") }
     }
 
     /// Removes old backups once the new one is complete. Other files in the directory stay.
@@ -81,7 +83,7 @@ struct BackupCommand: AsyncParsableCommand {
             guard unlink("\(directory)/\(name)") == 0 else {
                 throw FileError("unlink", "\(directory)/\(name)")
             }
-            say("removed \(name)")
+            printLine("removed \(name)")
         }
     }
 }

@@ -20,18 +20,20 @@ struct DashboardCommand: AsyncParsableCommand {
     var port: Int?
     @OptionGroup var cluster: UserClusterArguments
 
-    static let portDefault = 8765
+    static let defaultPort = 8765
 
     func run() async throws {
-        Signals.block(endsEarly: true)
-        let access = try cluster.open()
-        _ = try await access.read("/dashboard/masters")
+        Signals.installHandlers(exitsImmediately: true)
+        let connection = try cluster.open()
+        // Fails early if the cluster is unreachable or the user may not read the dashboard.
+        _ = try await connection.read("/dashboard/masters")
+        // A random access key in hexadecimal. Browsers must present it, so that other local users cannot use the proxy.
         let key = SymmetricKey(size: .bits128).withUnsafeBytes { bytes in
             bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         }
-        let service = DashboardProxy(gate: DashboardGate(key: key), cluster: access)
-        let (server, bound) = try await Self.listen(port.map { [$0] } ?? [Self.portDefault, 0], service)
-        say("http://127.0.0.1:\(bound)/?key=\(key)")
+        let service = DashboardProxy(gate: DashboardGate(key: key), cluster: connection)
+        let (server, boundPort) = try await Self.listen(port.map { [$0] } ?? [Self.defaultPort, 0], service)
+        printLine("http://127.0.0.1:\(boundPort)/?key=\(key)")
         await Signals.wait()
         await server.stop(grace: .milliseconds(100))
         Glibc.exit(0)
@@ -39,13 +41,13 @@ struct DashboardCommand: AsyncParsableCommand {
 
     /// Listens on the first port that is free.
     private static func listen(_ ports: [Int], _ service: DashboardProxy) async throws -> (HTTPServer, Int) {
-        var failure = ""
+        var lastError = ""
         for port in ports {
             let server = HTTPServer(
                 configuration: HTTPServerConfiguration(host: "127.0.0.1", port: port), service: service,
                 group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "dashboard"))
-            do { return (server, try await server.start()) } catch { failure = "\(error)" }
+            do { return (server, try await server.start()) } catch { lastError = "\(error)" }
         }
-        throw CommandFailure(failure)
+        throw CommandFailure(lastError)
     }
 }

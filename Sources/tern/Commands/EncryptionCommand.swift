@@ -16,28 +16,30 @@ struct EncryptionCommand: ParsableCommand {
         commandName: "encryption", abstract: "Encryption at rest: show it, turn it on, change keys.",
         subcommands: [Status.self, Enable.self, Rotate.self, Prune.self])
 
-    struct Place: ParsableArguments {
+    /// The flags of all subcommands. They locate the cluster's EncryptionConfiguration and its store.
+    struct ClusterOptions: ParsableArguments {
         @Option(help: "The cluster's identity directory. [default: this master's, or the development cluster's]")
         var pkiDir: String?
         @Option(help: "A master's address for clients of the store. [default: this master's]") var endpoint: String?
         @OptionGroup var machine: MachineServices
 
-        func identity() throws -> String {
+        /// The directory with the cluster's CAs and keys.
+        func identityDirectory() throws -> String {
             if let pkiDir { return pkiDir }
             if try machine.settings(.master) != nil { return "\(machine.dataDir)/pki" }
-            guard let own = try Layout.unlessInstalled(.master)?.pki else {
+            guard let developmentDirectory = try Layout.current(unlessInstalled: .master)?.pki else {
                 throw CommandFailure("this machine is no master: name the identity's directory with --pki-dir")
             }
-            return own
+            return developmentDirectory
         }
 
-        func file() throws -> String {
-            let given = pkiDir == nil ? try machine.settings(.master)?["--encryption-provider-config"] : nil
-            return try given ?? KeyFile.path(identity())
+        func configurationPath() throws -> String {
+            let configuredPath = pkiDir == nil ? try machine.settings(.master)?["--encryption-provider-config"] : nil
+            return try configuredPath ?? KeyFile.path(identityDirectory())
         }
 
-        func configuration() throws -> (tree: JSON, keys: KeyRing) {
-            let file = try file()
+        func configuration() throws -> (json: JSON, keys: KeyRing) {
+            let file = try configurationPath()
             guard PrivateFile.exists(file) else {
                 throw CommandFailure("encryption is off: there is no \(file). 'tern encryption enable' makes it")
             }
@@ -50,8 +52,9 @@ struct EncryptionCommand: ParsableCommand {
         private func storeAddress() throws -> String {
             if let endpoint { return endpoint }
             let master = try machine.settings(.master)
-            guard pkiDir == nil, master == nil, let layout = try Layout.unlessInstalled(.master) else {
-                return "https://\((master?["--advertise-address"] ?? "127.0.0.1").bracketed):2379"
+            guard pkiDir == nil, master == nil, let layout = try Layout.current(unlessInstalled: .master) else {
+                let address = master?["--advertise-address"] ?? "127.0.0.1"
+                return "https://\(address.bracketed):\(InstalledMaster.storePort)"
             }
             try requireRoot("to enter the cluster's network")
             try layout.enterNetwork()
@@ -62,18 +65,18 @@ struct EncryptionCommand: ParsableCommand {
         }
 
         /// Takes a snapshot of a running master's store, and returns its contents with the values still encrypted.
-        func stored() async throws -> SnapshotContents {
-            let member = EndpointArguments(master: try storeAddress(), identity: try identity())
+        func snapshot() async throws -> SnapshotContents {
+            let member = EndpointArguments(master: try storeAddress(), identity: try identityDirectory())
             var template = Array("/tmp/tern-encryption-XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
             let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { complain("\(error)") } }
+            defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
             try await member.saveSnapshot(to: "\(folder)/store")
             return try SnapshotContents(path: "\(folder)/store")
         }
 
-        func write(_ tree: JSON) throws {
-            let text = YAML.text(tree), file = try file()
+        func write(_ json: JSON) throws {
+            let text = YAML.text(json), file = try configurationPath()
             // Validates the file first, so that a file that the masters would refuse is never written.
             _ = try EncryptionConfiguration(text: Array(text.utf8), file: file)
             try PrivateFile.write(text, to: file)
@@ -83,31 +86,40 @@ struct EncryptionCommand: ParsableCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Count the stored values by resource and key, as they are in the store.")
-        @OptionGroup var place: Place
+        @OptionGroup var options: ClusterOptions
 
         func run() async throws {
-            let keys = try place.configuration().keys
+            let keys = try options.configuration().keys
+            // The number of values for each pair [resource, encryption key]. The closure returns true to continue.
             var counts: [[String]: Int] = [:]
-            var stale = 0
-            try await place.stored().records.forEach(.prefix(Key("/registry/"))) { record in
-                if keys.isStale(record) { stale += 1 }
+            var staleCount = 0
+            try await options.snapshot().records.forEach(.prefix(Key("/registry/"))) { record in
+                if keys.isStale(record) { staleCount += 1 }
                 guard record.isEncrypted || keys.writer(for: record.key) != nil else { return true }
-                let parts = record.key.text.split(separator: "/").map(String.init)
-                let resource = parts.count > 2 ? (parts[1] == "core" ? parts[2] : "\(parts[2]).\(parts[1])") : ""
+                let resource = Self.resourceName(of: record.key)
                 let key = record.isEncrypted ? KeyRing.name(of: record.value).filter { $0 != "\"" } : "not encrypted"
                 counts[[resource, key], default: 0] += 1
                 return true
             }
             let rows = counts.map { $0.key + ["\($0.value)"] }.sorted { $0.lexicographicallyPrecedes($1) }
-            Self.show([["RESOURCE", "KEY", "VALUES"]] + rows)
-            say(stale == 0 ? "all values are stored as configured" : "\(stale) values are still to be written anew")
+            Self.printTable([["RESOURCE", "KEY", "VALUES"]] + rows)
+            printLine(staleCount == 0 ? "all values are stored as configured" : "\(staleCount) values are still to be written anew")
         }
 
-        private static func show(_ rows: [[String]]) {
+        /// Turns `/registry/<group>/<plural>/...` into `<plural>.<group>`, or into `<plural>` for the core group.
+        private static func resourceName(of key: Key) -> String {
+            let parts = key.text.split(separator: "/").map(String.init)
+            guard parts.count > 2 else { return "" }
+            let (group, plural) = (parts[1], parts[2])
+            return group == "core" ? plural : "\(plural).\(group)"
+        }
+
+        /// Prints rows of three columns, and pads the first two.
+        private static func printTable(_ rows: [[String]]) {
             let widths = (0..<2).map { column in rows.map { $0[column].count }.max() ?? 0 }
             for row in rows {
                 let cells = zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count + 2) }
-                say(cells.joined() + row[2])
+                printLine(cells.joined() + row[2])
             }
         }
     }
@@ -115,47 +127,47 @@ struct EncryptionCommand: ParsableCommand {
     struct Enable: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make a key for a cluster that does not encrypt yet.")
-        @OptionGroup var place: Place
+        @OptionGroup var options: ClusterOptions
 
         func run() throws {
-            let file = try place.file()
+            let file = try options.configurationPath()
             guard !PrivateFile.exists(file) else { throw CommandFailure("\(file) exists already: encryption is on") }
-            try KeyFile.make(in: try place.identity())
-            say("made \(file)")
-            say("Copy it to the same place on the other masters, then restart all masters, one after the other.")
-            say("Secrets are encrypted once every master has the file; the leading master rewrites the old ones.")
+            try KeyFile.make(in: try options.identityDirectory())
+            printLine("made \(file)")
+            printLine("Copy it to the same place on the other masters, then restart all masters, one after the other.")
+            printLine("Secrets are encrypted once every master has the file; the leading master rewrites the old ones.")
         }
     }
 
     struct Rotate: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Add a new key, which encrypts from now on.")
-        @OptionGroup var place: Place
+        @OptionGroup var options: ClusterOptions
 
         func run() throws {
-            let (tree, name) = try KeyRotation.withNewKey(try place.configuration().tree)
-            try place.write(tree)
-            say("added \(name) to \(try place.file())")
-            say("Copy the file to the same place on the other masters: no restart is needed.")
-            say("Ten minutes after 'tern encryption status' shows only \(name), run 'tern encryption prune'.")
+            let (json, name) = try KeyRotation.withNewKey(try options.configuration().json)
+            try options.write(json)
+            printLine("added \(name) to \(try options.configurationPath())")
+            printLine("Copy the file to the same place on the other masters: no restart is needed.")
+            printLine("Ten minutes after 'tern encryption status' shows only \(name), run 'tern encryption prune'.")
         }
     }
 
     struct Prune: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Remove the keys that no stored value needs.")
-        @OptionGroup var place: Place
+        @OptionGroup var options: ClusterOptions
 
         func run() async throws {
-            let tree = try place.configuration().tree
-            var used: Set<String> = []
-            try await place.stored().records.forEach(.prefix(Key("/registry/"))) { record in
-                if record.isEncrypted { used.insert(KeyRing.name(of: record.value)) }
+            let json = try options.configuration().json
+            var usedKeyNames: Set<String> = []
+            try await options.snapshot().records.forEach(.prefix(Key("/registry/"))) { record in
+                if record.isEncrypted { usedKeyNames.insert(KeyRing.name(of: record.value)) }
                 return true
             }
-            let (rest, removed) = KeyRotation.withoutUnused(tree, used: used)
-            guard !removed.isEmpty else { return say("every key is in use") }
-            try place.write(rest)
-            say("removed \(removed.joined(separator: ", ")) from \(try place.file())")
-            say("Copy the file to the same place on the other masters. Older backups have the old keys with them.")
+            let (pruned, removed) = KeyRotation.withoutUnused(json, used: usedKeyNames)
+            guard !removed.isEmpty else { return printLine("every key is in use") }
+            try options.write(pruned)
+            printLine("removed \(removed.joined(separator: ", ")) from \(try options.configurationPath())")
+            printLine("Copy the file to the same place on the other masters. Older backups have the old keys with them.")
         }
     }
 }

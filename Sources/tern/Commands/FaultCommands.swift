@@ -96,8 +96,9 @@ struct HostCommand: ParsableCommand {
     func run() throws {
         let process = try host.process()
         guard let pid = process.initPid else { throw CommandFailure("\(process.host.name) does not run") }
-        let words = command.first == "--" ? Array(command.dropFirst()) : command
-        let entry = ["nsenter", "-t", "\(pid)", "-n", "-m", "-u", "-i", "-p", "-C", "--"]
-        throw replaceProcess(with: entry + (words.isEmpty ? ["sh"] : words))
+        let arguments = command.first == "--" ? Array(command.dropFirst()) : command
+        // Enters the network, mount, UTS, IPC, PID and cgroup namespaces of the host's pid 1.
+        let nsenter = ["nsenter", "-t", "\(pid)", "-n", "-m", "-u", "-i", "-p", "-C", "--"]
+        throw replaceProcess(with: nsenter + (arguments.isEmpty ? ["sh"] : arguments))
     }
 }

@@ -27,17 +27,18 @@ struct ImageCommand: ParsableCommand {
 
         func run() throws {
             try requireRoot("to reach the workers' container runtime")
-            let layout = try Layout.unlessInstalled(.worker)
+            let layout = try Layout.current(unlessInstalled: .worker)
             for file in files {
                 let path = file.hasPrefix("/") ? file : "\(currentDirectory())/\(file)"
                 try SavedArchive.open(path) { archive in
                     guard let layout else {
-                        for line in try archive.load(name: name, OwnImages.run) { say(line) }
+                        // There is no development cluster: loads into this machine's own worker.
+                        for line in try archive.load(name: name, LocalWorkerImages.run) { printLine(line) }
                         return
                     }
                     for host in layout.nodes {
                         let images = HostImages(layout: layout, host: host)
-                        for line in try archive.load(name: name, images.run) { say("\(host.name): \(line)") }
+                        for line in try archive.load(name: name, images.run) { printLine("\(host.name): \(line)") }
                     }
                 }
             }
@@ -52,22 +53,22 @@ extension ImageCommand {
 
         func run() throws {
             try requireRoot("to reach the workers' container runtime")
-            guard let layout = try Layout.unlessInstalled(.worker) else {
-                for name in ImageNames.plain(try OwnImages.run(["list", "-q"])).sorted() { say(name) }
+            guard let layout = try Layout.current(unlessInstalled: .worker) else {
+                for name in ImageNames.parse(try LocalWorkerImages.run(["list", "-q"])).sorted() { printLine(name) }
                 return
             }
-            var owners: [String: [String]] = [:]
+            var hostsByImage: [String: [String]] = [:]
             let running = layout.nodes.filter { HostProcess(layout: layout, host: $0).initPid != nil }
             if running.isEmpty { throw CommandFailure("no worker runs") }
             for host in running {
                 for name in try HostImages(layout: layout, host: host).names() {
-                    owners[name, default: []].append(host.name)
+                    hostsByImage[name, default: []].append(host.name)
                 }
             }
-            let width = owners.keys.map(\.count).max() ?? 0
-            for (name, hosts) in owners.sorted(by: { $0.key < $1.key }) {
+            let width = hostsByImage.keys.map(\.count).max() ?? 0
+            for (name, hosts) in hostsByImage.sorted(by: { $0.key < $1.key }) {
                 let gap = String(repeating: " ", count: width - name.count + 2)
-                say("\(name)\(gap)\(hosts.joined(separator: ","))")
+                printLine("\(name)\(gap)\(hosts.joined(separator: ","))")
             }
         }
     }
@@ -75,22 +76,23 @@ extension ImageCommand {
 
 enum ImageNames {
     /// The names in a listing of the runtime, without digests and identifiers.
-    static func plain(_ listing: String) -> [String] {
+    static func parse(_ listing: String) -> [String] {
         listing.split(separator: "\n").map(String.init).filter { !$0.contains("@") && !$0.hasPrefix("sha256:") }
     }
 }
 
 /// The images of this machine's worker.
-enum OwnImages {
+enum LocalWorkerImages {
     /// The timeout for `ctr images`. It is long, because an archive may have many gigabytes and the disk may be slow.
-    static let importSecondsMax = 3600
+    static let ctrTimeoutSeconds = 3600
 
+    /// Runs `ctr images` with these arguments against the worker's containerd, and returns the output.
     static func run(_ arguments: [String]) throws -> String {
-        let file = "\(MachineServices.usualSettingsDirectory)/worker.env"
+        let file = "\(MachineServices.defaultSettingsDirectory)/worker.env"
         let settings = Files.exists(file) ? try ServiceFlags(.worker, file: Files.text(file))?.withKubeletFile() : nil
         let socket = try settings?["--container-runtime-endpoint"].map(socket) ?? Containerd.socket
         return try Subprocess.run(
-            ["ctr", "-a", socket, "-n", "k8s.io", "images"] + arguments, timeoutSeconds: importSecondsMax)
+            ["ctr", "-a", socket, "-n", "k8s.io", "images"] + arguments, timeoutSeconds: ctrTimeoutSeconds)
     }
 
     /// Returns the socket path of an external containerd. Throws for other runtimes, which `ctr` cannot manage.
@@ -114,7 +116,7 @@ struct HostImages {
         let deadline = monotonicMilliseconds() + seconds * 1000
         while true {
             if let pid = HostProcess(layout: layout, host: host).initPid,
-                attempt(["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "version"])
+                commandSucceeds(["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "version"])
             {
                 return
             }
@@ -128,7 +130,7 @@ struct HostImages {
 
     /// The names of the images; their digests and identifiers are left out.
     func names() throws -> [String] {
-        ImageNames.plain(try run(["list", "-q"]))
+        ImageNames.parse(try run(["list", "-q"]))
     }
 
     /// Runs `ctr images` on the host, whose worker must be running.
@@ -137,14 +139,14 @@ struct HostImages {
         guard let pid = HostProcess(layout: layout, host: host).initPid else {
             throw CommandFailure("\(host.name) does not run")
         }
-        var words =
+        var command =
             ["nsenter", "-t", "\(pid)", "-m", "--", "ctr", "-a", Containerd.socket, "-n", "k8s.io", "images"]
             + arguments
         // Opens the archive outside the host and passes it on standard input, because the host's overlay file system
         // may show an older file of that name, or none. In the shell, `$0` is the archive and `$@` the command.
-        if arguments.first == "import", let archive = words.popLast() {
-            words = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + words
+        if arguments.first == "import", let archive = command.popLast() {
+            command = ["sh", "-c", "exec \"$@\" - < \"$0\"", archive] + command
         }
-        return try Subprocess.run(words, timeoutSeconds: OwnImages.importSecondsMax)
+        return try Subprocess.run(command, timeoutSeconds: LocalWorkerImages.ctrTimeoutSeconds)
     }
 }

@@ -31,106 +31,113 @@ struct InitCommand: AsyncParsableCommand {
     @OptionGroup var machine: MachineServices
     @Argument(parsing: .postTerminator, help: "Flags of 'tern master'.") var masterFlags: [String] = []
 
-    private static let readySecondsMax = 60
+    private static let readyTimeoutSeconds = 60
+    private static let workerTokenSeconds: Int64 = 24 * 3600
+    /// The directory with the cluster's CAs and keys.
     private var identity: String { "\(machine.dataDir)/pki" }
 
     func run() async throws {
         try requireRoot("to set up a master")
-        if worker { try machine.requireWorkerNeeds() }
-        let others = try (masters ?? "").split(separator: ",").map { try MachineAddress.resolve(String($0)) }
+        if worker { try machine.requireWorkerPrerequisites() }
+        let otherMasters = try (masters ?? "").split(separator: ",").map { try MachineAddress.resolve(String($0)) }
         var settings: ServiceFlags
         var isRunning = false
-        var seconds = Self.readySecondsMax
-        if let present = try machine.settings(.master) {
-            settings = try repeated(present)
-            if settings != present {
+        var waitSeconds = Self.readyTimeoutSeconds
+        if let existing = try machine.settings(.master) {
+            settings = try settingsForRepeatedInit(existing)
+            if settings != existing {
                 try machine.write(settings)
-                isRunning = try machine.run(.master)
-                if !isRunning { seconds = 0 }
-            } else if try MasterMove(settings, identity: identity) != nil {
+                isRunning = try machine.restart(.master)
+                if !isRunning { waitSeconds = 0 }
+            } else if try MasterAddressChange(settings, identity: identity) != nil {
                 // Restarts the service, because an interrupted `tern init` may have left it running with the old
                 // address.
-                isRunning = try machine.run(.master)
+                isRunning = try machine.restart(.master)
             } else {
                 // Starts the service if necessary, because an interrupted `tern init` may not have got that far.
-                isRunning = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
+                isRunning = try machine.startUnlessActive(.master, alsoStarting: ["tern-backup.timer"])
             }
         } else {
-            settings = try found()
-            isRunning = try machine.run(.master, besides: ["tern-backup.timer"])
+            settings = try createFirstMaster()
+            isRunning = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
             // Without systemd the service does not run yet: the command prints how to start it, and does not wait.
-            if !isRunning { seconds = 0 }
+            if !isRunning { waitSeconds = 0 }
         }
         let port = settings["--secure-port"] ?? "6443"
         let address = "\((settings["--advertise-address"] ?? "127.0.0.1").bracketed):\(port)"
-        let move = try MasterMove(settings, identity: identity)
-        if seconds > 0, let move {
-            // Updates the cluster's member list last. Until then, a repeated command still detects the move and redoes
-            // all steps.
-            try machine.writeKubeconfig(server: "https://\(address)", isRenewed: true)
-            try move.takeWorker(machine)
-            try await move.run()
+        let addressChange = try MasterAddressChange(settings, identity: identity)
+        if waitSeconds > 0, let addressChange {
+            // Updates the cluster's member list last. Until then, a repeated command still detects the change and
+            // redoes all steps.
+            try machine.writeKubeconfig(server: "https://\(address)", overwrite: true)
+            try addressChange.updateWorkerSettings(machine)
+            try await addressChange.run()
         }
-        let access = try ClusterAccess(identity: identity, servers: [address]).open()
-        guard try await access.becomesReady(seconds: seconds) else {
-            await access.client.shutdown()
-            return try explain(isRunning: isRunning)
+        let connection = try ClusterAccess(identity: identity, servers: [address]).open()
+        guard try await connection.waitUntilReady(seconds: waitSeconds) else {
+            await connection.client.shutdown()
+            return try reportNotReady(isRunning: isRunning)
         }
         if settings["--initial-cluster-state"] != "existing" {
             // From now on a master without data joins the existing cluster and never founds another one.
             settings["--initial-cluster-state"] = "existing"
             try machine.write(settings)
         }
-        try await Administrator.admit(access.client)
-        if names.areGiven { try await access.keep(try names.applied(to: try await access.controlPlaneNames())) }
-        try machine.writeKubeconfig(server: "https://\(address)")
-        if worker, let name = settings["--name"], let own = settings["--advertise-address"] {
-            try await machine.addWorker(beside: name, address: own, access, options: workerOptions)
+        try await Administrator.ensureRoleBinding(connection.client)
+        if names.isAnySet {
+            let storedNames = try await connection.controlPlaneNames()
+            try await connection.saveControlPlaneNames(try names.applied(to: storedNames))
         }
-        try await printCommands(access, others)
+        try machine.writeKubeconfig(server: "https://\(address)")
+        if worker, let name = settings["--name"], let ownAddress = settings["--advertise-address"] {
+            try await machine.addWorker(beside: name, address: ownAddress, connection, options: workerOptions)
+        }
+        try await printCommands(connection, otherMasters)
         MachineFirewall.printPortCommand(settings)
-        move?.printWorkerUpdate(address)
-        await access.client.shutdown()
+        addressChange?.printWorkerUpdate(address)
+        await connection.client.shutdown()
     }
 
-    private func explain(isRunning: Bool) throws {
+    /// Throws if the service was started and is not ready. If it was not started, prints how to start it by hand.
+    private func reportNotReady(isRunning: Bool) throws {
         guard !isRunning else {
             throw CommandFailure(
-                "the master is not ready; repeat 'tern init\(names.words)' when it is:\n"
-                    + machine.lastWords(.master)
+                "the master is not ready; repeat 'tern init\(names.shellArguments)' when it is:\n"
+                    + machine.logTail(.master)
             )
         }
-        say(
-            "This machine is set up. Start the master as root, then repeat 'tern init\(names.words)' for the other "
-                + "machines' commands:"
+        printLine(
+            "This machine is set up. Start the master as root, then repeat 'tern init\(names.shellArguments)' for "
+                + "the other machines' commands:"
         )
-        say("  " + machine.command(.master))
+        printLine("  " + machine.manualStartCommand(.master))
     }
 
     /// Returns the settings for a repeated `tern init`. Throws if the flags contradict the existing settings; only the
     /// address may change.
-    private func repeated(_ present: ServiceFlags) throws -> ServiceFlags {
-        if let name, let known = present["--name"], name != known {
-            throw CommandFailure("this machine is a master already, with --name \(known)")
+    private func settingsForRepeatedInit(_ existing: ServiceFlags) throws -> ServiceFlags {
+        if let name, let current = existing["--name"], name != current {
+            throw CommandFailure("this machine is a master already, with --name \(current)")
         }
-        guard present.contains(masterFlags) else {
-            throw CommandFailure("this machine is a master already: change \(machine.file(.master)) and restart it")
+        guard existing.contains(masterFlags) else {
+            throw CommandFailure("this machine is a master already: change \(machine.settingsFile(.master)) and restart it")
         }
-        guard let advertiseAddress, let known = present["--advertise-address"] else { return present }
+        guard let advertiseAddress, let current = existing["--advertise-address"] else { return existing }
         let address = try MachineAddress.resolve(advertiseAddress)
         // Also checks the address in `--initial-cluster`, because an operator may have edited only
         // `--advertise-address`.
-        let member = InitialMember.host(of: present) ?? address
-        if address == known, try member == address || MachineAddress.isHere(member) { return present }
-        guard try MachineAddress.isHere(address) else {
+        let peerHost = InitialMember.host(of: existing) ?? address
+        if address == current, try peerHost == address || MachineAddress.isLocal(peerHost) { return existing }
+        guard try MachineAddress.isLocal(address) else {
             throw CommandFailure(
-                "this machine is a master with --advertise-address \(known), and has no address \(address)")
+                "this machine is a master with --advertise-address \(current), and has no address \(address)")
         }
-        return try moved(present, to: address)
+        return try changingAddress(existing, to: address)
     }
 
-    private func moved(_ present: ServiceFlags, to address: String) throws -> ServiceFlags {
-        var settings = present
+    /// Returns the settings with this master's address replaced in every flag that contains it.
+    private func changingAddress(_ existing: ServiceFlags, to address: String) throws -> ServiceFlags {
+        var settings = existing
         settings["--advertise-address"] = address
         let members = (InitialMember.parse(settings["--initial-cluster"] ?? "") ?? []).map { member in
             let host = member.name == settings["--name"] ? address : member.host
@@ -138,18 +145,18 @@ struct InitCommand: AsyncParsableCommand {
         }
         settings["--initial-cluster"] = members.joined(separator: ",")
         // Moves `--bind-address` too, because the master could not bind to the old address.
-        if let known = present["--advertise-address"], present["--bind-address"] == known {
+        if let current = existing["--advertise-address"], existing["--bind-address"] == current {
             settings["--bind-address"] = address
         }
         guard settings["--advertise-address"] == address else {
             throw CommandFailure(
-                "\(machine.file(.master)) names another address in TERN_MASTER_OPTIONS: change it there")
+                "\(machine.settingsFile(.master)) names another address in TERN_MASTER_OPTIONS: change it there")
         }
         return settings
     }
 
     /// Creates the CAs, keys and service settings for the first master of a new cluster.
-    private func found() throws -> ServiceFlags {
+    private func createFirstMaster() throws -> ServiceFlags {
         guard !Files.exists("\(machine.dataDir)/store/state.sqlite") else {
             throw CommandFailure("\(machine.dataDir) has the data of a master already")
         }
@@ -160,16 +167,16 @@ struct InitCommand: AsyncParsableCommand {
         }
         let name = try MachineAddress.name(name)
         // Picks an address of the same IP family as the first Service CIDR.
-        let range = ServiceFlags(.master, flags: masterFlags)["--service-cluster-ip-range"] ?? ""
-        let family = CIDR.list(range)?.first?.family ?? .v4
+        let serviceRange = ServiceFlags(.master, flags: masterFlags)["--service-cluster-ip-range"] ?? ""
+        let family = CIDR.list(serviceRange)?.first?.family ?? .v4
         let address = try MachineAddress.resolve(advertiseAddress, family: family)
-        let cluster = "\(name)=https://\(address.bracketed):2380"
+        let initialCluster = "\(name)=https://\(address.bracketed):2380"
         let settings = ServiceFlags(
             .master,
             flags: [
                 "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
-                cluster
-            ] + PodLimitArguments.ofNewClusters + masterFlags)
+                initialCluster
+            ] + PodLimitArguments.newClusterFlags + masterFlags)
         // Parses the flags now, so that invalid ones fail before anything is written.
         _ = try MasterCommand.parse(settings.flags)
         try Files.makeDirectory(machine.dataDir, mode: 0o700)
@@ -179,18 +186,19 @@ struct InitCommand: AsyncParsableCommand {
         return settings
     }
 
-    private func printCommands(_ access: ClusterAccess.Access, _ others: [String]) async throws {
-        say("The master is ready. kubectl: export KUBECONFIG=\(machine.configDir)/kubeconfig")
-        say("")
-        say("Run as root on each further master, within 2 hours; three masters survive the loss of one:")
-        for address in others.isEmpty ? [""] : others {
-            let command = try await access.joinCommand(
+    private func printCommands(_ connection: ClusterAccess.Connection, _ otherMasters: [String]) async throws {
+        printLine("The master is ready. kubectl: export KUBECONFIG=\(machine.configDir)/kubeconfig")
+        printLine("")
+        printLine("Run as root on each further master, within 2 hours; three masters survive the loss of one:")
+        // Without `--masters`, prints one command that names no address.
+        for address in otherMasters.isEmpty ? [""] : otherMasters {
+            let command = try await connection.joinCommand(
                 .master, identity: identity, seconds: MasterTicket.secondsDefault, description: "tern init: master")
-            say("  " + command + (address.isEmpty ? "" : " --advertise-address \(address)"))
+            printLine("  " + command + (address.isEmpty ? "" : " --advertise-address \(address)"))
         }
-        say("")
-        let command = try await access.joinCommand(
-            .worker, identity: nil, seconds: 86_400, description: "tern init: workers")
-        say("Run as root on each worker, within 24 hours:\n  " + command)
+        printLine("")
+        let command = try await connection.joinCommand(
+            .worker, identity: nil, seconds: Self.workerTokenSeconds, description: "tern init: workers")
+        printLine("Run as root on each worker, within 24 hours:\n  " + command)
     }
 }

@@ -46,11 +46,12 @@ struct JoinCommand: AsyncParsableCommand {
     @OptionGroup var machine: MachineServices
     @Argument(parsing: .postTerminator, help: "Flags of 'tern worker' or 'tern master'.") var flags: [String] = []
 
+    /// Only a master's join command has an identity key, which decrypts the cluster's CAs and keys.
     private var isMaster: Bool { identityKey != nil || identityKeyFile != nil }
 
     func validate() throws {
         guard token != nil || tokenFile != nil else { throw ValidationError("--token or --token-file is missing") }
-        try Self.check(token: token, identityKey: identityKey)
+        try Self.validateFormats(token: token, identityKey: identityKey)
         guard caHash.wholeMatch(of: #/sha256:[0-9a-f]{64}/#) != nil else {
             throw ValidationError("--ca-hash is sha256: and 64 hexadecimal digits")
         }
@@ -59,11 +60,11 @@ struct JoinCommand: AsyncParsableCommand {
         _ = try backends()
     }
 
-    private static func check(token: String?, identityKey: String?) throws {
-        guard token.map(NodeJoin.isToken) ?? true else {
+    private static func validateFormats(token: String?, identityKey: String?) throws {
+        if let token, !NodeJoin.isToken(token) {
             throw ValidationError("a token has the form abcdef.0123456789abcdef")
         }
-        guard identityKey.map({ $0.wholeMatch(of: #/[0-9a-f]{64}/#) != nil }) ?? true else {
+        if let identityKey, identityKey.wholeMatch(of: #/[0-9a-f]{64}/#) == nil {
             throw ValidationError("an identity key has 64 hexadecimal digits")
         }
     }
@@ -73,15 +74,15 @@ struct JoinCommand: AsyncParsableCommand {
         let secrets = try JoinSecrets(
             token: token, tokenFile: tokenFile, identityKey: identityKey, identityKeyFile: identityKeyFile,
             read: SecretFile.words)
-        try Self.check(token: secrets.token, identityKey: secrets.identityKey)
+        try Self.validateFormats(token: secrets.token, identityKey: secrets.identityKey)
         return (secrets.token ?? "", secrets.identityKey)
     }
 
     func backends() throws -> [Backend] {
-        guard let found = NodeJoin.servers(servers) else {
+        guard let parsed = NodeJoin.servers(servers) else {
             throw ValidationError("the masters are malformed: '\(servers)' is not like 10.0.0.1:6443,10.0.0.2:6443")
         }
-        return found
+        return parsed
     }
 
     func run() async throws {
@@ -95,66 +96,67 @@ struct JoinCommand: AsyncParsableCommand {
         let (token, identityKey) = try secrets()
         if let identityKey {
             let join = MasterJoin(
-                name: name, address: address, servers: backends, token: token, caHash: caHash, key: identityKey,
-                machine: machine, flags: flags, replaces: replace)
-            if worker { try machine.requireWorkerNeeds() }
+                name: name, address: address, servers: backends, token: token, caHash: caHash, identityKey: identityKey,
+                machine: machine, flags: flags, replacesExisting: replace)
+            if worker { try machine.requireWorkerPrerequisites() }
             try await join.run(group: group, logger: logger)
             guard worker else { return }
-            let access = try ClusterAccess(identity: "\(machine.dataDir)/pki", servers: backends.map(\.description))
+            let connection = try ClusterAccess(identity: "\(machine.dataDir)/pki", servers: backends.map(\.description))
                 .open()
-            try await machine.addWorker(beside: name, address: address, access, options: workerOptions)
-            return await access.client.shutdown()
+            try await machine.addWorker(beside: name, address: address, connection, options: workerOptions)
+            return await connection.client.shutdown()
         }
+        // Without an identity key, this machine joins as a worker.
         let directory = "\(machine.dataDir)/worker"
-        let given = try KubeletSettings(flags)
-        for note in given.notes { complain("warning: \(note)") }
-        let missing = WorkerNeeds.missingPackages(
-            hasOtherRuntime: given.arguments.contains { $0.hasPrefix("--container-runtime-endpoint") })
+        let kubeletSettings = try KubeletSettings(flags)
+        for warning in kubeletSettings.warnings { printError("warning: \(warning)") }
+        let missing = WorkerPrerequisites.missingPackages(
+            hasExternalRuntime: kubeletSettings.arguments.contains { $0.hasPrefix("--container-runtime-endpoint") })
         guard missing.isEmpty else {
             throw CommandFailure("a worker needs more programs: apt-get install \(missing.joined(separator: " "))")
         }
         let join = NodeJoin(
             node: name, address: address, servers: backends, token: token, authorityHash: caHash,
             files: NodeFiles(dataDirectory: directory))
-        let present = try machine.settings(.worker)
-        if let present { try check(present, join, directory) }
-        let isExpired = try present != nil && join.files.removeEndedCertificates(now: Timestamp.nowSeconds())
+        let existing = try machine.settings(.worker)
+        if let existing { try requireSameJoin(existing, join, directory) }
+        let removedExpiredCertificates = try existing != nil && join.files.removeEndedCertificates(now: Timestamp.nowSeconds())
         if let master = try machine.settings(.master) {
-            try await takeCertificate(join, directory, InstalledMaster(master).identity)
+            try await issueCertificateLocally(join, directory, InstalledMaster(master).identity)
         } else {
             try await join.run(group: group, logger: logger)
         }
         let settings: ServiceFlags
-        if let present { settings = present } else { settings = try await found(join, directory, group, logger) }
-        try start(settings, isNew: isExpired)
+        if let existing { settings = existing } else { settings = try await createWorkerSettings(join, directory, group, logger) }
+        try start(settings, hasNewCertificates: removedExpiredCertificates)
     }
 
     /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join
     /// passes this check.
-    private func check(_ present: ServiceFlags, _ join: NodeJoin, _ directory: String) throws {
-        guard present["--name"] == join.node, present.contains(flags), try join.isOfThisCluster() else {
+    private func requireSameJoin(_ existing: ServiceFlags, _ join: NodeJoin, _ directory: String) throws {
+        guard existing["--name"] == join.node, existing.contains(flags), try join.isOfThisCluster() else {
             throw CommandFailure(
                 "this machine is a worker already, of another cluster, with another name or other flags. To join "
-                    + "again, stop it (systemctl stop tern-worker) and remove \(machine.file(.worker)) and "
+                    + "again, stop it (systemctl stop tern-worker) and remove \(machine.settingsFile(.worker)) and "
                     + "\(directory)/pki")
         }
     }
 
     /// Issues the certificate of a worker on a master from the local CA. The masters refuse a join token for a master's
     /// name.
-    private func takeCertificate(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
+    private func issueCertificateLocally(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
         guard try NodeJoin.pinned(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
             throw CommandFailure("this machine is a master of another cluster")
         }
-        let access = try ClusterAccess(identity: identity, servers: join.servers.map(\.description)).open()
-        try await access.requireFree(join.node, for: join.address)
-        await access.client.shutdown()
+        let connection = try ClusterAccess(identity: identity, servers: join.servers.map(\.description)).open()
+        try await connection.requireNodeNameAvailable(join.node, for: join.address)
+        await connection.client.shutdown()
         try NodeCertificate.ensure(
             name: join.node, address: join.address, dataDirectory: directory, identityDirectory: identity)
     }
 
     /// Fetches the cluster's settings, combines them with this command's flags, and writes the worker's settings file.
-    private func found(
+    private func createWorkerSettings(
         _ join: NodeJoin, _ directory: String, _ group: MultiThreadedEventLoopGroup, _ logger: Logger
     ) async throws -> ServiceFlags {
         let tls = try ClientTLS(
@@ -162,33 +164,34 @@ struct JoinCommand: AsyncParsableCommand {
         let client = try RESTClient(
             RESTClientConfiguration(servers: join.servers.map { "https://\($0)" }, tls: tls), group: group,
             logger: logger)
-        let answer = try await client.raw("GET", ClusterSettings.path)
+        let response = try await client.raw("GET", ClusterSettings.path)
         await client.shutdown()
-        guard answer.status == 200 else {
-            throw CommandFailure("the masters do not tell the cluster's settings: they answer \(answer.status)")
+        guard response.status == 200 else {
+            throw CommandFailure("the masters do not tell the cluster's settings: they answer \(response.status)")
         }
-        let cluster = ClusterSettings(try JSON.parse(Array(answer.body.readableBytesView)))
+        let cluster = ClusterSettings(try JSON.parse(Array(response.body.readableBytesView)))
         let masters = cluster.masters.isEmpty ? join.servers.map(\.description) : cluster.masters
-        var own = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
+        var ownFlags = ["--name", join.node, "--data-dir", directory, "--masters", masters.joined(separator: ",")]
         // Without `--advertise-address` the worker detects its address at each start, except on a master.
-        if try advertiseAddress != nil || machine.settings(.master) != nil { own += ["--node-ip", join.address] }
-        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(own, cluster, flags))
+        if try advertiseAddress != nil || machine.settings(.master) != nil { ownFlags += ["--node-ip", join.address] }
+        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(ownFlags, cluster, flags))
         try machine.write(settings)
         return settings
     }
 
-    /// Starts the worker. With `isNew` the certificates were replaced, so a running worker must restart to read them.
-    private func start(_ settings: ServiceFlags, isNew: Bool) throws {
-        if try isNew ? machine.run(.worker) : machine.runUnlessActive(.worker) {
+    /// Starts the worker. With `hasNewCertificates`, a running worker is restarted so that it reads them.
+    private func start(_ settings: ServiceFlags, hasNewCertificates: Bool) throws {
+        let isStarted = try hasNewCertificates ? machine.restart(.worker) : machine.startUnlessActive(.worker)
+        if isStarted {
             try machine.requireStarted(.worker)
-            say(
+            printLine(
                 "The worker \(settings["--name"] ?? "") is started. On a master, 'kubectl get nodes' shows it as Ready "
                     + "within a minute."
             )
         } else {
-            say("This machine is set up. Start the worker as root:\n  \(machine.command(.worker))")
+            printLine("This machine is set up. Start the worker as root:\n  \(machine.manualStartCommand(.worker))")
         }
         MachineFirewall.printPortCommand(settings)
-        if !flags.contains("--open-firewall") { MachineFirewall.tell(settings) }
+        if !flags.contains("--open-firewall") { MachineFirewall.printProblems(settings) }
     }
 }

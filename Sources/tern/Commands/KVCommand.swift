@@ -104,19 +104,19 @@ struct KVCommand: AsyncParsableCommand {
     @OptionGroup var log: LogArguments
 
     func run() async throws {
-        Signals.block(endsEarly: true)
-        ServiceNotice.prepare()
+        Signals.installHandlers(exitsImmediately: true)
+        SystemdNotifier.prepare()
         tern_tune_allocator()
         let logger = try log.logger("tern.kv")
-        let clients = try listeners(listenClientUrls, "--listen-client-urls", isPlainAllowed: insecureClients)
-        warnOfOpenAddresses(clients, logger)
-        let monitors = try listenMetricsUrls.map { try listeners($0, "--listen-metrics-urls", isPlainAllowed: true) }
+        let clients = try listeners(listenClientUrls, "--listen-client-urls", allowsRemoteHTTP: insecureClients)
+        warnAboutPlaintextListeners(clients, logger)
+        let monitors = try listenMetricsUrls.map { try listeners($0, "--listen-metrics-urls", allowsRemoteHTTP: true) }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let replica = try Replica(try await replicaConfiguration(logger, group))
         try await replica.start()
         var settings = EtcdConfiguration(clusterID: replica.configuration.clusterID)
         settings.measuresCalls = try measuresCalls()
-        try limit(&settings)
+        try applyLimits(&settings)
         settings.users = try userSettings()
         if enableGrpcGateway { settings.gateway = JSONGateway() }
         settings.advertisedURLs = (advertiseClientUrls ?? listenClientUrls).split(separator: ",").map(String.init)
@@ -126,26 +126,26 @@ struct KVCommand: AsyncParsableCommand {
         try await server.start()
         logger.info("member started", metadata: ["name": "\(name)", "clients": "\(listenClientUrls)"])
         // From here on, SIGTERM and SIGINT stop the member gracefully instead of ending the process at once.
-        Signals.block()
-        ServiceNotice.ready("takes requests")
-        Task { await endWhenRemoved(replica, logger) }
-        Task { await endWhenContradicted(replica, group, logger) }
+        Signals.installHandlers()
+        SystemdNotifier.ready("takes requests")
+        Task { await exitWhenRemoved(replica, logger) }
+        Task { await exitOnWitnessMismatch(replica, group, logger) }
         await Signals.wait()
-        ServiceNotice.stopping()
+        SystemdNotifier.stopping()
         await server.stop(grace: .seconds(1))
         await replica.stop()
         Glibc.exit(0)
     }
 
     /// Ends the process once this member is removed from the cluster, as etcd does.
-    private func endWhenRemoved(_ replica: Replica, _ logger: Logger) async {
+    private func exitWhenRemoved(_ replica: Replica, _ logger: Logger) async {
         var wasMember = false
         while true {
             do { try await Task.sleep(for: .milliseconds(500)) } catch { return }
             let members = replica.status.members
             let isMember = members.contains { $0.id == replica.configuration.id }
             if wasMember, !isMember, !members.isEmpty {
-                logger.warning("this member was removed from the cluster and ends")
+                logger.warning("this member was removed from the cluster; exiting")
                 await replica.stop()
                 Glibc.exit(0)
             }
@@ -161,15 +161,16 @@ struct KVCommand: AsyncParsableCommand {
         return policy
     }
 
+    /// The storage quota from `--quota-backend-bytes`.
     func stateBytesMax() throws -> Int {
         switch quotaBackendBytes {
-        case 0: return 2 << 30
+        case 0: return 2 << 30  // 2 GiB
         case ..<0: return Int.max
         default: return Int(quotaBackendBytes)
         }
     }
 
-    private func limit(_ settings: inout EtcdConfiguration) throws {
+    private func applyLimits(_ settings: inout EtcdConfiguration) throws {
         guard (1...Self.txnOpsMax).contains(maxTxnOps) else {
             throw ValidationError("--max-txn-ops is 1 to \(Self.txnOpsMax)")
         }
@@ -206,32 +207,34 @@ struct KVCommand: AsyncParsableCommand {
     }
 
     private func listeners(
-        _ text: String, _ flag: String, isPlainAllowed: Bool = false
+        _ text: String, _ flag: String, allowsRemoteHTTP: Bool = false
     ) throws -> [EtcdListener] {
         var listeners: [EtcdListener] = []
         for part in text.split(separator: ",") {
-            let found = try address(String(part), flag, isPlainAllowed: isPlainAllowed)
-            guard !listeners.contains(where: { $0.host == found.host && $0.port == found.port }) else { continue }
+            let url = try parseURL(String(part), flag, allowsRemoteHTTP: allowsRemoteHTTP)
+            guard !listeners.contains(where: { $0.host == url.host && $0.port == url.port }) else { continue }
             listeners.append(
-                EtcdListener(host: found.host, port: found.port, tls: found.isSecure ? try clientTLS() : nil))
+                EtcdListener(host: url.host, port: url.port, tls: url.isSecure ? try clientTLS() : nil))
         }
         guard !listeners.isEmpty else { throw ValidationError("\(flag) names no address") }
         return listeners
     }
 
-    func address(
-        _ text: String, _ flag: String, isPlainAllowed: Bool = false
+    /// Parses one URL of the flag `flag`. Plain HTTP is accepted only on loopback, unless `allowsRemoteHTTP` is set.
+    func parseURL(
+        _ text: String, _ flag: String, allowsRemoteHTTP: Bool = false
     ) throws -> (host: String, port: Int, isSecure: Bool) {
+        // Reuses the parser of `--initial-cluster`, with a dummy member name.
         guard let parsed = InitialMember.parse("x=\(text)"), parsed.count == 1, let member = parsed.first else {
             throw ValidationError("\(flag) is malformed: \(text)")
         }
         let isSecure = text.hasPrefix("https://")
-        if !isSecure && !Self.isLoopback(member.host) && !isPlainAllowed {
-            let choice = flag == "--listen-client-urls" ? ", or accept that with --insecure-clients" : ""
+        if !isSecure && !Self.isLoopback(member.host) && !allowsRemoteHTTP {
+            let hint = flag == "--listen-client-urls" ? ", or accept that with --insecure-clients" : ""
             throw ValidationError(
                 """
                 \(flag): over http, whoever reaches \(member.host) reads and changes all keys; use https with \
-                certificates\(choice)
+                certificates\(hint)
                 """)
         }
         return (member.host, member.port, isSecure)
@@ -241,7 +244,7 @@ struct KVCommand: AsyncParsableCommand {
         host == "localhost" || host.hasPrefix("127.") || host == "::1"
     }
 
-    private func warnOfOpenAddresses(_ clients: [EtcdListener], _ logger: Logger) {
+    private func warnAboutPlaintextListeners(_ clients: [EtcdListener], _ logger: Logger) {
         for listener in clients where listener.tls == nil && !Self.isLoopback(listener.host) {
             logger.warning(
                 "clients need no certificate: whoever reaches this address reads and changes all keys",

@@ -43,20 +43,21 @@ struct KeysCommand: AsyncParsableCommand {
         func run() async throws {
             let rollout = try KeyRollout(cluster)
             let files = try KeyFiles(directory: rollout.directory), facts = try files.facts()
-            var used: [String: [ClusterKey: KeyFacts]] = [:]
-            for place in try await rollout.masters() {
-                do { used[place.name] = try await rollout.keys(of: place).keys } catch {
-                    complain("\(place.name): \(error)")
+            var keysByMaster: [String: [ClusterKey: KeyFacts]] = [:]
+            for master in try await rollout.masters() {
+                do { keysByMaster[master.name] = try await rollout.keys(of: master).keys } catch {
+                    printError("\(master.name): \(error)")
                 }
             }
-            say("KEY               SIGNS         STAGE")
+            printLine("KEY               SIGNS         STAGE")
             var notes: [String] = []
             for key in ClusterKey.allCases {
                 guard let wanted = facts[key] else { continue }
                 let plan = KeyPlan(key, wanted: wanted), isReplaceable = try files.isReplaceable(key)
                 let stage = isReplaceable ? stage(wanted) : "one key, which another authority signed"
-                say("\(pad(key.rawValue, 18))\(pad(String(wanted.signer.prefix(12)), 14))\(stage)")
-                for (name, keys) in used.sorted(by: { $0.key < $1.key }) where keys[key].map(plan.isUsed) != true {
+                printLine("\(pad(key.rawValue, 18))\(pad(String(wanted.signer.prefix(12)), 14))\(stage)")
+                for (name, keys) in keysByMaster.sorted(by: { $0.key < $1.key }) {
+                    if let masterKey = keys[key], plan.isUsed(masterKey) { continue }
                     notes.append(
                         "\(key.rawValue): the master \(name) has other keys: 'tern keys replace \(key.rawValue)'")
                 }
@@ -64,11 +65,11 @@ struct KeysCommand: AsyncParsableCommand {
                     notes.append("\(key.rawValue): go on with 'tern keys replace \(key.rawValue)'")
                 }
                 guard isReplaceable, wanted.stage != .settled else { continue }
-                notes += try await rollout.problems(plan).map { "\(key.rawValue): node \($0.node): \($0.why)" }
+                notes += try await rollout.problems(plan).map { "\(key.rawValue): node \($0.node): \($0.reason)" }
                 notes += plan.left
             }
             await rollout.close()
-            if !notes.isEmpty { say("\n" + notes.joined(separator: "\n")) }
+            if !notes.isEmpty { printLine("\n" + notes.joined(separator: "\n")) }
         }
 
         private func stage(_ facts: KeyFacts) -> String {
@@ -94,22 +95,24 @@ struct KeysCommand: AsyncParsableCommand {
 
         func run() async throws {
             let rollout = try KeyRollout(cluster)
+            // Each pass brings masters and nodes up to date with the key files, and then advances the files one stage.
+            // The rollout prints each updated master below the heading of the stage.
             while true {
                 var files = try KeysCommand.files(rollout.directory, key)
                 let plan = KeyPlan(key, wanted: try files.facts(key))
-                try await rollout.settle(plan)
+                try await rollout.updateMasters(plan)
                 try await rollout.waitForNodes(plan, seconds: timeout.seconds)
                 switch plan.wanted.stage {
                 case .settled:
-                    say("1 of 3: a new key is trusted by")
+                    printLine("1 of 3: a new key is trusted by")
                     try files.prepare(key)
                 case .prepared:
-                    say("2 of 3: the new key signs on")
+                    printLine("2 of 3: the new key signs on")
                     try files.use(key)
                 case .signing:
-                    try rollout.renewFiles(key)
+                    try rollout.renewKubeconfigs(key)
                     await rollout.close()
-                    return say((["", "The new key signs. Left to do:"] + plan.left).joined(separator: "\n"))
+                    return printLine((["", "The new key signs. Left to do:"] + plan.left).joined(separator: "\n"))
                 }
                 try files.write(rollout.directory)
             }
@@ -131,17 +134,17 @@ struct KeysCommand: AsyncParsableCommand {
             guard plan.wanted.stage != .prepared else {
                 throw CommandFailure("the new key does not sign yet: 'tern keys replace \(key.rawValue)' first")
             }
-            try await rollout.settle(plan)
+            try await rollout.updateMasters(plan)
             try await rollout.waitForNodes(plan, seconds: timeout.seconds)
             if plan.wanted.stage == .signing {
-                say("3 of 3: only the new key is trusted by")
+                printLine("3 of 3: only the new key is trusted by")
                 try files.forgetOthers(key)
                 try files.write(rollout.directory)
-                try await rollout.settle(KeyPlan(key, wanted: try files.facts(key)))
+                try await rollout.updateMasters(KeyPlan(key, wanted: try files.facts(key)))
             }
-            try rollout.renewFiles(key)
+            try rollout.renewKubeconfigs(key)
             await rollout.close()
-            say("The \(key.rawValue) key is replaced.")
+            printLine("The \(key.rawValue) key is replaced.")
         }
     }
 }

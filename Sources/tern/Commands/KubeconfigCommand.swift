@@ -27,46 +27,47 @@ struct KubeconfigCommand: AsyncParsableCommand {
     var group = Administrators.group
 
     func run() async throws {
-        let master = pkiDir == nil ? try InstalledMaster.here() : nil
+        let master = pkiDir == nil ? try InstalledMaster.current() : nil
         guard let directory = pkiDir ?? master?.identity else {
             throw CommandFailure("this machine has no master: name the identity directory, --pki-dir")
         }
         // Adds `https://` to a bare host:port, which other commands accept. Without a scheme, kubectl would use plain
         // HTTP.
-        let named = server.map { $0.contains("://") ? $0 : "https://\($0)" }
-        let near = master?.server ?? named ?? "https://127.0.0.1:6443"
+        let requestedServer = server.map { $0.contains("://") ? $0 : "https://\($0)" }
+        let serverToQuery = master?.server ?? requestedServer ?? "https://127.0.0.1:6443"
         let identity = try ClusterIdentity(existing: directory)
-        let isAsked = named == nil || group == Administrators.group
-        let endpoint = isAsked ? await ask(directory, near)?.endpoint : nil
-        let server = named ?? endpoint.map { "https://\($0)" } ?? near
+        let needsMaster = requestedServer == nil || group == Administrators.group
+        let endpoint = needsMaster ? await queryMaster(directory, serverToQuery)?.endpoint : nil
+        let server = requestedServer ?? endpoint.map { "https://\($0)" } ?? serverToQuery
         let admin = try identity.kubeconfigCertificate(name: user, group: group)
-        say(Kubeconfig.text(authorityPEM: identity.clusterCA.certificatePEM, admin, server: server))
+        printLine(Kubeconfig.text(authorityPEM: identity.clusterCA.certificatePEM, admin, server: server))
     }
 }
 
 extension KubeconfigCommand {
-    private static let bindingSecondsMax = 3
+    private static let queryTimeoutSeconds = 3
 
     /// Asks a master for the control-plane endpoint. Also ensures the administrator group's ClusterRoleBinding, which
-    /// masters of earlier versions did not create. Returns nil if no master answers within `bindingSecondsMax`.
-    private func ask(_ directory: String, _ server: String) async -> ControlPlaneNames? {
-        let place = server.hasPrefix("https://") ? String(server.dropFirst("https://".count)) : server
-        let (outcomes, outcome) = AsyncStream<ControlPlaneNames?>.makeStream()
+    /// masters of earlier versions did not create. Returns nil if no master answers within `queryTimeoutSeconds`.
+    private func queryMaster(_ directory: String, _ server: String) async -> ControlPlaneNames? {
+        let hostAndPort = server.hasPrefix("https://") ? String(server.dropFirst("https://".count)) : server
+        let (results, continuation) = AsyncStream<ControlPlaneNames?>.makeStream()
         Task {
             do {
-                let access = try ClusterAccess(identity: directory, servers: [place]).open()
-                _ = try await access.client.raw("GET", "/livez")
-                if group == Administrators.group { try await Administrator.admit(access.client) }
-                outcome.yield(try await access.controlPlaneNames())
-            } catch { outcome.yield(nil) }
+                let connection = try ClusterAccess(identity: directory, servers: [hostAndPort]).open()
+                _ = try await connection.client.raw("GET", "/livez")
+                if group == Administrators.group { try await Administrator.ensureRoleBinding(connection.client) }
+                continuation.yield(try await connection.controlPlaneNames())
+            } catch { continuation.yield(nil) }
         }
         Task {
-            try await Task.sleep(for: .seconds(Self.bindingSecondsMax))
-            outcome.yield(nil)
+            try await Task.sleep(for: .seconds(Self.queryTimeoutSeconds))
+            continuation.yield(nil)
         }
-        for await names in outcomes {
+        // The first result wins: the master's response or the timeout.
+        for await names in results {
             if names == nil {
-                complain("\(server) does not answer: the file works once a master of this version leads")
+                printError("\(server) does not answer: the file works once a master of this version leads")
             }
             return names
         }

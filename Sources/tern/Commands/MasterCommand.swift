@@ -1,4 +1,5 @@
-// `tern master`: one master of a cluster, in the foreground.
+// `tern master`: runs one master of a cluster in the foreground. It translates the flags into a `MasterConfiguration`,
+// starts the `MasterNode`, and stops it on SIGTERM or SIGINT.
 import API
 import Access
 import Admission
@@ -18,17 +19,17 @@ struct LogArguments: ParsableArguments {
     @Option(help: "trace, debug, info, notice, warning, error, critical.")
     var logLevel = "info"
 
-    /// A logger at the chosen level. `book`, if given, keeps the last lines.
-    func logger(_ label: String, book: LogBook? = nil) throws -> Logger {
+    /// A logger at the chosen level. `buffer`, if given, also keeps the most recent lines in memory.
+    func logger(_ label: String, buffer: LogBook? = nil) throws -> Logger {
         guard let level = Logger.Level(rawValue: logLevel) else {
             throw ValidationError("no such log level: \(logLevel)")
         }
         // Log lines that are written for a request contain its ID.
-        let request = Logger.MetadataProvider { RequestScope.auditID.map { ["audit-id": "\($0.prefix(64))"] } ?? [:] }
+        let auditIDProvider = Logger.MetadataProvider { RequestScope.auditID.map { ["audit-id": "\($0.prefix(64))"] } ?? [:] }
         var logger = Logger(label: label) { label -> any LogHandler in
-            let output = StreamLogHandler.standardError(label: label, metadataProvider: request)
-            guard let book else { return output }
-            return MultiplexLogHandler([output, LogBookHandler(book, metadataProvider: request)])
+            let output = StreamLogHandler.standardError(label: label, metadataProvider: auditIDProvider)
+            guard let buffer else { return output }
+            return MultiplexLogHandler([output, LogBookHandler(buffer, metadataProvider: auditIDProvider)])
         }
         logger.logLevel = level
         return logger
@@ -154,22 +155,23 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
-    private func besideWorker(
+    /// The worker process that `--worker` runs on this master's machine.
+    private func colocatedWorker(
         _ configuration: MasterConfiguration, _ members: [InitialMember], _ pki: String, _ logger: Logger
     ) throws -> MasterWorker {
         var cluster = configuration.clusterSettings
         cluster.masters = members.map { "\($0.host.bracketed):\(securePort)" }
         let directory = "\(dataDir)/worker"
-        let own = MasterWorker.flags(
+        let baseFlags = MasterWorker.flags(
             name: try NodeName.normalized(name), address: advertiseAddress, directory: directory, cluster: cluster)
-        let more = workerOptions.split(separator: " ").map(String.init)
-        return try MasterWorker(directory: directory, flags: own + ["--identity-dir", pki] + more, logger: logger)
+        let extraFlags = workerOptions.split(separator: " ").map(String.init)
+        return try MasterWorker(directory: directory, flags: baseFlags + ["--identity-dir", pki] + extraFlags, logger: logger)
     }
 
     /// Logs warnings about settings that will not work as the operator expects.
-    private func warn(_ logger: Logger) throws {
+    private func logWarnings(_ logger: Logger) throws {
         for warning in access.audit.warnings { logger.warning("\(warning)") }
-        if let problem = OutboundProxy.ofEnvironment.problem { logger.warning("\(problem)") }
+        if let problem = OutboundProxy.fromEnvironment.problem { logger.warning("\(problem)") }
         if let (trouble, remedy) = try MachineAddress.problem(ofMaster: advertiseAddress) {
             logger.warning("\(trouble): \(remedy)")
         }
@@ -177,7 +179,10 @@ struct MasterCommand: AsyncParsableCommand {
 
     /// The number of threads that serve connections: half of the CPUs, since the store and write planning have threads
     /// of their own.
-    private static var threadCount: Int { min(max(2, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2), 16) }
+    private static var threadCount: Int {
+        let cpuCount = sysconf(Int32(_SC_NPROCESSORS_ONLN))
+        return min(max(2, cpuCount / 2), 16)
+    }
 
     private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {
         guard let members = InitialMember.parse(initialCluster) else {
@@ -190,10 +195,10 @@ struct MasterCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        Signals.block(endsEarly: true)
-        ServiceNotice.prepare()
+        Signals.installHandlers(exitsImmediately: true)
+        SystemdNotifier.prepare()
         tern_tune_allocator()
-        let (members, me) = try initialMembers()
+        let (members, ownMember) = try initialMembers()
         let pki = pkiDir ?? "\(dataDir)/pki"
         guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.lastFile)") else {
             throw CommandFailure(
@@ -208,7 +213,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.clusterToken = initialClusterToken
         configuration.joins = initialClusterState == "existing"
         configuration.apiPort = securePort
-        configuration.peerPort = me.port
+        configuration.peerPort = ownMember.port
         configuration.controllerManagerPort = controllerManagerPort
         configuration.schedulerPort = schedulerPort
         let network = try network()
@@ -216,7 +221,7 @@ struct MasterCommand: AsyncParsableCommand {
         // With IPv6, listens on `::`, which accepts IPv4 connections too.
         configuration.listenHost = bindAddress ?? (network.hasIPv6 ? "::" : "0.0.0.0")
         configuration.clusterDomain = clusterDomain
-        podNetwork.tell(&configuration)
+        podNetwork.apply(to: &configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
         configuration.podProcessesMax = podLimits.podMaxPids
         configuration.nodeMonitorPeriodMilliseconds = nodeMonitorPeriod.milliseconds
@@ -226,7 +231,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.podSecurity = try podSecurity()
         configuration.tracing = try tracing.settings()
         configuration.serviceAccounts = try serviceAccounts.settings()
-        configuration.restart = { ProgramRestart.ask() }
+        configuration.restart = { ProgramRestart.request() }
         configuration.encryption = encryption.settings
         let issuers = serviceAccounts.ownIssuers(domain: clusterDomain)
         configuration.access = try access.settings(issuers: issuers)
@@ -235,28 +240,28 @@ struct MasterCommand: AsyncParsableCommand {
         if cloudProvider == .static {
             configuration.cloudAddresses = loadBalancerAddresses.split(separator: ",").map(String.init)
         }
-        let logger = try log.logger("tern.master", book: configuration.log)
-        try warn(logger)
+        let logger = try log.logger("tern.master", buffer: configuration.log)
+        try logWarnings(logger)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
-            ServiceNotice.ready("waits for the other masters")
+            SystemdNotifier.ready("waits for the other masters")
         }
         try await master.start()
         // From here on, SIGTERM and SIGINT stop the master gracefully instead of ending the process at once.
-        Signals.block()
-        ServiceNotice.ready("takes requests")
-        access.follow(master, issuers: issuers, logger)
-        let beside = worker ? try besideWorker(configuration, members, pki, logger) : nil
-        let keeping = Task { await beside?.keepRunning() }
+        Signals.installHandlers()
+        SystemdNotifier.ready("takes requests")
+        access.watchConfigFiles(master, issuers: issuers, logger)
+        let localWorker = worker ? try colocatedWorker(configuration, members, pki, logger) : nil
+        let supervision = Task { await localWorker?.keepRunning() }
         ProcessMemory.keepSmall(freeBytesMin: 8 << 20)
         await Signals.wait()
         ProgramRestart.notifyStopping()
         logger.info("stopping")
-        keeping.cancel()
-        async let ended: Void? = beside?.stop()
+        supervision.cancel()
+        async let workerStopped: Void? = localWorker?.stop()
         await master.stop()
-        await ended
-        try ProgramRestart.runIfAsked()
+        await workerStopped
+        try ProgramRestart.execIfRequested()
         Glibc.exit(0)
     }
 }

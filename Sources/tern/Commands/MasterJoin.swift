@@ -16,89 +16,94 @@ import Operations
 import Worker
 
 struct MasterJoin {
-    private static let readySecondsMax = 120
-    private static let answerSecondsMax: Int64 = 5
+    private static let readyTimeoutSeconds = 120
+    private static let responseTimeoutSeconds: Int64 = 5
     /// A master that does not respond for this many seconds counts as lost.
-    private static let silenceSecondsMax = 15
+    private static let unreachableTimeoutSeconds = 15
+    private static let peerPort = 2380
     var name: String
     var address: String
     var servers: [Backend]
     var token: String
     var caHash: String
-    var key: String
+    /// The `--identity-key`, which decrypts the cluster's CAs and keys.
+    var identityKey: String
     var machine: MachineServices
+    /// Extra flags for `tern master`.
     var flags: [String]
-    var replaces: Bool
+    /// The flag `--replace`: moves existing data aside, and removes an unreachable member of the same name.
+    var replacesExisting: Bool
 
+    /// The directory with the cluster's CAs and keys.
     private var identity: String { "\(machine.dataDir)/pki" }
     private var store: String { "\(machine.dataDir)/store" }
 
     func run(group: MultiThreadedEventLoopGroup, logger: Logger) async throws {
-        let earlier = try machine.settings(.master)
+        let previousSettings = try machine.settings(.master)
         let progress = JoinProgress(machine.dataDir, token: token)
-        if let earlier, try progress.stage == .joined, isOwn(earlier) { return try await start(earlier) }
-        guard earlier == nil || replaces else {
+        if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) { return try await start(previousSettings) }
+        guard previousSettings == nil || replacesExisting else {
             throw CommandFailure(
                 "this machine is a master already. To join again, stop it and repeat with --replace")
         }
-        guard replaces || !Files.exists("\(store)/state.sqlite") else {
+        guard replacesExisting || !Files.exists("\(store)/state.sqlite") else {
             throw CommandFailure("\(store) has data already: repeat with --replace to set them aside")
         }
         try machine.requireStoppedMaster()
-        let contents = try await fetchIdentity(group, logger)
-        if replaces, try progress.stage == nil {
-            try await takePlace(contents)
+        let identityFiles = try await fetchIdentity(group, logger)
+        if replacesExisting, try progress.stage == nil {
+            try await removeFormerMember(identityFiles)
             for path in [store, identity] {
-                if let aside = try MachineServices.setAside(path, "join") { say("\(path) is now \(aside)") }
+                if let movedPath = try MachineServices.moveAside(path, "join") { printLine("\(path) is now \(movedPath)") }
             }
         }
-        try progress.reach(.begun)
-        try write(contents)
-        let access = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
-        let settings = try await enter(access, earlier)
-        await access.client.shutdown()
-        try progress.reach(.joined)
+        try progress.record(.begun)
+        try write(identityFiles)
+        let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
+        let settings = try await registerMember(connection, previousSettings)
+        await connection.client.shutdown()
+        try progress.record(.joined)
         try await start(settings)
     }
 
     /// Whether the settings are those that this command wrote.
-    private func isOwn(_ settings: ServiceFlags) -> Bool {
+    private func wasWrittenByThisJoin(_ settings: ServiceFlags) -> Bool {
         settings["--name"] == name && settings["--advertise-address"] == address && settings.contains(flags)
     }
 
     /// Removes the member with this master's name, if that member is at another address and no longer responds. Throws
     /// if it does respond. Uses a temporary copy of the identity, so that a failure leaves this machine unchanged.
-    private func takePlace(_ contents: [String: String]) async throws {
+    private func removeFormerMember(_ identityFiles: [String: String]) async throws {
         let folder = "\(machine.dataDir)/pki.joining"
         try Files.makeDirectory(folder, mode: 0o700)
-        defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { complain("\(error)") } }
-        try KeyFiles(contents).write(folder)
-        let access = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
-        defer { Task { await access.client.shutdown() } }
-        let members = try await access.members(), settings = try await access.settings()
+        defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
+        try KeyFiles(identityFiles).write(folder)
+        let connection = try ClusterAccess(identity: folder, servers: servers.map(\.description)).open()
+        defer { Task { await connection.client.shutdown() } }
+        let members = try await connection.members(), settings = try await connection.settings()
         guard let former = members.first(where: { $0.name == name && $0.host != address }) else { return }
         let port = settings.masters.compactMap { Backend($0) }.first { $0.host == former.host }?.port
-        let place = Backend(host: former.host, port: port ?? NodeJoin.usualPort)
-        if try await Self.answers(place, try ClientTLS(trustRootsPEM: contents["ca.crt"] ?? "")) {
+        let apiAddress = Backend(host: former.host, port: port ?? NodeJoin.usualPort)
+        if try await Self.isReachable(apiAddress, try ClientTLS(trustRootsPEM: identityFiles["ca.crt"] ?? "")) {
             throw CommandFailure("a master \(name) runs at \(former.host): stop it first, or choose another --name")
         }
-        try await requireSilence(of: former, access, folder)
+        try await requireConfirmedDown(former, connection, folder)
         var request = ProtobufWriter()
-        request.uint64(1, former.id)
+        request.uint64(1, former.id)  // MemberRemoveRequest.ID
         let hosts = members.map(\.host).filter { $0 != former.host }
-        try await Self.ask(
+        try await Self.callAnyMaster(
             hosts, identity: folder, "Cluster/MemberRemove", request, "remove the master at \(former.host)")
-        say("The master \(name) at \(former.host), which does not answer, is no member any more.")
+        printLine("The master \(name) at \(former.host), which does not answer, is no member any more.")
     }
 
     /// Throws unless the other masters confirm that `former` is down. It may be unreachable only from this machine.
-    private func requireSilence(
-        of former: KnownMember, _ access: ClusterAccess.Access, _ identity: String
+    private func requireConfirmedDown(
+        _ former: StoreMember, _ connection: ClusterAccess.Connection, _ identity: String
     ) async throws {
-        let others = try await access.masterFacts(identity: identity, besides: name)
-        if let witness = others.first(where: { $0.hears(former.id) }) {
+        let others = try await connection.masterFacts(identity: identity, excluding: name)
+        if let observer = others.first(where: { $0.hears(former.id) }) {
             throw CommandFailure(
-                "the master \(name) at \(former.host) runs: \(witness.name) hears it, this machine does not reach it. "
+                "the master \(name) at \(former.host) runs: \(observer.name) hears it, this machine does not reach it. "
                     + "Stop it first, or choose another --name")
         }
         guard others.contains(where: { $0.metrics != nil }) else {
@@ -106,20 +111,21 @@ struct MasterJoin {
         }
     }
 
-    private static func answers(_ place: Backend, _ tls: ClientTLS) async throws -> Bool {
+    private static func isReachable(_ apiAddress: Backend, _ tls: ClientTLS) async throws -> Bool {
         let http = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
         // Keeps trying, because a master that is restarting is unreachable for some seconds.
-        let deadline = monotonicMilliseconds() + silenceSecondsMax * 1000
+        let deadline = monotonicMilliseconds() + unreachableTimeoutSeconds * 1000
         var health = BackendHealth.failed
         while health == .failed, monotonicMilliseconds() < deadline {
-            health = await MasterProbe(http).check(place, within: .seconds(answerSecondsMax))
+            health = await MasterProbe(http).check(apiAddress, within: .seconds(responseTimeoutSeconds))
             if health == .failed { try await Task.sleep(for: .seconds(1)) }
         }
         await http.shutdown()
         return health != .failed
     }
 
+    /// Downloads and decrypts the cluster's CAs and keys. Returns the contents by file name.
     private func fetchIdentity(_ group: MultiThreadedEventLoopGroup, _ logger: Logger) async throws -> [String: String]
     {
         let join = NodeJoin(
@@ -127,119 +133,119 @@ struct MasterJoin {
             files: NodeFiles(dataDirectory: machine.dataDir))
         let tls = try ClientTLS(trustRootsPEM: try await join.fetchAuthority(group, logger))
         let http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
-        let id = String(token.prefix(6))
-        let path = GroupVersionResource.secrets.path(namespace: "kube-system", name: MasterTicket.secretName(id))
-        var last = "no master was named"
+        let tokenID = String(token.prefix(6))
+        let path = GroupVersionResource.secrets.path(namespace: "kube-system", name: MasterTicket.secretName(tokenID))
+        var lastError = "no master was named"
         for server in servers {
             do {
-                let answer = try await http.send(
+                let response = try await http.send(
                     HTTPClientRequest(
                         method: "GET", endpoint: HTTPEndpoint(host: server.host, port: server.port, isSecure: true),
                         target: path, headers: [("authorization", "Bearer \(token)"), ("accept", "application/json")],
                         timeout: .seconds(10)))
-                let tree = try JSON.parse(Array(answer.body.readableBytesView))
-                guard answer.status == 200, let text = tree["data", MasterTicket.member]?.string else {
-                    last = "\(server) refuses the token: \(tree["message"]?.string ?? "status \(answer.status)")"
+                let json = try JSON.parse(Array(response.body.readableBytesView))
+                guard response.status == 200, let text = json["data", MasterTicket.member]?.string else {
+                    lastError = "\(server) refuses the token: \(json["message"]?.string ?? "status \(response.status)")"
                     continue
                 }
                 await http.shutdown()
-                return try SealedIdentity.open(try Base64.decode(text), key: key, ticket: id)
+                return try SealedIdentity.open(try Base64.decode(text), key: identityKey, ticket: tokenID)
             } catch let error as HTTPClientError {
                 if let trouble = await join.clockTrouble(behind: error, group, logger) { throw trouble }
-                last = "\(server): \(error)"
+                lastError = "\(server): \(error)"
             }
         }
         await http.shutdown()
         throw CommandFailure(
-            "\(last). Tokens of masters end after 2 hours: run 'tern init' on a master for a new command")
+            "\(lastError). Tokens of masters end after 2 hours: run 'tern init' on a master for a new command")
     }
 
     /// Writes the identity directory. An existing identity of the same cluster is accepted; a different one is never
     /// replaced automatically.
-    private func write(_ contents: [String: String]) throws {
+    private func write(_ identityFiles: [String: String]) throws {
         try Files.makeDirectory(identity, mode: 0o700)
         let authority = "\(identity)/ca.crt"
-        if Files.exists(authority), try Files.text(authority) != contents["ca.crt"] {
+        if Files.exists(authority), try Files.text(authority) != identityFiles["ca.crt"] {
             throw CommandFailure("\(identity) has the identity of another cluster: repeat with --replace")
         }
-        if let keys = contents[SealedIdentity.keyFile] { try PrivateFile.write(keys, to: KeyFile.path(identity)) }
-        try KeyFiles(contents).write(identity)
+        if let keys = identityFiles[SealedIdentity.keyFile] { try PrivateFile.write(keys, to: KeyFile.path(identity)) }
+        try KeyFiles(identityFiles).write(identity)
     }
 
-    /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. `earlier`
-    /// is the previous settings file; its lines other than the flags are kept.
-    private func enter(_ access: ClusterAccess.Access, _ earlier: ServiceFlags?) async throws -> ServiceFlags {
-        let members = try await access.members()
+    /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. Of
+    /// `previousSettings`, the lines other than the flags are kept.
+    private func registerMember(_ connection: ClusterAccess.Connection, _ previousSettings: ServiceFlags?) async throws -> ServiceFlags {
+        let members = try await connection.members()
         if let other = members.first(where: { $0.name == name && $0.host != address }) {
             throw CommandFailure("a master \(name) exists at \(other.host): choose another --name")
         }
         // Refuses the name of a Ready node on another machine. That node would get a master's role, and could serve
         // under this master's address.
-        try await access.requireFree(name, for: address)
-        let cluster = try await access.settings()
-        if !members.contains(where: { $0.host == address && $0.port == 2380 }) { try await add(members.map(\.host)) }
+        try await connection.requireNodeNameAvailable(name, for: address)
+        let cluster = try await connection.settings()
+        if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) { try await addMember(members.map(\.host)) }
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
-        let list =
+        let initialCluster =
             others.map { "\($0.name)=https://\($0.host.bracketed):\($0.port)" } + [
-                "\(name)=https://\(address.bracketed):2380"
+                "\(name)=https://\(address.bracketed):\(Self.peerPort)"
             ]
-        let own = [
+        let ownFlags = [
             "--name", name, "--data-dir", machine.dataDir, "--advertise-address", address, "--initial-cluster",
-            list.joined(separator: ","), "--initial-cluster-state", "existing"
+            initialCluster.joined(separator: ","), "--initial-cluster-state", "existing"
         ]
-        var settings = earlier ?? ServiceFlags(.master, flags: [])
-        settings.flags = own + cluster.masterFlags + flags
+        var settings = previousSettings ?? ServiceFlags(.master, flags: [])
+        settings.flags = ownFlags + cluster.masterFlags + flags
         _ = try MasterCommand.parse(settings.flags)
         try machine.write(settings)
         return settings
     }
 
-    private func add(_ hosts: [String]) async throws {
+    private func addMember(_ hosts: [String]) async throws {
         var request = ProtobufWriter()
-        request.strings(1, ["https://\(address.bracketed):2380"])
-        try await Self.ask(hosts, identity: identity, "Cluster/MemberAdd", request, "add this one")
+        request.strings(1, ["https://\(address.bracketed):\(Self.peerPort)"])  // MemberAddRequest.peerURLs
+        try await Self.callAnyMaster(hosts, identity: identity, "Cluster/MemberAdd", request, "add this one")
     }
 
-    /// Sends an etcd call to each master in turn, until one succeeds. `what` describes the call in the error message.
-    private static func ask(
-        _ hosts: [String], identity: String, _ method: String, _ request: ProtobufWriter, _ what: String
+    /// Sends an etcd call to each master in turn, until one succeeds. `action` names it in the error message.
+    private static func callAnyMaster(
+        _ hosts: [String], identity: String, _ method: String, _ request: ProtobufWriter, _ action: String
     ) async throws {
-        var last = ""
+        var lastError = ""
         for host in hosts {
-            let endpoint = EndpointArguments(master: "https://\(host.bracketed):2379", identity: identity)
+            let endpoint = EndpointArguments(master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
             do {
-                _ = try await endpoint.ask(method, request.bytes)
+                _ = try await endpoint.call(method, request.bytes)
                 return
-            } catch let error as CommandFailure { last = "\(host): \(error)" }
+            } catch let error as CommandFailure { lastError = "\(host): \(error)" }
         }
-        let advice = last.lowercased().contains("connect") ? ". Their firewalls must let in TCP port 2379" : ""
-        throw CommandFailure("the masters do not \(what): \(last)\(advice)")
+        let advice = lastError.lowercased().contains("connect") ? ". Their firewalls must let in TCP port 2379" : ""
+        throw CommandFailure("the masters do not \(action): \(lastError)\(advice)")
     }
 
     private func start(_ settings: ServiceFlags) async throws {
         MachineFirewall.printPortCommand(settings)
-        let isStarted = try machine.runUnlessActive(.master, besides: ["tern-backup.timer"])
+        let isStarted = try machine.startUnlessActive(.master, alsoStarting: ["tern-backup.timer"])
         let port = settings["--secure-port"] ?? "6443"
-        let access = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()
-        let isReady = try await access.becomesReady(seconds: isStarted ? Self.readySecondsMax : 0)
+        let connection = try ClusterAccess(identity: identity, servers: ["\(address.bracketed):\(port)"]).open()
+        let isReady = try await connection.waitUntilReady(seconds: isStarted ? Self.readyTimeoutSeconds : 0)
         // Without systemd, the operator must start the master. It is ready here only if this is a repeated command.
         if !isReady && !isStarted {
-            await access.client.shutdown()
-            return say("This machine is set up. Start the master as root:\n  \(machine.command(.master))")
+            await connection.client.shutdown()
+            return printLine("This machine is set up. Start the master as root:\n  \(machine.manualStartCommand(.master))")
         }
         var count = 0
         if isReady {
             // Counts addresses, because a master that lost its store may briefly be listed under its old member ID too.
-            count = Set(try await access.members().map(\.host)).count
-            try await Administrator.admit(access.client)
+            count = Set(try await connection.members().map(\.host)).count
+            try await Administrator.ensureRoleBinding(connection.client)
         }
-        await access.client.shutdown()
+        await connection.client.shutdown()
         guard isReady else {
             throw CommandFailure(
-                "the master is not ready; repeat this command when it is:\n" + machine.lastWords(.master))
+                "the master is not ready; repeat this command when it is:\n" + machine.logTail(.master))
         }
         try machine.writeKubeconfig(server: "https://\(address.bracketed):\(port)")
-        say("The master \(name) is ready; the cluster has \(count) masters.")
-        if count == 2 { say("With two masters the cluster stops when either fails. Join a third one.") }
+        printLine("The master \(name) is ready; the cluster has \(count) masters.")
+        if count == 2 { printLine("With two masters the cluster stops when either fails. Join a third one.") }
     }
 }

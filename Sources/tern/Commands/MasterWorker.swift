@@ -23,6 +23,7 @@ struct MasterWorker {
         ownFlags(name: name, address: address, directory: directory, cluster: cluster) + cluster.workerFlags
     }
 
+    /// The flags that are specific to this worker, without those that all of the cluster's workers share.
     static func ownFlags(name: String, address: String, directory: String, cluster: ClusterSettings) -> [String] {
         [
             "--name", name, "--data-dir", directory, "--node-ip", address, "--masters",
@@ -38,8 +39,8 @@ struct MasterWorker {
 }
 
 extension MachineServices {
-    func requireWorkerNeeds() throws {
-        let missing = WorkerNeeds.missingPackages()
+    func requireWorkerPrerequisites() throws {
+        let missing = WorkerPrerequisites.missingPackages()
         guard missing.isEmpty else {
             throw CommandFailure("a worker needs more programs: apt-get install \(missing.joined(separator: " "))")
         }
@@ -48,28 +49,28 @@ extension MachineServices {
     /// Makes this master's machine a worker too, with a service of its own. It is idempotent. `options` are flags of
     /// `tern worker`, separated by spaces.
     func addWorker(
-        beside name: String, address: String, _ access: ClusterAccess.Access, options: String = ""
+        beside name: String, address: String, _ connection: ClusterAccess.Connection, options: String = ""
     ) async throws {
         if try settings(.worker) != nil {
             // Starts the existing worker if necessary, because an interrupted command may not have got that far.
-            _ = try runUnlessActive(.worker)
+            _ = try startUnlessActive(.worker)
             return
         }
         let directory = "\(dataDir)/worker"
         let node = try NodeName.normalized(name)
-        try await access.requireFree(node, for: address)
+        try await connection.requireNodeNameAvailable(node, for: address)
         try NodeCertificate.ensure(
             name: node, address: address, dataDirectory: directory, identityDirectory: "\(dataDir)/pki")
-        let cluster = try await access.settings()
-        let own = MasterWorker.ownFlags(name: node, address: address, directory: directory, cluster: cluster)
-        let more = options.split(separator: " ").map(String.init)
-        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(own, cluster, more))
+        let cluster = try await connection.settings()
+        let nodeFlags = MasterWorker.ownFlags(name: node, address: address, directory: directory, cluster: cluster)
+        let extraFlags = options.split(separator: " ").map(String.init)
+        let settings = ServiceFlags(.worker, flags: try WorkerService.flags(nodeFlags, cluster, extraFlags))
         try write(settings)
-        if try run(.worker) {
-            say("This machine also runs a worker, for pods that tolerate masters.")
+        if try restart(.worker) {
+            printLine("This machine also runs a worker, for pods that tolerate masters.")
         } else {
-            say("Start this machine's worker, too, as root:\n  \(command(.worker))")
+            printLine("Start this machine's worker, too, as root:\n  \(manualStartCommand(.worker))")
         }
-        MachineFirewall.tell(settings)
+        MachineFirewall.printProblems(settings)
     }
 }

@@ -23,28 +23,28 @@ struct MemberCommand: ParsableCommand {
         @OptionGroup var endpoint: OptionalEndpointArguments
 
         func run() async throws {
-            if let endpoint = endpoint.named { return try await MemberCommand.list(endpoint) }
+            if let endpoint = endpoint.ifSpecified { return try await MemberCommand.list(endpoint) }
             let report = try await MastersReport.current()
-            let best =
-                report.answers.compactMap(\.status).first { $0["name"]?.string == report.leader }
-                ?? report.answers.compactMap(\.status).first
-            guard let best else { throw CommandFailure("no master answers") }
-            for member in best["members"]?.elements ?? [] {
-                let marks = member["isLeader"]?.bool == true ? "leader" : ""
-                say(
-                    [member["id"], member["name"], member["role"], member["address"]].map { $0?.string ?? "" }.joined(
-                        separator: "\t") + "\t\(marks)")
+            let statuses = report.statuses.compactMap(\.status)
+            let leaderStatus = statuses.first { $0["name"]?.string == report.leader }
+            guard let status = leaderStatus ?? statuses.first else { throw CommandFailure("no master answers") }
+            for member in status["members"]?.elements ?? [] {
+                let leaderMark = member["isLeader"]?.bool == true ? "leader" : ""
+                let fields = [member["id"], member["name"], member["role"], member["address"]]
+                let columns: [String] = fields.map { $0?.string ?? "" }
+                printLine((columns + [leaderMark]).joined(separator: "\t"))
             }
         }
     }
 
     private static func list(_ endpoint: EndpointArguments) async throws {
-        var reader = ProtobufReader(try await endpoint.ask("Cluster/MemberList", []))
+        var reader = ProtobufReader(try await endpoint.call("Cluster/MemberList", []))
         while try reader.next() {
-            guard reader.field == 2 else { continue }
+            guard reader.field == 2 else { continue }  // MemberListResponse.members
             var member = try reader.message()
             var (id, name, address, role) = ("", "", "", "voter")
             while try member.next() {
+                // The fields of etcd's Member: 1 ID, 2 name, 3 peerURLs, 5 isLearner. The witness field is Tern's own.
                 switch member.field {
                 case 1: id = String(try member.uint64(), radix: 16)
                 case 2: name = try member.string()
@@ -54,7 +54,7 @@ struct MemberCommand: ParsableCommand {
                 default: continue
                 }
             }
-            say([id, name, role, address].joined(separator: "\t"))
+            printLine([id, name, role, address].joined(separator: "\t"))
         }
     }
 
@@ -69,10 +69,10 @@ struct MemberCommand: ParsableCommand {
             for host in masters {
                 guard let status = await clients.call("GET", host, "/tern/status"), status["role"]?.string == "leader"
                 else { continue }
-                let answer = await clients.call("POST", host, "/tern/transfer" + (name.map { "?to=\($0)" } ?? ""))
-                if answer?["ok"]?.bool == true { return }
-                let why = answer?["error"]?.string ?? answer?["message"]?.string
-                throw CommandFailure(why ?? "\(host.name) did not answer")
+                let response = await clients.call("POST", host, "/tern/transfer" + (name.map { "?to=\($0)" } ?? ""))
+                if response?["ok"]?.bool == true { return }
+                let reason = response?["error"]?.string ?? response?["message"]?.string
+                throw CommandFailure(reason ?? "\(host.name) did not answer")
             }
             throw CommandFailure("no master leads")
         }
@@ -97,15 +97,16 @@ struct MemberCommand: ParsableCommand {
 
         func run() async throws {
             var request = ProtobufWriter()
-            request.strings(1, [peerURL])
-            request.bool(2, learner)
+            request.strings(1, [peerURL])  // MemberAddRequest.peerURLs
+            request.bool(2, learner)  // MemberAddRequest.isLearner
             request.bool(EtcdService.witnessField, witness)
-            let answer = try await endpoint.ask("Cluster/MemberAdd", request.bytes)
-            var reader = ProtobufReader(answer)
+            let response = try await endpoint.call("Cluster/MemberAdd", request.bytes)
+            // Prints the new member's ID: field 1 of MemberAddResponse.member, which is field 2.
+            var reader = ProtobufReader(response)
             while try reader.next() {
                 guard reader.field == 2 else { continue }
                 var member = try reader.message()
-                while try member.next() { if member.field == 1 { say(String(try member.uint64(), radix: 16)) } }
+                while try member.next() { if member.field == 1 { printLine(String(try member.uint64(), radix: 16)) } }
             }
         }
     }
@@ -115,7 +116,7 @@ struct MemberCommand: ParsableCommand {
         @Argument(help: "The member's ID, as 'tern member list' or 'etcdctl member list' shows it.") var id: String
         @OptionGroup var endpoint: EndpointArguments
 
-        func run() async throws { _ = try await endpoint.ask("Cluster/MemberRemove", memberRequest(id)) }
+        func run() async throws { _ = try await endpoint.call("Cluster/MemberRemove", memberRequest(id)) }
     }
 
     struct Certificate: ParsableCommand {
@@ -128,16 +129,16 @@ struct MemberCommand: ParsableCommand {
         @Option(help: "The client's name, as logs show it.") var name = "tern-admin"
 
         func run() throws {
-            guard let directory = try pkiDir ?? InstalledMaster.here()?.identity else {
+            guard let directory = try pkiDir ?? InstalledMaster.current()?.identity else {
                 throw CommandFailure("this machine has no master: name the identity directory, --pki-dir")
             }
             let identity = try ClusterIdentity(existing: directory)
-            let made = try identity.storeClientCertificate(name: name)
+            let issued = try identity.storeClientCertificate(name: name)
             try Files.makeDirectory(output, mode: 0o700)
             try PrivateFile.write(identity.storeCA.certificatePEM, to: "\(output)/ca.crt", mode: 0o644)
-            try PrivateFile.write(made.certificatePEM, to: "\(output)/client.crt", mode: 0o644)
-            try PrivateFile.write(made.keyPEM, to: "\(output)/client.key")
-            say("--cacert \(output)/ca.crt --cert \(output)/client.crt --key \(output)/client.key")
+            try PrivateFile.write(issued.certificatePEM, to: "\(output)/client.crt", mode: 0o644)
+            try PrivateFile.write(issued.keyPEM, to: "\(output)/client.key")
+            printLine("--cacert \(output)/ca.crt --cert \(output)/client.crt --key \(output)/client.key")
         }
     }
 
@@ -146,10 +147,11 @@ struct MemberCommand: ParsableCommand {
         @Argument(help: "The member's ID.") var id: String
         @OptionGroup var endpoint: EndpointArguments
 
-        func run() async throws { _ = try await endpoint.ask("Cluster/MemberPromote", memberRequest(id)) }
+        func run() async throws { _ = try await endpoint.call("Cluster/MemberPromote", memberRequest(id)) }
     }
 }
 
+/// Encodes a MemberRemoveRequest or MemberPromoteRequest. `text` is the member's ID in hexadecimal.
 private func memberRequest(_ text: String) throws -> [UInt8] {
     guard let id = UInt64(text, radix: 16) else { throw ValidationError("no member's number: \(text)") }
     var request = ProtobufWriter()
@@ -159,12 +161,12 @@ private func memberRequest(_ text: String) throws -> [UInt8] {
 
 extension EndpointArguments {
     /// Makes one unary etcd call, such as `Cluster/MemberList`, to a running member.
-    func ask(_ method: String, _ request: [UInt8]) async throws -> [UInt8] {
+    func call(_ method: String, _ request: [UInt8]) async throws -> [UInt8] {
         let channel = try channel()
         do throws(GRPCStatus) {
-            let answer = try await channel.unary("/etcdserverpb.\(method)", request)
+            let response = try await channel.unary("/etcdserverpb.\(method)", request)
             await channel.close()
-            return answer
+            return response
         } catch { throw CommandFailure(error.message) }
     }
 }

@@ -32,10 +32,10 @@ extension MemberCommand {
 
         func run() async throws {
             let plan = try plan()
-            for line in plan.lines { say(line) }
+            for line in plan.summary { printLine(line) }
             let running = try await plan.others.answering(withinSeconds: 2)
             for member in running {
-                say("STILL RUNNING: \(member.name) answers at \(member.host.bracketed):\(member.port)")
+                printLine("STILL RUNNING: \(member.name) answers at \(member.host.bracketed):\(member.port)")
             }
             guard acceptDataLoss else {
                 throw CommandFailure("nothing was changed: repeat with --accept-data-loss")
@@ -44,11 +44,11 @@ extension MemberCommand {
                 throw CommandFailure(
                     "nothing was changed: stop the members that still run, or repeat with --though-others-answer")
             }
-            let oldDataPath = try setAside()
+            let oldDataPath = try moveDataAside()
             try plan.store.write(
                 to: dataDir, members: [plan.me], me: plan.me.id, cluster: UInt64.random(in: 1 ... .max),
                 supersedes: plan.clusters)
-            say("done: revision \(plan.store.revision); the old data is in \(oldDataPath)")
+            printLine("done: revision \(plan.store.revision); the old data is in \(oldDataPath)")
         }
 
         private struct Plan {
@@ -57,7 +57,8 @@ extension MemberCommand {
             var others: [Member]
             /// The IDs of the cluster that is given up and of the clusters before it.
             var clusters: [UInt64]
-            var lines: [String]
+            /// The lines that describe the recovery to the operator.
+            var summary: [String]
         }
 
         /// Reads the stopped member's data and describes the recovery. The data directory is closed again on return.
@@ -75,29 +76,30 @@ extension MemberCommand {
             let others = state.sortedMembers.filter { $0.id != id && stopped.configuration.contains($0.id) }
             // The content of the new cluster's store. It is written only after the operator has accepted the plan.
             let store = try stopped.begin(after: bumpRevision)
-            let last = state.counters.applied
-            var lines = [
+            let lastApplied = state.counters.applied
+            var summary = [
                 "kept:  \(state.view.keyCount) keys up to revision \(state.revision)",
-                "last:  entry \(last.index) of term \(last.term); if several members still have data, recover the one "
-                    + "with the highest term here, and among equal terms the one with the highest entry",
+                "last:  entry \(lastApplied.index) of term \(lastApplied.term); if several members still have data, "
+                    + "recover the one with the highest term here, and among equal terms the one with the highest "
+                    + "entry",
                 "lost:  all writes that other members acknowledged and this member never received",
                 "new:   one voter, \(me.name); revision \(store.revision); watching clients must list again",
                 "removed members: \(others.isEmpty ? "none" : others.map(\.name).sorted().joined(separator: ", "))"
             ]
             if !others.isEmpty {
-                lines.append(
+                summary.append(
                     "to do: stop the removed members and never start them with their old data. A removed member exits "
                         + "when it reaches \(me.name), but a majority of them that cannot reach \(me.name) would "
                         + "serve clients as a second cluster")
             }
             if stopped.uncommitted > 0 {
-                lines.append("note:  \(stopped.uncommitted) entries were not known to be committed; they are kept")
+                summary.append("note:  \(stopped.uncommitted) entries were not known to be committed; they are kept")
             }
             if stopped.isDamaged {
-                lines.append(
+                summary.append(
                     "note:  this member's log is damaged and lacks its last entries. Another member may have them")
             }
-            return Plan(store: store, me: me, others: others, clusters: stopped.clusters, lines: lines)
+            return Plan(store: store, me: me, others: others, clusters: stopped.clusters, summary: summary)
         }
 
         /// Finds this member in the stored member list. Uses the ID in the identity file if there is one, then the ID
@@ -105,12 +107,13 @@ extension MemberCommand {
         private func member(of stopped: StoppedStore) -> Member? {
             let members = stopped.machine.members
             if let identity = stopped.identity { return members[identity.member] }
-            if let known = members[PeerID(max(1, fnv64("\(initialClusterToken)/\(name)")))] { return known }
-            let named = members.values.filter { $0.name == name }
-            return named.count == 1 ? named.first : nil
+            if let memberByID = members[PeerID(max(1, fnv64("\(initialClusterToken)/\(name)")))] { return memberByID }
+            let namesakes = members.values.filter { $0.name == name }
+            return namesakes.count == 1 ? namesakes.first : nil
         }
 
-        private func setAside() throws -> String {
+        /// Renames the data directory to `<dataDir>.before-recovery-<number>`, and returns that path.
+        private func moveDataAside() throws -> String {
             var name = dataDir[...]
             while name.hasSuffix("/") { name.removeLast() }
             for number in 1..<1000 {

@@ -18,45 +18,46 @@ struct RestartCommand: AsyncParsableCommand {
 
     func run() async throws {
         let process = try host.process()
-        guard let old = process.programPid else { throw CommandFailure("\(process.host.name) does not run") }
+        guard let oldPid = process.programPid else { throw CommandFailure("\(process.host.name) does not run") }
         try process.layout.enterNetwork()
         let deadline = monotonicMilliseconds() + timeout.seconds * 1000
-        let began = NodeReadiness.now
-        guard kill(old, SIGTERM) == 0 else { throw CommandFailure("\(process.host.name) cannot be stopped") }
-        var new: pid_t?
-        while new == nil {
+        let restartedAt = NodeReadiness.now
+        guard kill(oldPid, SIGTERM) == 0 else { throw CommandFailure("\(process.host.name) cannot be stopped") }
+        var newPid: pid_t?
+        while newPid == nil {
             guard monotonicMilliseconds() < deadline else {
-                throw CommandFailure("\(process.host.name) did not restart in time; see \(log(process))")
+                throw CommandFailure("\(process.host.name) did not restart in time; see \(logPath(process))")
             }
             try await Task.sleep(for: .milliseconds(20))
-            new = process.programPid.flatMap { $0 == old ? nil : $0 }
+            if let pid = process.programPid, pid != oldPid { newPid = pid }
         }
-        let access =
+        // A worker's readiness is read from any master. A master is asked directly.
+        let connection =
             process.host.role == .worker
-            ? try process.layout.openMasters()
+            ? try process.layout.connectToMasters()
             : try ClusterAccess(
                 identity: process.layout.pki, servers: ["\(process.host.address.bracketed):\(process.layout.apiPort)"]
             ).open()
-        let born = new.flatMap { NodeReadiness.start(of: $0) } ?? began
-        var last = ""
+        let processStartedAt = newPid.flatMap { NodeReadiness.startTime(of: $0) } ?? restartedAt
+        var lastError = ""
         while monotonicMilliseconds() < deadline {
             do {
-                if try await isReady(process.host, access.client, since: began, born: born) {
-                    return await access.client.shutdown()
+                if try await isReady(process.host, connection.client, since: restartedAt, processStartedAt: processStartedAt) {
+                    return await connection.client.shutdown()
                 }
-            } catch { last = ": \(error)" }
+            } catch { lastError = ": \(error)" }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw CommandFailure("\(process.host.name) is not ready again\(last); see \(log(process))")
+        throw CommandFailure("\(process.host.name) is not ready again\(lastError); see \(logPath(process))")
     }
 
-    private func log(_ process: HostProcess) -> String { process.layout.log(process.host.name) }
+    private func logPath(_ process: HostProcess) -> String { process.layout.log(process.host.name) }
 
-    private func isReady(_ host: Host, _ client: RESTClient, since began: WallTime, born: WallTime) async throws -> Bool
+    private func isReady(_ host: Host, _ client: RESTClient, since restartedAt: WallTime, processStartedAt: WallTime) async throws -> Bool
     {
         guard host.role == .worker else { return try await client.raw("GET", "/readyz").status == 200 }
         let node = try await client.get(.nodes, namespace: nil, name: host.name)
         let lease = try await client.get(.leases, namespace: "kube-node-lease", name: host.name)
-        return NodeReadiness.isReady(node, lease: lease, since: began, processBorn: born)
+        return NodeReadiness.isReady(node, lease: lease, since: restartedAt, processStartedAt: processStartedAt)
     }
 }

@@ -28,84 +28,86 @@ struct RestoreCommand: AsyncParsableCommand {
     @Option(help: "This master's address. [default: as here, or as in the backup]") var advertiseAddress: String?
     @OptionGroup var machine: MachineServices
 
-    private static let bump: Int64 = 1_000_000_000
+    /// Added to the backup's revision, so that the new cluster reuses no revision that clients may have seen.
+    private static let revisionBump: Int64 = 1_000_000_000
     private var store: String { "\(machine.dataDir)/store" }
+    /// The directory with the cluster's CAs and keys.
     private var identity: String { "\(machine.dataDir)/pki" }
 
     func run() async throws {
         try requireRoot("to restore a master")
         guard Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         try machine.requireStoppedMaster()
-        let work = "\(machine.dataDir)/restoring"
-        let held = try takeOver(work)
-        defer { leave(work, held) }
-        try replaceData(by: work)
-        let isStarted = try machine.run(.master, besides: ["tern-backup.timer"])
-        if !isStarted { say("Start the master as root:\n  \(machine.command(.master))") }
-        say("When it is ready, 'tern init' prints the commands for the other masters: add --replace to them.")
+        let workDirectory = "\(machine.dataDir)/restoring"
+        let lockDescriptor = try createLockedDirectory(workDirectory)
+        defer { cleanUp(workDirectory, lockDescriptor) }
+        try replaceData(using: workDirectory)
+        let isStarted = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
+        if !isStarted { printLine("Start the master as root:\n  \(machine.manualStartCommand(.master))") }
+        printLine("When it is ready, 'tern init' prints the commands for the other masters: add --replace to them.")
     }
 
-    private func leave(_ work: String, _ held: Int32) {
-        do { try Files.removeTree(work) } catch { complain("\(error)") }
-        close(held)
+    private func cleanUp(_ workDirectory: String, _ lockDescriptor: Int32) {
+        do { try Files.removeTree(workDirectory) } catch { printError("\(error)") }
+        close(lockDescriptor)
         // Removes the data directory if it is empty, which means that a failed restore created it.
         rmdir(machine.dataDir)
     }
 
-    /// Unpacks the backup in `work`, then puts it in the place of the data.
-    private func replaceData(by work: String) throws {
+    /// Unpacks the backup in `workDirectory`, then puts it in the place of the data.
+    private func replaceData(using workDirectory: String) throws {
         let names = ["./\(BackupName.store)", "./pki"]
         let unpacked = try Subprocess.attempt(
-            ["tar", "-C", work, "--no-same-owner", "-xzf", file] + names, timeoutSeconds: 3600)
+            ["tar", "-C", workDirectory, "--no-same-owner", "-xzf", file] + names, timeoutSeconds: 3600)
         guard unpacked.status == 0 else {
-            let why = unpacked.output.split(whereSeparator: \.isNewline).first ?? ""
-            throw CommandFailure("\(file) is no backup of 'tern backup': \(why)")
+            let reason = unpacked.output.split(whereSeparator: \.isNewline).first ?? ""
+            throw CommandFailure("\(file) is no backup of 'tern backup': \(reason)")
         }
         let contents = try SnapshotContents(
-            path: "\(work)/\(BackupName.store)", target: try SnapshotTarget(at: at, revision: revision))
-        _ = try ClusterIdentity(existing: "\(work)/pki")
+            path: "\(workDirectory)/\(BackupName.store)", target: try SnapshotTarget(at: at, revision: revision))
+        _ = try ClusterIdentity(existing: "\(workDirectory)/pki")
         let settings = try self.settings()
-        try write(contents, settings, to: "\(work)/store")
-        for (path, new) in [(store, "\(work)/store"), (identity, "\(work)/pki")] {
-            if let aside = try MachineServices.setAside(path, "restore") { say("\(path) is now \(aside)") }
-            try Files.rename(new, to: path)
+        try write(contents, settings, to: "\(workDirectory)/store")
+        for (path, restored) in [(store, "\(workDirectory)/store"), (identity, "\(workDirectory)/pki")] {
+            if let movedPath = try MachineServices.moveAside(path, "restore") { printLine("\(path) is now \(movedPath)") }
+            try Files.rename(restored, to: path)
         }
         try machine.write(settings)
-        say("restored \(contents.records.count) keys of revision \(contents.target)")
+        printLine("restored \(contents.records.count) keys of revision \(contents.target)")
     }
 
     /// Creates an empty directory for new data, removing the leftovers of an interrupted command. It is locked until
     /// the returned descriptor is closed.
-    private func takeOver(_ work: String) throws -> Int32 {
-        try Files.makeDirectory(work, mode: 0o700)
-        let held = open(work, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard held >= 0 else { throw FileError("open", work) }
-        guard flock(held, LOCK_EX | LOCK_NB) == 0 else {
-            close(held)
+    private func createLockedDirectory(_ workDirectory: String) throws -> Int32 {
+        try Files.makeDirectory(workDirectory, mode: 0o700)
+        let lockDescriptor = open(workDirectory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard lockDescriptor >= 0 else { throw FileError("open", workDirectory) }
+        guard flock(lockDescriptor, LOCK_EX | LOCK_NB) == 0 else {
+            close(lockDescriptor)
             throw CommandFailure("another 'tern restore' runs on this machine")
         }
-        for name in Files.names(in: work) { try Files.removeTree("\(work)/\(name)") }
-        return held
+        for name in Files.names(in: workDirectory) { try Files.removeTree("\(workDirectory)/\(name)") }
+        return lockDescriptor
     }
 
     /// Replaces the backup's address with this machine's, if this machine does not have the saved address.
     private func replaceAddress(_ settings: inout ServiceFlags) throws {
-        guard let saved = settings["--advertise-address"], try !MachineAddress.isHere(saved) else { return }
-        let own = try MachineAddress.resolve(nil, family: IPAddress(saved)?.family ?? .v4)
-        settings["--advertise-address"] = own
-        if settings["--bind-address"] == saved { settings["--bind-address"] = own }
-        say("This master's address is \(own): the backup's, \(saved), is not this machine's.")
-        say(MasterMove.hint("\(own.bracketed):\(settings["--secure-port"] ?? "6443")"))
+        guard let saved = settings["--advertise-address"], try !MachineAddress.isLocal(saved) else { return }
+        let ownAddress = try MachineAddress.resolve(nil, family: IPAddress(saved)?.family ?? .v4)
+        settings["--advertise-address"] = ownAddress
+        if settings["--bind-address"] == saved { settings["--bind-address"] = ownAddress }
+        printLine("This master's address is \(ownAddress): the backup's, \(saved), is not this machine's.")
+        printLine(MasterAddressChange.workerUpdateInstructions("\(ownAddress.bracketed):\(settings["--secure-port"] ?? "6443")"))
     }
 
     /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.
     private func settings() throws -> ServiceFlags {
         var settings: ServiceFlags
-        if let present = try machine.settings(.master) {
-            settings = present
+        if let existing = try machine.settings(.master) {
+            settings = existing
         } else {
-            let text = try Subprocess.attempt(["tar", "-xzOf", file, "./master.env"])
-            if text.status == 0, let saved = ServiceFlags(.master, file: text.output) {
+            let extracted = try Subprocess.attempt(["tar", "-xzOf", file, "./master.env"])
+            if extracted.status == 0, let saved = ServiceFlags(.master, file: extracted.output) {
                 settings = saved
                 if advertiseAddress == nil { try replaceAddress(&settings) }
             } else if name != nil, advertiseAddress != nil {
@@ -113,7 +115,8 @@ struct RestoreCommand: AsyncParsableCommand {
                 settings = ServiceFlags(.master, flags: [])
             } else {
                 throw CommandFailure(
-                    "neither \(machine.file(.master)) nor the backup has settings: use --name and --advertise-address")
+                    "neither \(machine.settingsFile(.master)) nor the backup has settings: use --name and "
+                        + "--advertise-address")
             }
         }
         if let name { settings["--name"] = try NodeName.normalized(name) }
@@ -127,13 +130,14 @@ struct RestoreCommand: AsyncParsableCommand {
         return settings
     }
 
+    /// Writes the store of a new cluster, with a random cluster ID and this master as the only member.
     private func write(_ contents: SnapshotContents, _ settings: ServiceFlags, to store: String) throws {
         let token = settings["--initial-cluster-token"] ?? "tern"
         guard let me = InitialMember.parse(settings["--initial-cluster"] ?? "")?.first else {
             throw CommandFailure("the settings name no master")
         }
         let member = Member(id: me.id(token: token), name: me.name, host: me.host, port: me.port)
-        try contents.begin(after: Self.bump).write(
+        try contents.begin(after: Self.revisionBump).write(
             to: store, members: [member], me: member.id, cluster: UInt64.random(in: 1 ... .max))
     }
 }

@@ -23,14 +23,15 @@ struct SimCommand: ParsableCommand {
     func run() throws {
         if cluster { return try simulateCluster() }
         let report = Simulation.run(first: seed, count: Int(clamping: count), steps: steps, weather: weather)
-        say("\(report)")
+        printLine("\(report)")
         if report.violation != nil {
             if trace { printTrace(of: report.failingSeed ?? seed) }
             throw ExitCode.failure
         }
-        let rare = report.quiet(below: Report.rareMin)
-        guard isWhole, !rare.isEmpty else { return }
-        complain("the run fails: these occurred fewer than \(Report.rareMin) times: \(rare.joined(separator: ", "))")
+        let rareEvents = report.quiet(below: Report.rareMin)
+        guard isFullRun, !rareEvents.isEmpty else { return }
+        let eventList = rareEvents.joined(separator: ", ")
+        printError("the run fails: these occurred fewer than \(Report.rareMin) times: \(eventList)")
         throw ExitCode.failure
     }
 
@@ -39,19 +40,19 @@ struct SimCommand: ParsableCommand {
         let program = Files.parent(of: Files.readLink("/proc/self/exe") ?? "") + "/tern-sim"
         let arguments = [program, "--seed", "\(seed)", "--count", "\(count)"]
         execv(program, arguments.map { strdup($0) } + [nil])
-        complain(
-            "\(program) does not start: \(String(cString: strerror(errno))). It is not in the package; in Tern's source "
-                + "tree, run: make sim CLUSTER=1")
+        printError(
+            "\(program) does not start: \(String(cString: strerror(errno))). It is not in the package; in Tern's "
+                + "source tree, run: make sim CLUSTER=1")
         throw ExitCode.failure
     }
 
     /// Whether the run is large enough that each kind of fault and outcome must occur.
-    private var isWhole: Bool {
+    private var isFullRun: Bool {
         count >= UInt64(Simulation.seedsDefault) && steps == Simulation.stepsDefault && weather == .mixed
     }
 
     private func printTrace(of seed: UInt64) {
-        for line in Simulation.run(seed: seed, steps: steps, weather: weather, trace: true).trace { say(line) }
+        for line in Simulation.run(seed: seed, steps: steps, weather: weather, trace: true).trace { printLine(line) }
     }
 }
 

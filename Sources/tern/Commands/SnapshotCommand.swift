@@ -32,12 +32,11 @@ struct SnapshotCommand: AsyncParsableCommand {
                 try await endpoint.saveSnapshot(to: file)
             }
             let contents = try SnapshotContents(path: file)
-            say(
+            printLine(
                 "saved revision \(contents.revision), \(contents.records.count) keys, \(contents.bytes) bytes to "
                     + "\(file)"
             )
         }
-
     }
 
     struct Restore: AsyncParsableCommand {
@@ -51,7 +50,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "The snapshot: of tern, or of etcd.") var file: String
         @Option(help: "The directory to make.") var dataDir: String
-        @OptionGroup var new: NewClusterArguments
+        @OptionGroup var newCluster: NewClusterArguments
         @Option(help: "The keys as they were at this revision.") var revision: Int64?
         @Option(help: "The keys as they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at:
             String?
@@ -61,22 +60,23 @@ struct SnapshotCommand: AsyncParsableCommand {
 
         func run() async throws {
             var contents = try SnapshotContents(path: file, target: try target(), isChecked: !skipHashCheck)
-            let locked = try contents.adoptUsers(rootPassword: try rootPassword())
-            let cluster = try new.cluster(of: contents.digest, contents.target)
-            let store = contents.begin(after: new.bumpRevision)
+            let lockedUsers = try contents.adoptUsers(rootPassword: try rootPassword())
+            let cluster = try newCluster.cluster(of: contents.digest, contents.target)
+            let store = contents.begin(after: newCluster.bumpRevision)
             try store.write(
-                to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.number,
+                to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.id,
                 witness: cluster.witness)
-            say("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
-            say("cluster \(String(cluster.number, radix: 16)), member \(new.name) in \(dataDir)")
-            if store.auth != nil { say("restored \(contents.auth.summary)") }
-            if !locked.isEmpty {
-                say(
+            printLine("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
+            printLine("cluster \(String(cluster.id, radix: 16)), member \(newCluster.name) in \(dataDir)")
+            if store.auth != nil { printLine("restored \(contents.auth.summary)") }
+            if !lockedUsers.isEmpty {
+                let userNames = lockedUsers.map(\.text).joined(separator: ", ")
+                printLine(
                     "warning: tern cannot verify etcd's password hashes; these users cannot log in with a password "
-                        + "until 'etcdctl user passwd' sets a new one: \(locked.map(\.text).joined(separator: ", "))")
+                        + "until 'etcdctl user passwd' sets a new one: \(userNames)")
             }
             if ForeignStore.isForeign(count: { contents.records.count($0) }) {
-                say("note: \(ForeignStore.explanation)")
+                printLine("note: \(ForeignStore.explanation)")
             }
         }
 
@@ -99,18 +99,18 @@ struct SnapshotCommand: AsyncParsableCommand {
 
         func run() async throws {
             let contents = try SnapshotContents(path: file, isChecked: !skipHashCheck)
-            say("revisions \(contents.compactRevision) to \(contents.revision)")
-            say("keys      \(contents.records.count), \(contents.versionCount) versions, \(contents.bytes) bytes")
-            say("leases    \(contents.leases.count)")
-            if !contents.auth.isEmpty { say("auth      \(contents.auth.summary)") }
-            for member in contents.members { say("member    \(member)") }
+            printLine("revisions \(contents.compactRevision) to \(contents.revision)")
+            printLine("keys      \(contents.records.count), \(contents.versionCount) versions, \(contents.bytes) bytes")
+            printLine("leases    \(contents.leases.count)")
+            if !contents.auth.isEmpty { printLine("auth      \(contents.auth.summary)") }
+            for member in contents.members { printLine("member    \(member)") }
             if let first = contents.times.first, let last = contents.times.last {
-                say("times     \(UnixTime.text(first.unixMilliseconds)) to \(UnixTime.text(last.unixMilliseconds))")
+                printLine("times     \(UnixTime.text(first.unixMilliseconds)) to \(UnixTime.text(last.unixMilliseconds))")
             }
-            say("sha256    \(contents.digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())")
+            printLine("sha256    \(contents.digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())")
             guard keys else { return }
             contents.records.forEach(.all) { record in
-                say("\(record.modRevision)\t\(record.value.count)\t\(record.key.text)")
+                printLine("\(record.modRevision)\t\(record.value.count)\t\(record.key.text)")
                 return true
             }
         }
@@ -151,7 +151,7 @@ struct NewClusterArguments: ParsableArguments {
     struct Cluster {
         var members: [Member]
         var me: PeerID
-        var number: UInt64
+        var id: UInt64
         var witness: PeerID?
     }
 
@@ -174,30 +174,32 @@ struct NewClusterArguments: ParsableArguments {
         guard (witness == nil) == (initialWitness == nil) else {
             throw ValidationError("--initial-cluster does not name the witness \(initialWitness ?? "")")
         }
-        var seed = [
+        var hashInput = [
             initialClusterToken, digest.map(String.init).joined(separator: ","), "\(revision)", "\(bumpRevision)"
         ]
         let addresses = parsed.map { "\($0.name)=\($0.host):\($0.port)" }.sorted()
-        seed += addresses
-        if let initialWitness { seed.append("witness \(initialWitness)") }
-        return Cluster(members: members, me: me, number: fnv64(seed.joined(separator: "/")), witness: witness)
+        hashInput += addresses
+        if let initialWitness { hashInput.append("witness \(initialWitness)") }
+        return Cluster(members: members, me: me, id: fnv64(hashInput.joined(separator: "/")), witness: witness)
     }
 }
 
 /// Parses times that users write.
 enum UnixTime {
-    /// Parses `2026-01-31T13:00:00Z` or seconds since 1970; nil if the text is neither.
+    /// Parses `2026-01-31T13:00:00Z` or seconds since 1970; nil if the text is neither. Returns the last millisecond
+    /// of that second, so that a restore includes all writes within it.
     static func milliseconds(_ text: String) -> Int64? {
         if let seconds = Int64(text), seconds >= 0, seconds < 1 << 40 { return seconds * 1000 + 999 }
         guard let match = text.wholeMatch(of: #/(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z/#) else { return nil }
-        let (_, year, month, day, hour, minute, second) = match.output
-        let numbers = [year, month, day, hour, minute, second].compactMap { Int32($0) }
-        guard numbers.count == 6, (1970...9999).contains(numbers[0]), (1...12).contains(numbers[1]),
-            (1...31).contains(numbers[2]), numbers[3] < 24, numbers[4] < 60, numbers[5] < 61
+        let (_, yearText, monthText, dayText, hourText, minuteText, secondText) = match.output
+        guard let year = Int32(yearText), let month = Int32(monthText), let day = Int32(dayText),
+            let hour = Int32(hourText), let minute = Int32(minuteText), let second = Int32(secondText),
+            (1970...9999).contains(year), (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60,
+            second < 61
         else { return nil }
         var parts = tm()
-        (parts.tm_year, parts.tm_mon, parts.tm_mday) = (numbers[0] - 1900, numbers[1] - 1, numbers[2])
-        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[3], numbers[4], numbers[5])
+        (parts.tm_year, parts.tm_mon, parts.tm_mday) = (year - 1900, month - 1, day)
+        (parts.tm_hour, parts.tm_min, parts.tm_sec) = (hour, minute, second)
         let seconds = timegm(&parts)
         return seconds < 0 ? nil : Int64(seconds) * 1000 + 999
     }

@@ -14,17 +14,17 @@ import NetPKI
 import Operations
 import Worker
 
-/// The masters' answers; nil for a master that did not answer.
+/// Each master's response to `/tern/status`; nil for a master that did not respond.
 struct MastersReport {
-    var answers: [(host: Host, status: JSON?)]
+    var statuses: [(host: Host, status: JSON?)]
 
     /// The leader that the masters name; if they differ, the one with the highest term.
     var leader: String? {
-        answers.compactMap(\.status).filter { $0["leader"]?.string != nil }.max {
-            ($0["term"]?.int ?? 0) < ($1["term"]?.int ?? 0)
-        }?["leader"]?.string
+        let withLeader = statuses.compactMap(\.status).filter { $0["leader"]?.string != nil }
+        let newest = withLeader.max { ($0["term"]?.int ?? 0) < ($1["term"]?.int ?? 0) }
+        return newest?["leader"]?.string
     }
-    var term: Int64 { answers.compactMap { $0.status?["term"]?.int }.max() ?? 0 }
+    var term: Int64 { statuses.compactMap { $0.status?["term"]?.int }.max() ?? 0 }
 
     static func collect(_ layout: Layout) async throws -> MastersReport {
         await collect(try MasterClients(layout), layout.masters)
@@ -36,15 +36,15 @@ struct MastersReport {
     }
 
     private static func collect(_ clients: MasterClients, _ masters: [Host]) async -> MastersReport {
-        let answers = await withTaskGroup(of: (Int, JSON?).self) { group in
+        let responses = await withTaskGroup(of: (Int, JSON?).self) { group in
             for (i, host) in masters.enumerated() {
                 group.addTask { (i, await clients.call("GET", host, "/tern/status")) }
             }
-            var found: [Int: JSON] = [:]
-            for await (i, status) in group { found[i] = status }
-            return found
+            var statusByIndex: [Int: JSON] = [:]
+            for await (i, status) in group { statusByIndex[i] = status }
+            return statusByIndex
         }
-        return MastersReport(answers: masters.enumerated().map { ($1, answers[$0]) })
+        return MastersReport(statuses: masters.enumerated().map { index, host in (host, responses[index]) })
     }
 }
 
@@ -64,19 +64,19 @@ struct MasterClients: Sendable {
 
     /// The clients for the development cluster or, without one, for this machine's cluster.
     static func current() async throws -> (clients: MasterClients, masters: [Host]) {
-        if let layout = try Layout.unlessInstalled(.master) { return (try MasterClients(layout), layout.masters) }
-        guard let master = try InstalledMaster.here() else { throw CommandFailure("this machine has no master") }
+        if let layout = try Layout.current(unlessInstalled: .master) { return (try MasterClients(layout), layout.masters) }
+        guard let master = try InstalledMaster.current() else { throw CommandFailure("this machine has no master") }
         try requireRoot("to read the cluster's identity")
-        let access = try master.open()
-        let members: [KnownMember]
-        do { members = try await access.members() } catch {
+        let connection = try master.open()
+        let members: [StoreMember]
+        do { members = try await connection.members() } catch {
             guard let (trouble, remedy) = try MachineAddress.problem(ofMaster: master.host) else { throw error }
             throw CommandFailure("\(trouble): \(remedy)")
         }
-        await access.client.shutdown()
+        await connection.client.shutdown()
         let identity = try ClusterIdentity(existing: master.identity)
         let tls = try ClientTLS(
-            trustRootsPEM: access.authorityPEM,
+            trustRootsPEM: connection.authorityPEM,
             identity: try TLSIdentity(try identity.administratorCertificate(name: "tern-admin")))
         let masters = members.filter { !$0.name.isEmpty }.map {
             Host(name: $0.name, role: .master, addresses: [$0.host])
@@ -97,9 +97,9 @@ struct MasterClients: Sendable {
     func call(_ method: String, _ host: Host, _ target: String) async -> JSON? {
         let endpoint = HTTPEndpoint(host: host.address, port: port, isSecure: true)
         do {
-            let answer = try await http.send(
+            let response = try await http.send(
                 HTTPClientRequest(method: method, endpoint: endpoint, target: target, timeout: .seconds(1)))
-            return try JSON.parse(Array(answer.body.readableBytesView))
+            return try JSON.parse(Array(response.body.readableBytesView))
         } catch {
             return nil
         }
@@ -107,8 +107,8 @@ struct MasterClients: Sendable {
 }
 
 extension Layout {
-    /// Re-executes this program inside the network namespace of the switch, because all its threads must be in there.
-    /// Returns only if the process is already inside.
+    /// Re-executes this program inside the network namespace of the development cluster's bridge, because all
+    /// its threads must be in there. Returns only if the process is already inside.
     func enterNetwork() throws {
         if getenv("TERN_INSIDE") != nil { return }
         let namespace = namespacePath(switchNamespace)
@@ -121,7 +121,7 @@ extension Layout {
     }
 
     /// The masters' API with the administrator's rights; only from inside the switch's network.
-    func openMasters() throws -> ClusterAccess.Access {
+    func connectToMasters() throws -> ClusterAccess.Connection {
         try ClusterAccess(identity: pki, servers: masters.map { "\($0.address.bracketed):\(apiPort)" }).open()
     }
 }
@@ -134,25 +134,25 @@ struct StatusCommand: AsyncParsableCommand {
     var output = Format.text
 
     func run() async throws {
-        let layout = try Layout.unlessInstalled(.master)
+        let layout = try Layout.current(unlessInstalled: .master)
         let report = try await MastersReport.current()
-        var running: [String: Bool] = [:]
+        var isRunningByHost: [String: Bool] = [:]
         // A master on another machine counts as running if it responds.
-        for (host, status) in report.answers { running[host.name] = status != nil }
+        for (host, status) in report.statuses { isRunningByHost[host.name] = status != nil }
         for host in layout?.hosts ?? [] {
-            running[host.name] = layout.flatMap { HostProcess(layout: $0, host: host).pid } != nil
+            isRunningByHost[host.name] = layout.flatMap { HostProcess(layout: $0, host: host).pid } != nil
         }
         switch output {
-        case .json: say(String(decoding: json(report, running).serialized(), as: UTF8.self))
-        case .text: sayTable(report, layout?.workers ?? [], running)
+        case .json: printLine(String(decoding: json(report, isRunningByHost).serialized(), as: UTF8.self))
+        case .text: printTable(report, layout?.workers ?? [], isRunningByHost)
         }
     }
 
-    private func json(_ report: MastersReport, _ running: [String: Bool]) -> JSON {
-        let members: [JSON] = report.answers.map { host, status in
+    private func json(_ report: MastersReport, _ isRunningByHost: [String: Bool]) -> JSON {
+        let members: [JSON] = report.statuses.map { host, status in
             var member: JSON = [
                 "name": .string(host.name), "address": .string(host.address),
-                "isRunning": .bool(running[host.name] ?? false)
+                "isRunning": .bool(isRunningByHost[host.name] ?? false)
             ]
             member["status"] = status ?? .null
             return member
@@ -162,23 +162,24 @@ struct StatusCommand: AsyncParsableCommand {
         ]
     }
 
-    private func sayTable(_ report: MastersReport, _ workers: [Host], _ running: [String: Bool]) {
-        say("leader \(report.leader ?? "none"), term \(report.term)")
+    private func printTable(_ report: MastersReport, _ workers: [Host], _ isRunningByHost: [String: Bool]) {
+        printLine("leader \(report.leader ?? "none"), term \(report.term)")
         var rows = [["HOST", "ADDRESS", "RUNS", "ROLE", "APPLIED", "REVISION"]]
-        for (host, status) in report.answers {
-            let role = status?["role"]?.string ?? (running[host.name] == true ? "no answer" : "down")
+        for (host, status) in report.statuses {
+            let role = status?["role"]?.string ?? (isRunningByHost[host.name] == true ? "no answer" : "down")
             rows.append([
-                host.name, host.address, running[host.name] == true ? "yes" : "no", role,
+                host.name, host.address, isRunningByHost[host.name] == true ? "yes" : "no", role,
                 status?["appliedIndex"]?.int.map(String.init) ?? "-",
                 status?["revision"]?.int.map(String.init) ?? "-"
             ])
         }
         for host in workers {
-            rows.append([host.name, host.address, running[host.name] == true ? "yes" : "no", "worker", "-", "-"])
+            rows.append([host.name, host.address, isRunningByHost[host.name] == true ? "yes" : "no", "worker", "-", "-"])
         }
+        // Each column is at least 12 characters wide.
         let widths = rows[0].indices.map { column in rows.map { $0[column].count + 1 }.reduce(12, max) }
         for row in rows {
-            say(zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }.joined())
+            printLine(zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }.joined())
         }
     }
 }
@@ -191,6 +192,6 @@ struct LeaderCommand: AsyncParsableCommand {
         guard let leader = try await MastersReport.current().leader else {
             throw CommandFailure("no master leads")
         }
-        say(leader)
+        printLine(leader)
     }
 }

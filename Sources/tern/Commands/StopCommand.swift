@@ -28,7 +28,7 @@ struct StopCommand: ParsableCommand {
                 let unit = MachineServices.unit(role)
                 guard try Subprocess.attempt(["systemctl", "is-active", "--quiet", unit]).status == 0 else { continue }
                 try Subprocess.run(["systemctl", "stop", unit])
-                say("stopped \(unit)")
+                printLine("stopped \(unit)")
             }
         }
         guard let settings = try machine.settings(.worker)?.withKubeletFile() else { return }
@@ -39,16 +39,16 @@ struct StopCommand: ParsableCommand {
         if let runtime = settings["--container-runtime-endpoint"] {
             // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
-            return say("the containers go on in \(runtime): stop them there")
+            return printLine("the containers go on in \(runtime): stop them there")
         }
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
-        let left = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace.seconds)
+        let failures = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace.seconds)
         // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])
         }
-        guard left.isEmpty else { throw CommandFailure(left.joined(separator: "\n")) }
-        say("stopped the containers and removed their network")
+        guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
+        printLine("stopped the containers and removed their network")
     }
 }

@@ -34,7 +34,7 @@ struct TokenCommand: AsyncParsableCommand {
             guard join != .master || (node == nil && uses == nil) else {
                 throw ValidationError("--node and --uses are for tokens of workers")
             }
-            guard uses.map({ (1...TokenLimits.usesMax).contains($0) }) ?? true else {
+            if let uses, !(1...TokenLimits.usesMax).contains(uses) {
                 throw ValidationError("--uses is a number from 1 to \(TokenLimits.usesMax)")
             }
             return TokenLimits(node: try node.map { try NodeName.normalized($0) }, uses: uses)
@@ -46,25 +46,25 @@ struct TokenCommand: AsyncParsableCommand {
                 throw ValidationError("--ttl is a number with s, m, h or d, not \(ttl)")
             }
             let limits = try limits()
-            let access = try cluster.open()
+            let connection = try cluster.open()
             if let join {
-                let command = try await access.joinCommand(
+                let command = try await connection.joinCommand(
                     join.service, identity: cluster.identityDirectory, seconds: seconds, description: description,
                     limits: limits)
-                await access.client.shutdown()
-                return say(command)
+                await connection.client.shutdown()
+                return printLine(command)
             }
             var random = SystemRandomNumberGenerator()
             let token = BootstrapTokenSecret.random(using: &random)
-            let end = seconds == 0 ? nil : Timestamp.text(Timestamp.nowSeconds() + Double(seconds))
+            let expiration = seconds == 0 ? nil : Timestamp.text(Timestamp.nowSeconds() + Double(seconds))
             let secret = BootstrapTokenSecret.object(
-                token, expiration: end, description: description, limits: limits)
-            _ = try await access.client.create(.secrets, namespace: "kube-system", secret)
-            await access.client.shutdown()
-            if quiet { return say(token) }
-            let hash = try NodeJoin.hash(ofAuthority: access.authorityPEM)
-            say("tern worker --server \(access.servers) --token \(token) \\")
-            say("  --ca-cert-hash \(hash) --name $(hostname) --data-dir /var/lib/tern --node-ip ADDRESS")
+                token, expiration: expiration, description: description, limits: limits)
+            _ = try await connection.client.create(.secrets, namespace: "kube-system", secret)
+            await connection.client.shutdown()
+            if quiet { return printLine(token) }
+            let hash = try NodeJoin.hash(ofAuthority: connection.authorityPEM)
+            printLine("tern worker --server \(connection.servers) --token \(token) \\")
+            printLine("  --ca-cert-hash \(hash) --name $(hostname) --data-dir /var/lib/tern --node-ip ADDRESS")
         }
     }
 
@@ -73,14 +73,14 @@ struct TokenCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterAccess
 
         func run() async throws {
-            let access = try cluster.open()
-            let secrets = try await access.client.list(
+            let connection = try cluster.open()
+            let secrets = try await connection.client.list(
                 .secrets, namespace: "kube-system",
                 ListOptions(fieldSelector: "type=\(BootstrapTokenSecret.type)")
             ).items
-            await access.client.shutdown()
-            say("TOKEN                     EXPIRES                DESCRIPTION")
-            for secret in secrets { say(BootstrapTokenSecret.row(secret)) }
+            await connection.client.shutdown()
+            printLine("TOKEN                     EXPIRES                DESCRIPTION")
+            for secret in secrets { printLine(BootstrapTokenSecret.row(secret)) }
         }
     }
 
@@ -91,14 +91,14 @@ struct TokenCommand: AsyncParsableCommand {
         var tokens: [String]
 
         func run() async throws {
-            let access = try cluster.open()
+            let connection = try cluster.open()
             for token in tokens {
                 let id = token.split(separator: ".").first.map(String.init) ?? ""
-                try await access.client.delete(
+                try await connection.client.delete(
                     .secrets, namespace: "kube-system", name: "bootstrap-token-\(id)", DeleteOptions())
-                say("token \(id) deleted")
+                printLine("token \(id) deleted")
             }
-            await access.client.shutdown()
+            await connection.client.shutdown()
         }
     }
 }

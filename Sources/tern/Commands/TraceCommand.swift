@@ -26,13 +26,13 @@ struct TraceCommand: AsyncParsableCommand {
         @OptionGroup var cluster: UserClusterArguments
 
         func run() async throws {
-            let access = try cluster.open()
-            let place = [namespace ?? access.namespace, name].map { percentEncode($0) }.joined(separator: "/")
-            let trace = PodTrace.adapted(try await access.read("/dashboard/pods/\(place)"), to: try cluster.place())
-            await access.http.shutdown()
+            let connection = try cluster.open()
+            let podPath = [namespace ?? connection.namespace, name].map { percentEncode($0) }.joined(separator: "/")
+            let trace = PodTrace.adapted(try await connection.read("/dashboard/pods/\(podPath)"), to: try cluster.clusterKind())
+            await connection.http.shutdown()
             switch output {
-            case .json: say(trace.text)
-            case .text: for line in PodTraceTable.lines(trace) { say(line) }
+            case .json: printLine(trace.text)
+            case .text: for line in PodTraceTable.lines(trace) { printLine(line) }
             }
         }
     }

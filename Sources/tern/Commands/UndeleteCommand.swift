@@ -37,9 +37,9 @@ struct UndeleteCommand: AsyncParsableCommand {
     @OptionGroup var machine: MachineServices
 
     func validate() throws {
-        let times = [at != nil, ago != nil, revision != nil].filter { $0 }.count
+        let timeFlagCount = [at != nil, ago != nil, revision != nil].filter { $0 }.count
         // Without a time, restores the newest state in the backup.
-        guard times == 1 || (times == 0 && from != nil) else {
+        guard timeFlagCount == 1 || (timeFlagCount == 0 && from != nil) else {
             throw ValidationError("say when: one of --at, --ago and --revision")
         }
         guard output == .text || dryRun else { throw ValidationError("--output is for --dry-run") }
@@ -48,30 +48,30 @@ struct UndeleteCommand: AsyncParsableCommand {
     func run() async throws {
         let schema = SchemaTable()
         let selection = try Selection(objects, namespace: namespace, schema: schema)
-        let (access, identity) = try open()
-        let past = try await self.past(access, identity, selection, schema)
+        let (connection, identity) = try open()
+        let past = try await pastObjects(connection, identity, selection, schema)
         guard !past.isEmpty else {
-            await access.client.shutdown()
+            await connection.client.shutdown()
             throw CommandFailure("nothing of that existed then")
         }
-        let plan = RevivalPlan(past, present: try await self.present(access.client, past))
-        if dryRun { show(plan) } else { try await create(plan, access.client) }
-        await access.client.shutdown()
+        let plan = RevivalPlan(past, present: try await existingUIDs(connection.client, past))
+        if dryRun { printPlan(plan) } else { try await create(plan, connection.client) }
+        await connection.client.shutdown()
     }
 
-    private func open() throws -> (ClusterAccess.Access, identity: String) {
+    /// Connects to the cluster. `identity` is the directory with the cluster's CAs and keys.
+    private func open() throws -> (ClusterAccess.Connection, identity: String) {
         let master = try machine.settings(.master)
         // The store of the development cluster cannot be reached through the gateway.
-        if pkiDir == nil, master == nil, let layout = try Layout.unlessInstalled(.master) {
+        if pkiDir == nil, master == nil, let layout = try Layout.current(unlessInstalled: .master) {
             try requireRoot("to read the cluster's identity")
             try layout.enterNetwork()
-            return (try layout.openMasters(), layout.pki)
+            return (try layout.connectToMasters(), layout.pki)
         }
         var cluster = ClusterAccess()
         cluster.pkiDir = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki")
-        cluster.server =
-            server
-            ?? "\((master?["--advertise-address"] ?? "127.0.0.1").bracketed):\(master?["--secure-port"] ?? "6443")"
+        let host = master?["--advertise-address"] ?? "127.0.0.1"
+        cluster.server = server ?? "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
         return (try cluster.open(), try cluster.identityDirectory)
     }
 
@@ -83,38 +83,39 @@ struct UndeleteCommand: AsyncParsableCommand {
         return .time(Int64(Timestamp.nowSeconds() * 1000) - seconds * 1000)
     }
 
-    // MARK: - The past
+    // MARK: - Reading the old objects
 
-    private func past(
-        _ access: ClusterAccess.Access, _ identity: String, _ selection: Selection, _ schema: SchemaTable
+    /// Reads the selected objects as they were at the target time, from `--from` or from a fresh snapshot of the store.
+    private func pastObjects(
+        _ connection: ClusterAccess.Connection, _ identity: String, _ selection: Selection, _ schema: SchemaTable
     ) async throws -> [PastObject] {
         var template = Array("/tmp/tern-undelete-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
         let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { complain("\(error)") } }
+        defer { do { try Subprocess.run(["rm", "-rf", folder]) } catch { printError("\(error)") } }
         var file = from ?? "\(folder)/\(BackupName.store)"
-        let given = try machine.settings(.master)?["--encryption-provider-config"]
-        var keys = [given, KeyFile.path(identity)]
+        let configuredKeyFile = try machine.settings(.master)?["--encryption-provider-config"]
+        var keyFiles = [configuredKeyFile, KeyFile.path(identity)]
         if let from, from.hasSuffix(".tar.gz") {
             try Subprocess.run(["tar", "-C", folder, "-xzf", from, "./\(BackupName.store)"], timeoutSeconds: 3600)
             file = "\(folder)/\(BackupName.store)"
             // Also extracts the backup's encryption keys. A failure is ignored, since unencrypted clusters have no key
             // file.
-            let own = "./pki/\(SealedIdentity.keyFile)"
-            if try Subprocess.attempt(["tar", "-C", folder, "-xzf", from, own]).status == 0 {
-                keys.append("\(folder)/pki/\(SealedIdentity.keyFile)")
+            let archivedKeyFile = "./pki/\(SealedIdentity.keyFile)"
+            if try Subprocess.attempt(["tar", "-C", folder, "-xzf", from, archivedKeyFile]).status == 0 {
+                keyFiles.append("\(folder)/pki/\(SealedIdentity.keyFile)")
             }
         } else if from == nil {
-            let host = try await access.members().first?.host ?? "127.0.0.1"
-            let member = EndpointArguments(master: endpoint ?? "https://\(host.bracketed):2379", identity: identity)
+            let host = try await connection.members().first?.host ?? "127.0.0.1"
+            let member = EndpointArguments(master: endpoint ?? "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
             try await member.saveSnapshot(to: file)
         }
         let contents = try SnapshotContents(path: file, target: try target())
-        return Self.objects(contents, selection, schema, try PastKeys(keys))
+        return Self.objects(contents, selection, schema, try SnapshotKeys(keyFiles))
     }
 
     private static func objects(
-        _ contents: SnapshotContents, _ selection: Selection, _ schema: SchemaTable, _ keys: PastKeys
+        _ contents: SnapshotContents, _ selection: Selection, _ schema: SchemaTable, _ keys: SnapshotKeys
     ) -> [PastObject] {
         let served = Dictionary(
             schema.served.filter { $0.verbs.contains("create") }.map { (StoreKey.prefix($0.resource), $0) },
@@ -129,8 +130,8 @@ struct UndeleteCommand: AsyncParsableCommand {
                     kind.resource, namespace: kind.isNamespaced ? String(parts[4]) : "", name: String(name))
             else { return true }
             let value: [UInt8]
-            do throws(EncryptionError) { value = try keys.opened(record).value } catch {
-                complain("\(record.key.text) cannot be decrypted: \(error)")
+            do throws(EncryptionError) { value = try keys.decrypted(record).value } catch {
+                printError("\(record.key.text) cannot be decrypted: \(error)")
                 return true
             }
             guard let tree = StoredObject(value, revision: record.modRevision)?.tree(kind.kind) else { return true }
@@ -140,61 +141,62 @@ struct UndeleteCommand: AsyncParsableCommand {
         return found
     }
 
-    // MARK: - The present
+    // MARK: - Recreating them
 
     /// Returns the UIDs of the objects that exist now, by `PastObject.key`, for the resources and namespaces of `past`.
-    private func present(_ client: RESTClient, _ past: [PastObject]) async throws -> [String: String] {
+    private func existingUIDs(_ client: RESTClient, _ past: [PastObject]) async throws -> [String: String] {
         var found: [String: String] = [:]
-        let places = Set(past.map { Place(resource: $0.resource, namespace: $0.tree.namespace) })
-        for place in places {
-            let space = place.namespace.isEmpty ? nil : place.namespace
+        let scopes = Set(past.map { ListScope(resource: $0.resource, namespace: $0.tree.namespace) })
+        for scope in scopes {
+            let namespace = scope.namespace.isEmpty ? nil : scope.namespace
             var options = ListOptions(limit: 500)
             repeat {
-                let list = try await client.list(place.resource, namespace: space, options)
-                for item in list.items { found[PastObject.key(place.resource, item.namespace, item.name)] = item.uid }
+                let list = try await client.list(scope.resource, namespace: namespace, options)
+                for item in list.items { found[PastObject.key(scope.resource, item.namespace, item.name)] = item.uid }
                 options.continueToken = list.continueToken
             } while !options.continueToken.isEmpty
         }
         return found
     }
 
-    private struct Place: Hashable {
+    private struct ListScope: Hashable {
         var resource: GroupVersionResource
         var namespace: String
     }
 
-    private func show(_ plan: RevivalPlan) {
+    private func printPlan(_ plan: RevivalPlan) {
         if output == .yaml {
-            for step in plan.steps { say("---\n" + YAML.text(step.object([:], present: plan.present))) }
+            for step in plan.steps { printLine("---\n" + YAML.text(step.object([:], present: plan.present))) }
             return
         }
-        for step in plan.steps { say("would create  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? "")) }
-        for left in plan.left { say("left          \(left.key)  (\(left.why))") }
-        say("\(plan.steps.count) objects would come back; nothing was changed")
+        for step in plan.steps { printLine("would create  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? "")) }
+        for left in plan.left { printLine("left          \(left.key)  (\(left.why))") }
+        printLine("\(plan.steps.count) objects would come back; nothing was changed")
     }
 
     private func create(_ plan: RevivalPlan, _ client: RESTClient) async throws {
-        var renewed: [String: String] = [:]
+        // Maps the old UID of each recreated object to its new one, so that owner references can be updated.
+        var newUIDs: [String: String] = [:]
         var failures = 0
         for step in plan.steps {
-            let object = step.object(renewed, present: plan.present)
+            let object = step.object(newUIDs, present: plan.present)
             do throws(StatusError) {
-                let made = try await Revival.create(step.past.resource, object, client)
-                renewed[step.past.tree.uid] = made.uid
-                say("created  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? ""))
+                let created = try await ObjectRestorer.create(step.past.resource, object, client)
+                newUIDs[step.past.tree.uid] = created.uid
+                printLine("created  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? ""))
             } catch {
                 failures += 1
-                say("failed   \(step.past.key): \(error.message)")
+                printLine("failed   \(step.past.key): \(error.message)")
             }
         }
-        say("\(plan.steps.count - failures) objects came back, \(plan.left.count) were left")
+        printLine("\(plan.steps.count - failures) objects came back, \(plan.left.count) were left")
         guard failures == 0 else { throw CommandFailure("\(failures) objects did not come back: fix that and repeat") }
     }
 }
 
 /// Recreates one deleted object. Handles two conflicts: a ServiceAccount that the cluster has already recreated, and a
 /// Service whose IP address or node port is now in use.
-private enum Revival {
+private enum ObjectRestorer {
     static func create(
         _ resource: GroupVersionResource, _ object: JSON, _ client: RESTClient
     ) async throws(StatusError) -> JSON {
@@ -207,17 +209,18 @@ private enum Revival {
                 return try await client.patch(
                     resource, namespace: namespace, name: object.name, subresource: nil, type: .merge, object)
             }
-            guard error.code == 422, resource == .services else { throw error }
+            let isInvalid = error.code == 422
+            guard isInvalid, resource == .services else { throw error }
             // Probably another Service now has the cluster IP or a node port. Retries without them, so that new ones
             // are allocated.
-            var other = object
+            var withoutAllocations = object
             if object["spec", "clusterIP"]?.string != "None" {
-                for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] { other["spec", member] = nil }
+                for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] { withoutAllocations["spec", member] = nil }
             }
             var ports: [JSON] = object["spec", "ports"]?.elements ?? []
             for index in ports.indices { ports[index]["nodePort"] = nil }
-            other["spec", "ports"] = .array(ports)
-            return try await client.create(resource, namespace: namespace, other)
+            withoutAllocations["spec", "ports"] = .array(ports)
+            return try await client.create(resource, namespace: namespace, withoutAllocations)
         }
     }
 }

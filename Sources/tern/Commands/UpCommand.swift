@@ -28,8 +28,8 @@ struct UpCommand: AsyncParsableCommand {
 
     /// The IP families from `--ip-families`, or else from the variable `TERN_IP_FAMILIES`; nil if neither is set.
     private func requestedAddresses() throws -> ClusterAddresses? {
-        let variable = getenv("TERN_IP_FAMILIES").map { String(cString: $0) }
-        guard let text = ipFamilies ?? variable, !text.isEmpty else { return nil }
+        let environmentValue = getenv("TERN_IP_FAMILIES").map { String(cString: $0) }
+        guard let text = ipFamilies ?? environmentValue, !text.isEmpty else { return nil }
         guard let addresses = ClusterAddresses(text) else {
             throw ValidationError("--ip-families is IPv4, IPv6, IPv4,IPv6 or IPv6,IPv4, not \(text)")
         }
@@ -38,19 +38,20 @@ struct UpCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to make network namespaces")
-        let (began, wallBegan) = (monotonicMilliseconds(), NodeReadiness.now)
-        var cluster = Cluster(layout: try Layout.toStart())
+        let (startMilliseconds, startTime) = (monotonicMilliseconds(), NodeReadiness.now)
+        var cluster = Cluster(layout: try Layout.forUp())
         let lock = try cluster.lock()
         defer { close(lock) }
-        if let requested = try requestedAddresses() { cluster = try cluster.with(requested) }
+        if let requested = try requestedAddresses() { cluster = try cluster.withAddresses(requested) }
         let layout = cluster.layout
         if let masterWorkers { try cluster.setMasterWorkers(masterWorkers) }
         if let workerOptions {
-            let words = workerOptions.split(separator: " ").map(String.init)
-            _ = try WorkerCommand.parse(["--name", "w1", "--data-dir", layout.root, "--masters", "m1:1"] + words)
-            try cluster.setWorkerOptions(words)
+            let flags = workerOptions.split(separator: " ").map(String.init)
+            // Validates the flags now, with placeholders for the required ones.
+            _ = try WorkerCommand.parse(["--name", "w1", "--data-dir", layout.root, "--masters", "m1:1"] + flags)
+            try cluster.setWorkerOptions(flags)
         }
-        func report(_ text: String) { say("[\(seconds(since: began))] \(text)") }
+        func report(_ text: String) { printLine("[\(seconds(since: startMilliseconds))] \(text)") }
         try InstalledTools(layout: layout).ensure(report)
         let port = try cluster.up(report)
         let readiness = Readiness(layout: layout, port: port)
@@ -62,38 +63,40 @@ struct UpCommand: AsyncParsableCommand {
         // With `--overlay none`, does not wait for the nodes: they become Ready only once another CNI plugin is
         // installed.
         let hasNetwork = !layout.workerOptions.joined(separator: "=").contains("--overlay=none")
-        if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: wallBegan, seconds: timeout.seconds) }
+        if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: startTime, seconds: timeout.seconds) }
         let client = try readiness.client()
-        try await Administrator.admit(client)
+        try await Administrator.ensureRoleBinding(client)
         await client.shutdown()
         report(hasNetwork ? "Nodes ready" : "Nodes started; they get ready with a network of yours (--overlay none)")
-        sayHowToUse()
+        printUsageHints()
     }
 
-    private func seconds(since began: Int) -> String {
-        let milliseconds = monotonicMilliseconds() - began
+    /// The elapsed time with one decimal, such as `3.2s`.
+    private func seconds(since startMilliseconds: Int) -> String {
+        let milliseconds = monotonicMilliseconds() - startMilliseconds
         return "\(milliseconds / 1000).\(milliseconds / 100 % 10)s"
     }
 
+    /// Builds the archives of the sample images, unless those of the current version exist.
     private func prepareImages(_ layout: Layout) throws {
         let folder = "\(layout.root)/images"
         try Files.makeDirectory(folder)
         guard let busybox = ["/bin/busybox", "/usr/bin/busybox"].first(where: Files.exists) else {
             throw CommandFailure("busybox is not there: install busybox-static")
         }
-        let made = "\(folder)/recipe"
-        if Files.exists(made), try Files.text(made) == "\(ClusterImages.recipe)\n" { return }
+        let versionFile = "\(folder)/recipe"
+        if Files.exists(versionFile), try Files.text(versionFile) == "\(ClusterImages.contentVersion)\n" { return }
         let wget = try ProgramFiles("wget")
-        if wget == nil { say("wget is not there: the image tern.local/tools:1 gets busybox's, which may not know -T") }
+        if wget == nil { printLine("wget is not there: the image tern.local/tools:1 gets busybox's, which may not know -T") }
         for (file, image) in ClusterImages.all(busybox: try Files.read(busybox), wget: wget) {
             try Files.write(image.archive(), to: "\(folder)/\(file)")
         }
-        try Files.write("\(ClusterImages.recipe)\n", to: made)
+        try Files.write("\(ClusterImages.contentVersion)\n", to: versionFile)
     }
 
     private func loadImages(_ layout: Layout) async throws {
         for host in layout.nodes {
-            let marker = "\(layout.data(host))/images-loaded-\(ClusterImages.recipe)"
+            let marker = "\(layout.data(host))/images-loaded-\(ClusterImages.contentVersion)"
             if Files.exists(marker) { continue }
             let images = HostImages(layout: layout, host: host)
             try await images.waitForRuntime(seconds: timeout.seconds)
@@ -104,13 +107,13 @@ struct UpCommand: AsyncParsableCommand {
         }
     }
 
-    private func sayHowToUse() {
-        say("")
-        say(". .tern/env                              # kubectl and tern on PATH, the cluster in KUBECONFIG")
-        say("kubectl get nodes -o wide")
-        say("kubectl create deployment web --image=tern.local/web:1 --replicas=6")
-        say("kubectl get pods -o wide -w              # in another terminal, while you")
-        say("tern kill $(tern leader)                 # kill the leading master: the cluster goes on")
+    private func printUsageHints() {
+        printLine("")
+        printLine(". .tern/env                              # kubectl and tern on PATH, the cluster in KUBECONFIG")
+        printLine("kubectl get nodes -o wide")
+        printLine("kubectl create deployment web --image=tern.local/web:1 --replicas=6")
+        printLine("kubectl get pods -o wide -w              # in another terminal, while you")
+        printLine("tern kill $(tern leader)                 # kill the leading master: the cluster goes on")
     }
 }
 

@@ -33,13 +33,13 @@ struct UpgradeCommand: ParsableCommand {
             guard let target = ProgramVersion(ProgramBuild.version) else {
                 throw CommandFailure("this program has no version")
             }
-            let cluster = try home()
-            try checkAuthority(cluster.access)
-            let status = try await cluster.access.tree("/tern/status", "its state")
-            let masters = try await cluster.access.masterFacts(identity: cluster.identity)
-            let nodes = try await cluster.access.client.list(.nodes, namespace: nil, ListOptions()).items
-            let workers = await Self.workers(nodes, target: target, cluster.access.client)
-            await cluster.access.client.shutdown()
+            let cluster = try findCluster()
+            try requireUnexpiredCA(cluster.connection)
+            let status = try await cluster.connection.fetchJSON("/tern/status", "its state")
+            let masters = try await cluster.connection.masterFacts(identity: cluster.identity)
+            let nodes = try await cluster.connection.client.list(.nodes, namespace: nil, ListOptions()).items
+            let workers = await Self.workers(nodes, target: target, cluster.connection.client)
+            await cluster.connection.client.shutdown()
             let leader = status["leader"]?.string
             let members =
                 masters.map {
@@ -50,19 +50,19 @@ struct UpgradeCommand: ParsableCommand {
             // Masters of the first release report no log entry format; they write format 1. Only encryption raises the
             // format above 2.
             let format = Int(status["entryVersion"]?.int ?? 1)
-            let saved = BackupName.newest(Files.names(in: cluster.backups))
+            let newestBackupTime = BackupName.newest(Files.names(in: cluster.backups))
             var plan = UpgradePlan(
                 target: target, members: members, home: cluster.home,
                 formats: (format, max(format, Int(EntryFormat.compressedValues))),
-                backupAge: saved.map { now - $0 }, backupCommand: cluster.backupCommand)
+                backupAge: newestBackupTime.map { now - $0 }, backupCommand: cluster.backupCommand)
             plan.targetBuild = ProgramBuild.current
             plan.diagnose(masters: masters, nodes: nodes, now: now)
-            say(plan.text)
+            printLine(plan.text)
             if !plan.problems.isEmpty { throw ExitCode(1) }
         }
 
         /// The maximum number of kubelets that are asked for their commit concurrently.
-        private static let requestsMax = 16
+        private static let concurrentRequestsMax = 16
 
         /// Returns each node's version and commit. The Node object has only the version, so the commit comes from the
         /// kubelet's metrics; an annotation could be stale after a rollback. Only Ready nodes of the target version are
@@ -71,77 +71,80 @@ struct UpgradeCommand: ParsableCommand {
             _ nodes: [JSON], target: ProgramVersion, _ client: RESTClient
         ) async -> [MemberVersion] {
             var workers = nodes.map { MemberVersion(node: $0) }
-            let asked = nodes.indices.filter { index in
+            let indicesToQuery = nodes.indices.filter { index in
                 let conditions = nodes[index]["status", "conditions"]?.elements ?? []
                 let isReady = conditions.contains { $0["type"] == "Ready" && $0["status"] == "True" }
                 return isReady && workers[index].version == target
             }
+            // Every worker counts as unresponsive until its kubelet has answered.
             for index in workers.indices { workers[index].isSilent = true }
             await withTaskGroup(of: (Int, MemberVersion).self) { group in
-                for (started, index) in asked.enumerated() {
-                    if started >= requestsMax, let (done, worker) = await group.next() { workers[done] = worker }
+                for (startedCount, index) in indicesToQuery.enumerated() {
+                    if startedCount >= concurrentRequestsMax, let (finishedIndex, worker) = await group.next() { workers[finishedIndex] = worker }
                     group.addTask { [worker = workers[index]] in (index, await withBuild(worker, client)) }
                 }
-                for await (done, worker) in group { workers[done] = worker }
+                for await (finishedIndex, worker) in group { workers[finishedIndex] = worker }
             }
             return workers
         }
 
-        private static func withBuild(_ silent: MemberVersion, _ client: RESTClient) async -> MemberVersion {
-            var worker = silent
+        /// Returns the worker with the commit from its kubelet's metrics, or unchanged if the kubelet does not answer.
+        private static func withBuild(_ original: MemberVersion, _ client: RESTClient) async -> MemberVersion {
+            var worker = original
             do {
-                let answer = try await client.raw("GET", "/api/v1/nodes/\(worker.name)/proxy/metrics")
-                if answer.status == 200 {
-                    (worker.build, worker.isSilent) = (MetricsText(String(buffer: answer.body)).build, false)
+                let response = try await client.raw("GET", "/api/v1/nodes/\(worker.name)/proxy/metrics")
+                if response.status == 200 {
+                    (worker.build, worker.isSilent) = (MetricsText(String(buffer: response.body)).build, false)
                 } else {
-                    complain("warning: the commit of worker \(worker.name) is unknown: HTTP status \(answer.status)")
+                    printError("warning: the commit of worker \(worker.name) is unknown: HTTP status \(response.status)")
                 }
-            } catch { complain("warning: the commit of worker \(worker.name) is unknown: \(error)") }
+            } catch { printError("warning: the commit of worker \(worker.name) is unknown: \(error)") }
             return worker
         }
 
         private struct Cluster {
             var home: UpgradePlan.Home
             var identity: String
-            var access: ClusterAccess.Access
+            var connection: ClusterAccess.Connection
             var backups: String
             var backupCommand: String
         }
 
-        private func home() throws -> Cluster {
+        /// Connects to the cluster of `--pki-dir` or of this machine's master, or else to the development cluster.
+        private func findCluster() throws -> Cluster {
             let master = try machine.settings(.master)
             guard pkiDir == nil, master == nil else {
                 let identity = pkiDir ?? "\(machine.dataDir)/pki"
-                let own =
-                    "\((master?["--advertise-address"] ?? "127.0.0.1").bracketed):\(master?["--secure-port"] ?? "6443")"
+                let host = master?["--advertise-address"] ?? "127.0.0.1"
+                let ownServer = "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
                 let folder = backups ?? "/var/backups/tern"
-                let access = try ClusterAccess(identity: identity, servers: [pkiDir == nil ? own : server]).open()
+                let connection = try ClusterAccess(identity: identity, servers: [pkiDir == nil ? ownServer : server]).open()
                 return Cluster(
-                    home: .services, identity: identity, access: access, backups: folder,
+                    home: .services, identity: identity, connection: connection, backups: folder,
                     backupCommand: "tern backup \(folder)")
             }
             try requireRoot("to read the cluster's identity")
             let layout = try Layout.current()
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
-            let first = layout.masters[0]
+            let firstMaster = layout.masters[0]
             // A host's writes outside the cluster's directory stay in its overlay file system. So for another backup
             // folder, the command enters only the host's network namespace.
-            let entry =
+            let enterCommand =
                 backups == nil
-                ? "tern host \(first.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(first)))"
+                ? "tern host \(firstMaster.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(firstMaster)))"
             return Cluster(
-                home: .developmentCluster, identity: layout.pki, access: try layout.openMasters(), backups: folder,
+                home: .developmentCluster, identity: layout.pki, connection: try layout.connectToMasters(), backups: folder,
                 backupCommand:
-                    "\(entry) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
-                    + "--endpoint https://\(first.address.bracketed):\(layout.etcdPort)")
+                    "\(enterCommand) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
+                    + "--endpoint https://\(firstMaster.address.bracketed):\(layout.etcdPort)")
         }
 
         /// Throws if the cluster's CA has expired, because no request can succeed then.
-        private func checkAuthority(_ access: ClusterAccess.Access) throws {
-            let end = Double(try ClientCertificate(pem: access.authorityPEM).notAfter)
-            guard end < Timestamp.nowSeconds() else { return }
-            throw CommandFailure("the cluster's certificate authority ended on \(Timestamp.text(end)): docs/keys.md")
+        private func requireUnexpiredCA(_ connection: ClusterAccess.Connection) throws {
+            let expiresAt = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
+            guard expiresAt < Timestamp.nowSeconds() else { return }
+            throw CommandFailure("the cluster's certificate authority ended on \(Timestamp.text(expiresAt)): docs/keys.md")
         }
     }
 }

@@ -9,7 +9,7 @@ struct VersionCommand: ParsableCommand {
 
     func run() {
         let build = ProgramBuild.current
-        guard !package else { return say(ProgramBuild.version.dropFirst() + (build?.packageSuffix ?? "")) }
-        say("tern \(ProgramBuild.version)" + (build.map { " (\($0.summary))" } ?? ""))
+        guard !package else { return printLine(ProgramBuild.version.dropFirst() + (build?.packageSuffix ?? "")) }
+        printLine("tern \(ProgramBuild.version)" + (build.map { " (\($0.summary))" } ?? ""))
     }
 }

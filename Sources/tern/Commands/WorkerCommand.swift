@@ -109,7 +109,7 @@ struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup var node: NodeArguments
     @OptionGroup var topology: TopologyArguments
     @OptionGroup var podLimits: PodLimitArguments
-    @OptionGroup var groups: GroupArguments
+    @OptionGroup var cgroups: CgroupArguments
     @Option(help: "Images that are pulled at a time; without it any number.")
     var maxParallelImagePulls: Int?
     @Option(
@@ -138,16 +138,17 @@ struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup var log: LogArguments
 
     func run() async throws {
-        Signals.block(endsEarly: true)
-        ServiceNotice.prepare()
+        Signals.installHandlers(exitsImmediately: true)
+        SystemdNotifier.prepare()
         ProcessMemory.limitHeaps()
         let backends = masters.split(separator: ",").map { Backend(String($0)) }
         guard !backends.isEmpty, !backends.contains(nil) else {
             throw ValidationError("--masters is malformed: \(masters)")
         }
         let name = try NodeName.normalized(name)
-        let ownAddress = nodeIp == nil ? try foundAddress(towards: backends.first ?? nil) : nil
-        let nodeIP = try nodeIp ?? ownAddress?.find() ?? ""
+        // Without `--node-ip` the address is detected, and the worker restarts when it changes.
+        let addressDetector = nodeIp == nil ? try makeAddressDetector(towards: backends.compactMap(\.self).first) : nil
+        let nodeIP = try nodeIp ?? addressDetector?.find() ?? ""
         let network = try network(nodeIP)
         let addresses = network.nodeAddresses.map(\.description).joined(separator: ",")
         if token != nil || tokenFile != nil || identityDir != nil {
@@ -159,9 +160,9 @@ struct WorkerCommand: AsyncParsableCommand {
         }
         var configuration = WorkerConfiguration(
             name: name, network: network, dataDirectory: dataDir, masters: backends.compactMap(\.self))
-        try setNetwork(of: &configuration)
-        try setPods(of: &configuration)
-        try setLimits(of: &configuration)
+        try applyNetworkFlags(to: &configuration)
+        try applyPodFlags(to: &configuration)
+        try applyLimitFlags(to: &configuration)
         configuration.build = ProgramBuild.current
         configuration.rotatesCertificates = rotateCertificates
         configuration.tracing = try tracing.settings()
@@ -172,29 +173,29 @@ struct WorkerCommand: AsyncParsableCommand {
         if joinOnly { Glibc.exit(0) }
         ProcessMemory.keepSmall(freeBytesMin: 0)
         let worker = try WorkerNode(configuration, group: group, logger: logger)
-        let running = Task { try await worker.run { ServiceNotice.ready("takes pods") } }
+        let workerTask = Task { try await worker.run { SystemdNotifier.ready("takes pods") } }
         Task {
             await Signals.wait()
             ProgramRestart.notifyStopping()
-            running.cancel()
+            workerTask.cancel()
         }
-        if let ownAddress {
+        if let addressDetector {
             Task {
-                await ownAddress.changes(from: nodeIP, logger)
-                ProgramRestart.ask()
+                await addressDetector.waitForChange(from: nodeIP, logger)
+                ProgramRestart.request()
             }
         }
-        try await running.value
-        try ProgramRestart.runIfAsked()
+        try await workerTask.value
+        try ProgramRestart.execIfRequested()
         Glibc.exit(0)
     }
 
-    private func foundAddress(towards master: Backend?) throws -> NodeAddress {
+    private func makeAddressDetector(towards master: Backend?) throws -> NodeAddressDetector {
         try Files.makeDirectory(dataDir, mode: 0o700)
-        let inside = [clusterCidr, serviceAddress, clusterDns].flatMap { $0.split(separator: ",") }
-        return NodeAddress(
+        let excludedRanges = [clusterCidr, serviceAddress, clusterDns].flatMap { $0.split(separator: ",") }
+        return NodeAddressDetector(
             file: "\(dataDir)/address", master: master,
-            inside: inside.compactMap { text in CIDR(text) ?? IPAddress(text).map { CIDR($0) } })
+            excludedRanges: excludedRanges.compactMap { text in CIDR(text) ?? IPAddress(text).map { CIDR($0) } })
     }
 
     private func network(_ nodeIP: String) throws -> NodeNetwork {
@@ -208,7 +209,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
     }
 
-    private func setNetwork(of configuration: inout WorkerConfiguration) throws {
+    private func applyNetworkFlags(to configuration: inout WorkerConfiguration) throws {
         configuration.clusterDomain = clusterDomain
         configuration.overlay = try podNetwork.backend()
         configuration.hasPolicies = podNetwork.networkPolicy
@@ -232,7 +233,7 @@ struct WorkerCommand: AsyncParsableCommand {
 
     /// Applies the flags for the container runtime, sysctls, the node Lease, eviction, taints, static pods and image
     /// credentials.
-    private func setPods(of configuration: inout WorkerConfiguration) throws {
+    private func applyPodFlags(to configuration: inout WorkerConfiguration) throws {
         configuration.runtimeEndpoint = containerRuntimeEndpoint
         if let allowedUnsafeSysctls, !allowedUnsafeSysctls.isEmpty,
             !configuration.setAllowedSysctls(allowedUnsafeSysctls)
@@ -262,10 +263,10 @@ struct WorkerCommand: AsyncParsableCommand {
     }
 
     /// Applies the flags for CPUs, image pulls and the machine's shutdown.
-    private func setLimits(of configuration: inout WorkerConfiguration) throws {
-        try topology.set(&configuration)
-        try node.set(&configuration, isAddressChosen: nodeIp != nil)
-        try groups.set(&configuration)
+    private func applyLimitFlags(to configuration: inout WorkerConfiguration) throws {
+        try topology.apply(to: &configuration)
+        try node.apply(to: &configuration, isAddressChosen: nodeIp != nil)
+        try cgroups.apply(to: &configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
         configuration.podProcessesMax = max(0, podLimits.podMaxPids)
         guard configuration.setProcessors(policy: cpuManagerPolicy, reserved: reservedCpus) else {
@@ -286,13 +287,14 @@ struct WorkerCommand: AsyncParsableCommand {
         }
     }
 
+    /// Requests the node's certificates from the masters, if a bootstrap token was given.
     private func join(
         _ configuration: WorkerConfiguration, _ addresses: String, _ group: MultiThreadedEventLoopGroup,
         _ logger: Logger
     ) async throws {
         // Does not read the token file once the node has its certificates, because the file may have been deleted.
-        let isDone = [configuration.files.certificate, configuration.files.servingCertificate].allSatisfy(Files.exists)
-        if isDone && tokenFile != nil { return }
+        let hasCertificates = [configuration.files.certificate, configuration.files.servingCertificate].allSatisfy(Files.exists)
+        if hasCertificates && tokenFile != nil { return }
         let secrets = try JoinSecrets(
             token: token, tokenFile: tokenFile, identityKey: nil, identityKeyFile: nil, read: SecretFile.words)
         guard let token = secrets.token else { return }
@@ -301,18 +303,19 @@ struct WorkerCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--token needs --ca-cert-hash sha256:...: without it anybody could pose as the cluster")
         }
-        var joining = NodeJoin(
+        var nodeJoin = NodeJoin(
             node: configuration.name, address: addresses, servers: configuration.masters, token: token,
             authorityHash: caCertHash,
             files: configuration.files)
-        joining.waitsForAdministrator = !joinOnly
+        nodeJoin.waitsForAdministrator = !joinOnly
         // Reports readiness to systemd before joining. Joining may wait indefinitely for the masters or for an
         // administrator's approval, and must not block the machine's boot.
-        if !isDone { ServiceNotice.ready("joins the cluster") }
-        try await joining.run(group: group, logger: logger)
+        if !hasCertificates { SystemdNotifier.ready("joins the cluster") }
+        try await nodeJoin.run(group: group, logger: logger)
     }
 }
 
+/// The hidden command with which `tern up` runs `GatewayServer`. `--clone` is the directory of the cluster.
 struct GatewayCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gateway", abstract: "The development cluster's gateway.", shouldDisplay: false)
@@ -321,12 +324,12 @@ struct GatewayCommand: AsyncParsableCommand {
     @OptionGroup var log: LogArguments
 
     func run() async throws {
-        Signals.block()
+        Signals.installHandlers()
         ProcessMemory.limitHeaps()
         ProcessMemory.keepSmall(freeBytesMin: 0)
         let exceptions = getenv("TERN_EGRESS_ALLOW").map { String(cString: $0) } ?? ""
         try await GatewayServer(
-            layout: Layout(clone: clone), port: port, egressExceptions: exceptions,
+            layout: Layout(baseDirectory: clone), port: port, egressExceptions: exceptions,
             logger: try log.logger("tern.gateway")
         ).run()
     }

@@ -5,11 +5,11 @@ import Operations
 enum WorkerService {
     /// Combines the worker's own flags, the cluster's flags and the operator's flags; later ones take precedence.
     /// Throws if the worker would reject the result.
-    static func flags(_ own: [String], _ cluster: ClusterSettings, _ given: [String]) throws -> [String] {
-        if let path = KubeletSettings.path(given), !path.hasPrefix("/") {
+    static func flags(_ ownFlags: [String], _ cluster: ClusterSettings, _ operatorFlags: [String]) throws -> [String] {
+        if let path = KubeletSettings.path(operatorFlags), !path.hasPrefix("/") {
             throw ValidationError("--config \(path): the service needs the whole path, from / on")
         }
-        let flags = own + cluster.workerFlags(without: try KubeletSettings(given).fromFile) + given
+        let flags = ownFlags + cluster.workerFlags(without: try KubeletSettings(operatorFlags).flagNamesFromFile) + operatorFlags
         _ = try WorkerCommand.parse(try KubeletSettings(flags).arguments)
         return flags
     }

@@ -1,5 +1,5 @@
 // Starts and stops the development cluster as a whole. Every step is idempotent: running parts are left alone, and dead
-// parts are started again.
+// parts are started again. The cluster's "hosts" are sets of Linux namespaces on this machine (see `HostProcess`).
 import API
 import Glibc
 import Master
@@ -20,12 +20,12 @@ struct Cluster {
         guard descriptor >= 0 else { throw FileError("open", file) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             close(descriptor)
-            throw CommandFailure("another 'tern up' runs in \(layout.clone): wait for it, or end it with Ctrl-C")
+            throw CommandFailure("another 'tern up' runs in \(layout.baseDirectory): wait for it, or end it with Ctrl-C")
         }
         return descriptor
     }
 
-    /// Sets up the cluster until its hosts run, and returns the local port.
+    /// Sets up the cluster until its hosts run, and returns the port of the API on 127.0.0.1.
     func up(_ report: (String) -> Void) throws -> Int {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
@@ -69,11 +69,11 @@ struct Cluster {
 
     /// Records the IP families and returns the cluster that uses them. An existing cluster must be stopped, and can
     /// only gain a second family.
-    func with(_ wanted: ClusterAddresses) throws -> Cluster {
-        if wanted == layout.addresses { return self }
+    func withAddresses(_ requested: ClusterAddresses) throws -> Cluster {
+        if requested == layout.addresses { return self }
         if Files.exists(layout.portFile) {
-            let present = layout.addresses.families
-            guard present.count == 1, wanted.families.first == present[0] else {
+            let currentFamilies = layout.addresses.families
+            guard currentFamilies.count == 1, requested.families.first == currentFamilies[0] else {
                 throw CommandFailure(
                     "this cluster has \(layout.addresses.text): 'tern down --remove' removes it, with its data")
             }
@@ -82,8 +82,8 @@ struct Cluster {
             }
         }
         try Files.makeDirectory(layout.root, mode: 0o755)
-        try Files.write("\(wanted.text)\n", to: layout.familiesFile)
-        return Cluster(layout: Layout(clone: layout.clone), binary: binary)
+        try Files.write("\(requested.text)\n", to: layout.familiesFile)
+        return Cluster(layout: Layout(baseDirectory: layout.baseDirectory), binary: binary)
     }
 
     func startHost(_ host: Host) throws {
@@ -94,12 +94,12 @@ struct Cluster {
     }
 
     /// Sets whether the masters also run a worker. The masters must be stopped for a change.
-    func setMasterWorkers(_ isWanted: Bool) throws {
-        guard isWanted != layout.hasMasterWorkers else { return }
+    func setMasterWorkers(_ isEnabled: Bool) throws {
+        guard isEnabled != layout.hasMasterWorkers else { return }
         guard layout.masters.allSatisfy({ HostProcess(layout: layout, host: $0).pid == nil }) else {
             throw CommandFailure("the masters run: 'tern down' first")
         }
-        if isWanted {
+        if isEnabled {
             try Files.makeDirectory(layout.root)
             try Files.write("", to: layout.masterWorkersFile)
         } else {
@@ -118,15 +118,15 @@ struct Cluster {
     }
 
     private func startMaster(_ host: Host) throws {
-        let worker =
-            layout.hasMasterWorkers ? ["--worker", "--worker-options", Self.eviction.joined(separator: " ")] : []
+        let workerFlags =
+            layout.hasMasterWorkers ? ["--worker", "--worker-options", Self.evictionFlags.joined(separator: " ")] : []
         try HostProcess(layout: layout, host: host).start(
             [
                 binary, "master", "--name", host.name, "--data-dir", layout.data(host), "--pki-dir", layout.pki,
                 "--advertise-address", host.address, "--initial-cluster", layout.initialCluster,
                 "--initial-cluster-token", layout.hash, "--cloud-provider", "static", "--load-balancer-addresses",
                 layout.addresses.loadBalancers
-            ] + layout.addresses.masterFlags + podLimits + worker, environment: environment())
+            ] + layout.addresses.masterFlags + podLimitFlags + workerFlags, environment: environment())
     }
 
     private func startWorker(_ host: Host) throws {
@@ -139,14 +139,14 @@ struct Cluster {
                 binary, "worker", "--name", host.name, "--data-dir", data, "--node-ip", addresses, "--masters",
                 layout.masterEndpoints,
                 "--pod-manifest-path", "\(data)/manifests"
-            ] + Self.eviction + layout.addresses.workerFlags + podLimits + layout.workerOptions,
+            ] + Self.evictionFlags + layout.addresses.workerFlags + podLimitFlags + layout.workerOptions,
             environment: environment())
     }
 
-    private var podLimits: [String] { layout.limitsPods ? PodLimitArguments.ofNewClusters : [] }
+    private var podLimitFlags: [String] { layout.limitsPods ? PodLimitArguments.newClusterFlags : [] }
 
     /// Low eviction thresholds for the disk, because a developer's disk is often nearly full.
-    private static let eviction = [
+    private static let evictionFlags = [
         "--eviction-hard", "memory.available<100Mi,nodefs.available<1%,imagefs.available<1%"
     ]
 
@@ -154,7 +154,7 @@ struct Cluster {
     /// `TERN_HOST_VARIABLES` adds variables, as `NAME=value` separated by spaces.
     private func environment() -> [String: String] {
         let proxy = "http://\(layout.gatewayAddress.bracketed):\(layout.proxyPort)"
-        var variables = ["TERN_EGRESS_PROXY": proxy, "TERN_EGRESS_DIRECT": layout.addresses.direct]
+        var variables = ["TERN_EGRESS_PROXY": proxy, "TERN_EGRESS_DIRECT": layout.addresses.noProxy]
         for word in (getenv("TERN_HOST_VARIABLES").map { String(cString: $0) } ?? "").split(separator: " ") {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }
@@ -174,18 +174,20 @@ struct Cluster {
         try writeClientFiles(try ClusterIdentity(directory: layout.pki), port: port)
     }
 
+    /// Writes the administrator's certificate, the kubeconfigs and `.tern/env`. The kubeconfigs are replaced only if
+    /// the port has changed.
     private func writeClientFiles(_ identity: ClusterIdentity, port: Int) throws {
-        let kubeconfigPort = ":\(port)\n"
-        let current = Result(catching: { try Files.text(layout.kubeconfig) }).success ?? ""
+        let serverSuffix = ":\(port)\n"
+        let existingKubeconfig = Result(catching: { try Files.text(layout.kubeconfig) }).success ?? ""
         let files = AdministratorFiles(layout)
         if !Files.exists(files.certificate) {
-            let made = try identity.administratorCertificate(name: "tern-admin")
-            try PrivateFile.write(made.keyPEM, to: files.key)
-            try PrivateFile.write(made.certificatePEM, to: files.certificate, mode: 0o644)
+            let issued = try identity.administratorCertificate(name: "tern-admin")
+            try PrivateFile.write(issued.keyPEM, to: files.key)
+            try PrivateFile.write(issued.certificatePEM, to: files.certificate, mode: 0o644)
         }
-        if !current.contains(kubeconfigPort) {
+        if !existingKubeconfig.contains(serverSuffix) {
             try Administrator.write(
-                identity, server: "https://127.0.0.1:\(port)", kubeconfig: layout.kubeconfig, isRenewed: true)
+                identity, server: "https://127.0.0.1:\(port)", kubeconfig: layout.kubeconfig, overwrite: true)
         }
         let folder = String(binary[..<(binary.lastIndex(of: "/") ?? binary.startIndex)])
         let text = """
@@ -194,14 +196,14 @@ struct Cluster {
 
             """
         try Files.write(text, to: layout.environmentFile)
-        giveToCaller([layout.root, layout.kubeconfig, layout.environmentFile])
+        chownToSudoUser([layout.root, layout.kubeconfig, layout.environmentFile])
     }
 
     /// Quotes any text as a single shell word.
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "'\\''"))'" }
 
     /// Under sudo, makes the invoking user the owner of these files.
-    private func giveToCaller(_ paths: [String]) {
+    private func chownToSudoUser(_ paths: [String]) {
         guard let user = getenv("SUDO_UID").flatMap({ uid_t(String(cString: $0)) }),
             let group = getenv("SUDO_GID").flatMap({ gid_t(String(cString: $0)) })
         else { return }

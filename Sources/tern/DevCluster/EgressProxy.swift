@@ -10,7 +10,9 @@ struct EgressProxy {
     static let headBytesMax = 8192
     /// A connection is closed if it has not sent a complete request head within this time.
     static let headTimeout = TimeAmount.seconds(30)
+    /// Event loops in the cluster's network namespace, where the proxy accepts connections.
     var listenGroup: any EventLoopGroup
+    /// Event loops in the machine's own network namespace, from which it connects to targets.
     var connectGroup: any EventLoopGroup
     var targets: EgressTargets
     var logger: Logger
@@ -39,8 +41,8 @@ private final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     private let connectGroup: any EventLoopGroup
     private let targets: EgressTargets
     private var head = ByteBuffer()
-    private var isDone = false
-    private var late: Scheduled<Void>?
+    private var isHeadFinished = false
+    private var headTimer: Scheduled<Void>?
 
     init(_ connectGroup: any EventLoopGroup, _ targets: EgressTargets) {
         (self.connectGroup, self.targets) = (connectGroup, targets)
@@ -48,26 +50,27 @@ private final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
 
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
-        late = context.eventLoop.scheduleTask(in: EgressProxy.headTimeout) { channel.close(promise: nil) }
+        headTimer = context.eventLoop.scheduleTask(in: EgressProxy.headTimeout) { channel.close(promise: nil) }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { late?.cancel() }
+    func handlerRemoved(context: ChannelHandlerContext) { headTimer?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
-        guard !isDone else { return }
+        guard !isHeadFinished else { return }
         head.writeBuffer(&bytes)
         let text = String(buffer: head)
         guard text.contains("\r\n\r\n") else {
             if head.readableBytes > EgressProxy.headBytesMax { refuse(context, "431 Request Header Fields Too Large") }
             return
         }
-        isDone = true
-        late?.cancel()
-        let words = text.split(separator: "\r\n").first?.split(separator: " ") ?? []
-        guard words.count == 3, words[0] == "CONNECT", let target = Backend(String(words[1])) else {
+        isHeadFinished = true
+        headTimer?.cancel()
+        let requestLine = text.split(separator: "\r\n").first?.split(separator: " ") ?? []
+        guard requestLine.count == 3, requestLine[0] == "CONNECT", let target = Backend(String(requestLine[1])) else {
             return refuse(context, "405 Method Not Allowed")
         }
+        // Stops reading until the connection to the target is established.
         context.channel.setOption(.autoRead, value: false).whenFailure { _ in }
         connect(context.channel, to: target)
     }
@@ -103,7 +106,7 @@ private final class ConnectHandler: ChannelInboundHandler, RemovableChannelHandl
     }
 
     private func refuse(_ context: ChannelHandlerContext, _ status: String) {
-        isDone = true
+        isHeadFinished = true
         context.writeAndFlush(
             wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 \(status)\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")),
             promise: nil)

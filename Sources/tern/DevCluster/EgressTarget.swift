@@ -18,11 +18,11 @@ struct EgressTargets: Sendable {
     /// `exceptions` lists targets (`host:port,...`, as clients write them) that are allowed although they lead to this
     /// machine. Call it in the machine's own network namespace.
     init(exceptions text: String) throws(CommandFailure) {
-        let words = text.split(separator: ",").map { Backend(String($0)) }
-        guard !words.contains(nil) else {
+        let parsed = text.split(separator: ",").map { Backend(String($0)) }
+        guard !parsed.contains(nil) else {
             throw CommandFailure("TERN_EGRESS_ALLOW has the form host:port,host:port, not '\(text)'")
         }
-        exceptions = Set(words.compactMap(\.self))
+        exceptions = Set(parsed.compactMap(\.self))
         threads = NIOThreadPool(numberOfThreads: 4)
         threads.start()
     }
@@ -31,10 +31,10 @@ struct EgressTargets: Sendable {
     func addresses(of target: Backend, on loop: any EventLoop) -> EventLoopFuture<EgressAddresses> {
         threads.runIfActive(eventLoop: loop) { [exceptions] in
             let all = try RemoteAddresses.resolve(target.host)
-            let found =
+            let allowed =
                 exceptions.contains(target) ? all : RemoteAddresses.among(all, own: try LocalAddresses.all())
-            guard !found.isEmpty else { throw Refusal() }
-            let addresses = try found.map { try SocketAddress(ipAddress: $0.description, port: target.port) }
+            guard !allowed.isEmpty else { throw Refusal() }
+            let addresses = try allowed.map { try SocketAddress(ipAddress: $0.description, port: target.port) }
             return EgressAddresses(loop: loop, addresses: addresses)
         }
     }

@@ -16,6 +16,8 @@ import Worker
 
 struct Gateway {
     static let firstPort = 16443
+    /// How many ports are tried, from `firstPort` on.
+    private static let portCount = 200
     static let name = "gateway"
     var layout: Layout
     var binary: String
@@ -27,11 +29,11 @@ struct Gateway {
         try Files.write("\(port)\n", to: layout.portFile)
         let pidFile = layout.pidFile(Self.name)
         let pid = try Subprocess.launch(
-            ["sh", "-c", Self.keepScript, binary, layout.clone, "\(port)", pidFile], log: layout.log(Self.name))
+            ["sh", "-c", Self.supervisorScript, binary, layout.baseDirectory, "\(port)", pidFile], log: layout.log(Self.name))
         let process = OwnedProcess(pidFile: pidFile)
         try process.record(pid)
         let deadline = monotonicMilliseconds() + 10_000
-        while !accepts(port) {
+        while !acceptsConnections(port) {
             guard process.pid != nil, monotonicMilliseconds() < deadline else {
                 throw CommandFailure("the gateway did not start; see \(layout.log(Self.name))")
             }
@@ -43,7 +45,7 @@ struct Gateway {
     /// A shell script that restarts the gateway whenever it ends. The gateway is killed if the shell dies. The script
     /// first waits until the pid file contains its PID, so that an interrupted `tern up` leaves no untracked process.
     /// `$0` is the program, `$1` the cluster's directory, `$2` the port and `$3` the pid file.
-    private static let keepScript = """
+    private static let supervisorScript = """
         tries=0
         until [ "$(head -n 1 "$3" 2>/dev/null)" = $$ ]; do
           [ $((tries += 1)) -le 500 ] || exit 1
@@ -77,24 +79,25 @@ struct Gateway {
 
     /// The port used before when it is free, else the first free one from 16443.
     private func freePort() throws -> Int {
-        let before = Result(catching: { try Files.text(layout.portFile) }).success.flatMap {
+        let previousPort = Result(catching: { try Files.text(layout.portFile) }).success.flatMap {
             Int($0.split(separator: "\n").first ?? "")
         }
-        if let before, isFree(before) { return before }
-        for port in Self.firstPort..<Self.firstPort + 200 where isFree(port) { return port }
+        if let previousPort, isFree(previousPort) { return previousPort }
+        for port in Self.firstPort..<Self.firstPort + Self.portCount where isFree(port) { return port }
         throw CommandFailure("no free port from \(Self.firstPort) on 127.0.0.1")
     }
 
     private func isFree(_ port: Int) -> Bool {
         withLoopback(port) { descriptor, address, length in
-            var yes: Int32 = 1
-            setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
+            var enabled: Int32 = 1
+            setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &enabled, socklen_t(MemoryLayout<Int32>.size))
             return bind(descriptor, address, length) == 0
         }
     }
 
-    private func accepts(_ port: Int) -> Bool { withLoopback(port) { connect($0, $1, $2) == 0 } }
+    private func acceptsConnections(_ port: Int) -> Bool { withLoopback(port) { connect($0, $1, $2) == 0 } }
 
+    /// Calls `body` with a new TCP socket and the address 127.0.0.1:`port`. Returns false if either cannot be made.
     private func withLoopback(_ port: Int, _ body: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Bool) -> Bool {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
@@ -116,27 +119,28 @@ struct GatewayServer {
     var logger: Logger
 
     func run() async throws {
-        let outside = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let machineGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let targets = try EgressTargets(exceptions: egressExceptions)
         let namespace = layout.namespacePath(layout.switchNamespace)
-        guard let inside = NamespaceGroup.make(namespace) else {
+        guard let switchGroup = NamespaceGroup.make(namespace) else {
             throw CommandFailure("\(namespace) cannot be entered")
         }
         let backends = layout.masters.map { Backend(host: $0.address, port: layout.apiPort) }
         // The client for the health probes also runs on the threads inside the switch's network namespace.
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(layout.pki)/ca.crt"))
-        let prober = HTTPClient(
-            configuration: HTTPClientConfiguration(tls: tls), group: inside, logger: logger)
+        let probeClient = HTTPClient(
+            configuration: HTTPClientConfiguration(tls: tls), group: switchGroup, logger: logger)
         let balancer = Balancer(
-            backends: backends, listenGroup: outside, connectGroup: inside, probe: MasterProbe(prober).check(_:within:),
+            backends: backends, listenGroup: machineGroup, connectGroup: switchGroup, probe: MasterProbe(probeClient).check(_:within:),
             logger: logger)
-        let proxy = EgressProxy(listenGroup: inside, connectGroup: outside, targets: targets, logger: logger)
+        let proxy = EgressProxy(listenGroup: switchGroup, connectGroup: machineGroup, targets: targets, logger: logger)
         try await proxy.listen(host: layout.gatewayAddress, port: layout.proxyPort)
+        // The DNS server only forwards to the name servers of the machine; its own zone is an empty placeholder.
         if let zone = Zone(domain: "tern.invalid") {
             let dns = DNSService(
                 configuration: DNSConfiguration(host: layout.gatewayAddress, upstreams: []),
-                zone: SharedZone(zone, isComplete: true), group: inside,
-                forwardGroup: outside, logger: logger)
+                zone: SharedZone(zone, isComplete: true), group: switchGroup,
+                forwardGroup: machineGroup, logger: logger)
             let watch = NameServerWatch(file: "/etc/resolv.conf", own: [], dns: dns, logger: logger)
             watch.look(after: nil)
             try await dns.start()

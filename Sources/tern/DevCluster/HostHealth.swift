@@ -10,8 +10,8 @@ struct HostHealth {
     static func isRunning(_ layout: Layout) -> Bool { Files.exists(layout.namespacePath(layout.switchNamespace)) }
 
     func findings() throws -> [Finding] {
-        let gateway = Gateway(layout: layout, binary: "").runningPort != nil
-        return try [gateway ? Finding("gateway") : Finding("gateway", "it does not run", remedy: "tern up")]
+        let isGatewayRunning = Gateway(layout: layout, binary: "").runningPort != nil
+        return try [isGatewayRunning ? Finding("gateway") : Finding("gateway", "it does not run", remedy: "tern up")]
             + layout.hosts.map(finding)
     }
 
@@ -20,9 +20,9 @@ struct HostHealth {
         let process = HostProcess(layout: layout, host: host)
         guard process.pid != nil else { return Finding(subject, "it does not run", remedy: "tern start \(host.name)") }
         if process.isFrozen { return Finding(subject, "it is frozen", remedy: "tern resume \(host.name)") }
-        let port = try Subprocess.run(["ip", "link", "show", host.name])
+        let linkInfo = try Subprocess.run(["ip", "link", "show", host.name])
         // Extracts the link's flags, which stand between angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.
-        let flags = port.split(whereSeparator: { "<>".contains($0) }).dropFirst().first ?? ""
+        let flags = linkInfo.split(whereSeparator: { "<>".contains($0) }).dropFirst().first ?? ""
         guard flags.split(separator: ",").contains("UP") else {
             return Finding(subject, "it is cut off the network", remedy: "tern heal")
         }

@@ -9,13 +9,13 @@ struct HostProcess {
     var layout: Layout
     var host: Host
 
-    private var owned: OwnedProcess { OwnedProcess(pidFile: layout.pidFile(host.name)) }
+    private var outerProcess: OwnedProcess { OwnedProcess(pidFile: layout.pidFile(host.name)) }
 
     /// The PID of the outer process; nil if the host does not run.
-    var pid: pid_t? { owned.pid }
+    var pid: pid_t? { outerProcess.pid }
 
     /// When the outer process was started; nil when it does not run.
-    var startedAt: WallTime? { pid.flatMap { NodeReadiness.start(of: $0) } }
+    var startedAt: WallTime? { pid.flatMap { NodeReadiness.startTime(of: $0) } }
 
     /// The host's pid 1 as the machine sees it.
     var initPid: pid_t? {
@@ -29,8 +29,9 @@ struct HostProcess {
         guard let initPid else { return nil }
         let children = Result(catching: { try Files.text("/proc/\(initPid)/task/\(initPid)/children") }).success ?? ""
         return children.split(separator: " ").compactMap { pid_t($0) }.first { child in
-            let words = Result(catching: { try Files.text("/proc/\(child)/cmdline") }).success ?? ""
-            return words.split(separator: "\0").dropFirst().first.map(String.init) == host.role.rawValue
+            let commandLine = Result(catching: { try Files.text("/proc/\(child)/cmdline") }).success ?? ""
+            let subcommand = commandLine.split(separator: "\0").dropFirst().first.map(String.init)
+            return subcommand == host.role.rawValue
         }
     }
 
@@ -48,15 +49,15 @@ struct HostProcess {
         var variables = environment
         variables["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         variables["TERN_HOST"] = host.name
-        variables["TERN_CLONE"] = layout.clone
+        variables["TERN_CLONE"] = layout.baseDirectory
         variables["TERN_DATA"] = data
         variables["TERN_CGROUP"] = layout.cgroup(host)
         variables["TERN_DNS"] = layout.gatewayAddress
         variables["TERN_HOSTS"] = layout.hosts.map { "\($0.address) \($0.name)" }.joined(separator: "\n")
         let arguments =
-            ["sh", "-c", Self.enterScript, layout.namespacePath(layout.namespace(host)), Self.insideScript] + command
+            ["sh", "-c", Self.enterScript, layout.namespacePath(layout.namespace(host)), Self.initScript] + command
         let pid = try Subprocess.launch(arguments, environment: variables, log: layout.log(host.name))
-        try owned.record(pid)
+        try outerProcess.record(pid)
     }
 
     /// Kills the host at once, like a power cut. Its disk keeps the data that was written.
@@ -74,10 +75,11 @@ struct HostProcess {
         kill()
     }
 
+    /// Whether `tern pause` has frozen the host. Checks the files of both cgroup v2 and v1.
     var isFrozen: Bool {
-        let top = "/sys/fs/cgroup"
+        let cgroupRoot = "/sys/fs/cgroup"
         let files = [
-            "\(top)/\(layout.cgroup(host))/cgroup.freeze", "\(top)/freezer/\(layout.cgroup(host))/freezer.state"
+            "\(cgroupRoot)/\(layout.cgroup(host))/cgroup.freeze", "\(cgroupRoot)/freezer/\(layout.cgroup(host))/freezer.state"
         ]
         return files.contains { file in
             let state = Result(catching: { try Files.text(file) }).success?.filter { !$0.isWhitespace }
@@ -103,10 +105,11 @@ struct HostProcess {
 
     // MARK: - Private
 
+    /// The host's cgroup directories: one with cgroup v2, and one per controller with v1.
     private var cgroupFolders: [String] {
-        let top = "/sys/fs/cgroup"
-        if Files.exists("\(top)/cgroup.controllers") { return ["\(top)/\(layout.cgroup(host))"] }
-        return Files.names(in: top).map { "\(top)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }.map {
+        let cgroupRoot = "/sys/fs/cgroup"
+        if Files.exists("\(cgroupRoot)/cgroup.controllers") { return ["\(cgroupRoot)/\(layout.cgroup(host))"] }
+        return Files.names(in: cgroupRoot).map { "\(cgroupRoot)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }.map {
             "\($0)/\(layout.cgroup(host))"
         }
     }
@@ -115,10 +118,11 @@ struct HostProcess {
         if Files.exists("/sys/fs/cgroup/cgroup.controllers") { return makeCgroupV2() }
         for folder in cgroupFolders {
             mkdir(folder, 0o755)
+            // A new cpuset of cgroup v1 accepts no processes until it has CPUs and memory nodes.
             guard folder.contains("/cpuset/") else { continue }
             for file in ["cpuset.cpus", "cpuset.mems"] {
                 if let value = Result(catching: { try Files.text("/sys/fs/cgroup/cpuset/\(file)") }).success {
-                    do { try Files.set("\(folder)/\(file)", value) } catch { complain("\(error)") }
+                    do { try Files.set("\(folder)/\(file)", value) } catch { printError("\(error)") }
                 }
             }
         }
@@ -127,12 +131,12 @@ struct HostProcess {
     /// Gives the host's cgroup the controllers that the machine has. Its processes go into a child cgroup, because the
     /// kernel delegates controllers only from a cgroup without processes.
     private func makeCgroupV2() {
-        let top = "/sys/fs/cgroup"
-        let controllers = (Result(catching: { try Files.text("\(top)/cgroup.controllers") }).success ?? "")
+        let cgroupRoot = "/sys/fs/cgroup"
+        let controllers = (Result(catching: { try Files.text("\(cgroupRoot)/cgroup.controllers") }).success ?? "")
             .split(whereSeparator: \.isWhitespace)
         for controller in controllers where ["cpu", "cpuset", "io", "memory", "pids"].contains(controller) {
-            do { try Files.set("\(top)/cgroup.subtree_control", "+\(controller)") } catch {
-                complain("\(error)")
+            do { try Files.set("\(cgroupRoot)/cgroup.subtree_control", "+\(controller)") } catch {
+                printError("\(error)")
             }
         }
         for folder in cgroupFolders { for group in [folder, "\(folder)/host"] { mkdir(group, 0o755) } }
@@ -150,9 +154,9 @@ struct HostProcess {
 
     private func processes(below folder: String) -> [pid_t] {
         guard Files.exists(folder) else { return [] }
-        let own = (Result(catching: { try Files.text("\(folder)/cgroup.procs") }).success ?? "").split(separator: "\n")
+        let ownPids = (Result(catching: { try Files.text("\(folder)/cgroup.procs") }).success ?? "").split(separator: "\n")
             .compactMap { pid_t($0) }
-        return own + children(of: folder).flatMap(processes(below:))
+        return ownPids + children(of: folder).flatMap(processes(below:))
     }
 
     private func removeTree(_ folder: String) {
@@ -181,7 +185,7 @@ struct HostProcess {
 
     /// The script of the host's pid 1. It sets up mounts and host names, and then keeps the command (`$0` and its
     /// arguments) running.
-    private static let insideScript = """
+    private static let initScript = """
         set -e
         hostname "$TERN_HOST"
         \(HostRoot.script)

@@ -5,7 +5,7 @@ import Worker
 
 enum ClusterImages {
     /// Version of the images' content: increase it with each change, so that workers get the new images.
-    static let recipe = 3
+    static let contentVersion = 3
 
     static let applets = [
         "ash", "awk", "cat", "chmod", "cp", "cut", "date", "dd", "df", "du", "echo", "env", "expr", "false", "find",
@@ -26,12 +26,12 @@ enum ClusterImages {
         ]
     }
 
-    private static func base(_ image: inout ImageArchive, _ busybox: [UInt8], without replaced: String = "") {
+    private static func addBaseFiles(_ image: inout ImageArchive, _ busybox: [UInt8], without hiddenApplet: String = "") {
         for folder in ["bin", "etc", "root", "tmp", "www", "var", "usr", "usr/bin"] {
             image.add(directory: folder, mode: folder == "tmp" ? 0o1777 : 0o755)
         }
-        image.add(file: "bin/busybox", hiding(replaced, in: busybox), mode: 0o755)
-        for applet in applets where applet != replaced { image.add(link: "bin/\(applet)", to: "busybox") }
+        image.add(file: "bin/busybox", hiding(hiddenApplet, in: busybox), mode: 0o755)
+        for applet in applets where applet != hiddenApplet { image.add(link: "bin/\(applet)", to: "busybox") }
         image.add(
             file: "etc/passwd", Array("root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n".utf8))
         image.add(file: "etc/group", Array("root:x:0:\nnobody:x:65534:\n".utf8))
@@ -40,11 +40,12 @@ enum ClusterImages {
     /// Hides an applet in a Busybox binary, because its shell prefers its own applets to programs in PATH. Only the
     /// last letter changes, since the list of applets must stay sorted.
     private static func hiding(_ applet: String, in busybox: [UInt8]) -> [UInt8] {
+        // The names of the applets are separated by NUL bytes.
         let entry = [0] + Array(applet.utf8) + [0]
-        guard !applet.isEmpty, let place = busybox.firstRange(of: entry) else { return busybox }
-        var changed = busybox
-        changed[place.upperBound - 2] = UInt8(ascii: "_")
-        return changed
+        guard !applet.isEmpty, let range = busybox.firstRange(of: entry) else { return busybox }
+        var patched = busybox
+        patched[range.upperBound - 2] = UInt8(ascii: "_")
+        return patched
     }
 
     /// Builds the web image. Its start script traps SIGTERM, because a container's pid 1 has no default signal actions.
@@ -60,7 +61,7 @@ enum ClusterImages {
 
             """
         var image = ImageArchive(reference: "tern.local/web:\(version)", entrypoint: ["/bin/start"])
-        base(&image, busybox)
+        addBaseFiles(&image, busybox)
         image.add(file: "bin/start", Array(script.utf8), mode: 0o755)
         return image
     }
@@ -75,7 +76,7 @@ enum ClusterImages {
 
             """
         var image = ImageArchive(reference: "tern.local/tools:1", entrypoint: [], command: ["/bin/start"])
-        base(&image, busybox, without: wget == nil ? "" : "wget")
+        addBaseFiles(&image, busybox, without: wget == nil ? "" : "wget")
         if let wget {
             for folder in wget.folders { image.add(directory: folder) }
             image.add(file: "bin/wget", wget.program, mode: 0o755)

@@ -7,19 +7,19 @@ struct InstalledTools {
     var program = executablePath()
 
     /// `<prefix>/share/tern` of a program in `<prefix>/bin`.
-    private var scripts: String { "\(Files.parent(of: Files.parent(of: program)))/share/tern" }
-    private var folder: String { "\(layout.root)/bin" }
+    private var scriptDirectory: String { "\(Files.parent(of: Files.parent(of: program)))/share/tern" }
+    private var binDirectory: String { "\(layout.root)/bin" }
 
     func ensure(_ report: (String) -> Void) throws {
-        let packages = "\(scripts)/packages.sh"
+        let packages = "\(scriptDirectory)/packages.sh"
         guard Files.exists(packages) else { return }
-        report("Cluster in \(layout.clone)")
+        report("Cluster in \(layout.baseDirectory)")
         for line in try Subprocess.run(["sh", packages], timeoutSeconds: 1800).split(separator: "\n") {
             report(String(line))
         }
-        try Files.makeDirectory(folder)
-        if Subprocess.find("kubectl") == nil, !Files.exists("\(folder)/kubectl") { report("Fetching kubectl") }
-        let found = try Subprocess.attempt(["sh", "\(scripts)/kubectl.sh", folder], timeoutSeconds: 600)
-        if found.status != 0 { report("Going on without kubectl: install 1.31 or later yourself") }
+        try Files.makeDirectory(binDirectory)
+        if Subprocess.find("kubectl") == nil, !Files.exists("\(binDirectory)/kubectl") { report("Fetching kubectl") }
+        let result = try Subprocess.attempt(["sh", "\(scriptDirectory)/kubectl.sh", binDirectory], timeoutSeconds: 600)
+        if result.status != 0 { report("Going on without kubectl: install 1.31 or later yourself") }
     }
 }

@@ -19,21 +19,21 @@ struct Host: Hashable {
 
 struct Layout {
     /// The directory in which the cluster was started.
-    var clone: String
-    /// Six hexadecimal digits of the SHA-256 of `clone`. They make the names of namespaces and cgroups unique.
+    var baseDirectory: String
+    /// Six hexadecimal digits of the SHA-256 of `baseDirectory`. They make the names of namespaces and cgroups unique.
     var hash: String
     var hosts: [Host]
     let addresses: ClusterAddresses
 
-    init(clone: String, masters: Int = 3, workers: Int = 2) {
-        self.clone = clone
-        let addresses = ClusterAddresses.saved(in: Self.familiesFile(clone))
+    init(baseDirectory: String, masters: Int = 3, workers: Int = 2) {
+        self.baseDirectory = baseDirectory
+        let addresses = ClusterAddresses.saved(in: Self.familiesFile(baseDirectory))
         self.addresses = addresses
-        let digest = SHA256.hash(data: Array(clone.utf8))
+        let digest = SHA256.hash(data: Array(baseDirectory.utf8))
         hash = digest.prefix(3).map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
         hosts =
-            (1...masters).map { Host(name: "m\($0)", role: .master, addresses: addresses.hosts(10 + $0)) }
-            + (1...workers).map { Host(name: "w\($0)", role: .worker, addresses: addresses.hosts(20 + $0)) }
+            (1...masters).map { Host(name: "m\($0)", role: .master, addresses: addresses.hostAddresses(10 + $0)) }
+            + (1...workers).map { Host(name: "w\($0)", role: .worker, addresses: addresses.hostAddresses(20 + $0)) }
     }
 
     var masters: [Host] { hosts.filter { $0.role == .master } }
@@ -54,15 +54,15 @@ struct Layout {
     var workerOptionsFile: String { "\(root)/worker-options" }
     func host(_ name: String) -> Host? { hosts.first { $0.name == name } }
 
-    private static func familiesFile(_ clone: String) -> String { "\(clone)/.tern/ip-families" }
+    private static func familiesFile(_ baseDirectory: String) -> String { "\(baseDirectory)/.tern/ip-families" }
     /// The file that records the cluster's address families.
-    var familiesFile: String { Self.familiesFile(clone) }
+    var familiesFile: String { Self.familiesFile(baseDirectory) }
     /// The gateway's addresses inside the switch.
-    var gatewayAddresses: [String] { addresses.hosts(1) }
+    var gatewayAddresses: [String] { addresses.hostAddresses(1) }
     /// The gateway's primary address, at which the hosts find their DNS server and HTTP proxy.
     var gatewayAddress: String { gatewayAddresses[0] }
     /// The load balancer addresses as CIDRs. Earlier releases added local routes for them, which `Switch` removes.
-    let loadBalancerRanges = [
+    let legacyLoadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]
     let apiPort = 6443
@@ -70,10 +70,12 @@ struct Layout {
     let etcdPort = 2379
     let proxyPort = 3128
 
-    var root: String { "\(clone)/.tern" }
+    /// The directory with all of the cluster's files.
+    var root: String { "\(baseDirectory)/.tern" }
     var pki: String { "\(root)/pki" }
     var kubeconfig: String { "\(root)/kubeconfig" }
     var environmentFile: String { "\(root)/env" }
+    /// The file with the gateway's port. It also marks that the cluster has been created.
     var portFile: String { "\(root)/port" }
     var logs: String { "\(root)/log" }
     var run: String { "\(root)/run" }
@@ -82,6 +84,7 @@ struct Layout {
     /// The file with the PID of a host's outer process, or of the gateway.
     func pidFile(_ name: String) -> String { "\(run)/\(name).pid" }
 
+    /// The network namespace of the bridge that connects the hosts (see `Switch`).
     var switchNamespace: String { "tern-\(hash)-sw" }
     func namespace(_ host: Host) -> String { "tern-\(hash)-\(host.name)" }
     func namespacePath(_ name: String) -> String { "/run/netns/\(name)" }
@@ -98,25 +101,25 @@ struct Layout {
         var folder = currentDirectory()
         while !folder.isEmpty {
             if Files.exists("\(folder)/.tern") || Files.exists("\(folder)/Package.swift") {
-                return Layout(clone: folder)
+                return Layout(baseDirectory: folder)
             }
             folder = String(folder[..<(folder.lastIndex(of: "/") ?? folder.startIndex)])
         }
-        if let clone = clone(ofKubeconfig: getenv("KUBECONFIG").map { String(cString: $0) } ?? "") {
-            return Layout(clone: clone)
+        if let baseDirectory = directory(ofKubeconfig: getenv("KUBECONFIG").map { String(cString: $0) } ?? "") {
+            return Layout(baseDirectory: baseDirectory)
         }
         throw CommandFailure(
             "no development cluster here: run this where 'tern up' or 'make up' was run, or after '. .tern/env'")
     }
 
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
-    static func toStart() throws -> Layout {
+    static func forUp() throws -> Layout {
         let layout = try currentOrNew()
         // Refuses characters that would break the options of overlay mounts, or a string in containerd's configuration.
-        if let found = layout.clone.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
+        if let character = layout.baseDirectory.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
             throw CommandFailure(
-                "the cluster cannot stand in \(layout.clone): containerd cannot use a path that contains "
-                    + "\(Go.quote(String(found))); rename the directory or use another one")
+                "the cluster cannot stand in \(layout.baseDirectory): containerd cannot use a path that contains "
+                    + "\(Go.quote(String(character))); rename the directory or use another one")
         }
         return layout
     }
@@ -124,24 +127,24 @@ struct Layout {
     private static func currentOrNew() throws -> Layout {
         do { return try current() } catch is CommandFailure {
             let folder = currentDirectory()
-            if let why = unfit(folder) { throw CommandFailure("the cluster cannot stand in \(folder): \(why)") }
-            return Layout(clone: folder)
+            if let reason = reasonUnusable(folder) { throw CommandFailure("the cluster cannot stand in \(folder): \(reason)") }
+            return Layout(baseDirectory: folder)
         }
     }
 
     /// Why a cluster's files cannot be in this directory; nil when they can.
-    static func unfit(_ folder: String) -> String? {
+    static func reasonUnusable(_ folder: String) -> String? {
         if !folder.hasPrefix("/") || folder == "/" { return "use a directory of your own" }
         // Each host has its own version of these directories, which would hide the cluster's files.
         let hidden = ["/etc", "/run", "/var/run", "/var/lib", "/var/log", "/proc", "/sys", "/dev"]
-        guard let place = hidden.first(where: { folder == $0 || folder.hasPrefix($0 + "/") }) else { return nil }
-        return "its hosts have a \(place) of their own; use a directory elsewhere"
+        guard let hiddenParent = hidden.first(where: { folder == $0 || folder.hasPrefix($0 + "/") }) else { return nil }
+        return "its hosts have a \(hiddenParent) of their own; use a directory elsewhere"
     }
 
     /// Returns the cluster's directory for a path of the form `<directory>/.tern/kubeconfig`; otherwise nil.
-    static func clone(ofKubeconfig path: String) -> String? {
-        let end = "/.tern/kubeconfig"
-        guard path.hasPrefix("/"), path.hasSuffix(end), Files.exists(path) else { return nil }
-        return String(path.dropLast(end.count))
+    static func directory(ofKubeconfig path: String) -> String? {
+        let suffix = "/.tern/kubeconfig"
+        guard path.hasPrefix("/"), path.hasSuffix(suffix), Files.exists(path) else { return nil }
+        return String(path.dropLast(suffix.count))
     }
 }

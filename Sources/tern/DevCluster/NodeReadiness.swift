@@ -9,27 +9,27 @@ import Worker
 typealias WallTime = Int64
 
 enum NodeReadiness {
-    /// Whether a node has reported Ready since its process started at `processBorn`, and renewed its Lease since
-    /// `began`.
-    static func isReady(_ node: JSON, lease: JSON, since began: WallTime, processBorn: WallTime) -> Bool {
+    /// Whether a node has reported Ready since its process started at `processStartedAt`, and renewed its Lease
+    /// since `waitStart`.
+    static func isReady(_ node: JSON, lease: JSON, since waitStart: WallTime, processStartedAt: WallTime) -> Bool {
         let condition = node["status", "conditions"]?.elements.first { $0["type"]?.string == "Ready" }
-        guard condition?["status"]?.string == "True", let reported = seconds(condition?["lastHeartbeatTime"]),
-            let renewed = seconds(lease["spec", "renewTime"])
+        guard condition?["status"]?.string == "True", let reportedAt = seconds(condition?["lastHeartbeatTime"]),
+            let renewedAt = seconds(lease["spec", "renewTime"])
         else { return false }
-        return reported >= processBorn && renewed >= began
+        return reportedAt >= processStartedAt && renewedAt >= waitStart
     }
 
     private static func seconds(_ time: JSON?) -> WallTime? {
         time?.string.flatMap { Timestamp.parse($0) }.map { WallTime($0) }
     }
 
-    /// The present moment.
     static var now: WallTime { WallTime(Timestamp.nowSeconds()) }
 
     /// When a process was started, from its ticks since boot; nil when it does not run.
-    static func start(of pid: pid_t) -> WallTime? {
+    static func startTime(of pid: pid_t) -> WallTime? {
         guard let ticks = OwnedProcess.startTime(of: pid).flatMap(Double.init) else { return nil }
-        let boot = Timestamp.nowSeconds() - Double(Clock.sinceBoot()) / 1e9
-        return WallTime(boot + ticks / Double(max(1, sysconf(Int32(_SC_CLK_TCK)))))
+        let bootTime = Timestamp.nowSeconds() - Double(Clock.sinceBoot()) / 1e9
+        let ticksPerSecond = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+        return WallTime(bootTime + ticks / ticksPerSecond)
     }
 }

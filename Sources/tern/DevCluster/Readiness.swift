@@ -1,4 +1,4 @@
-// Waits until the cluster answers and its nodes are ready, as a person would see it: through the gateway with the
+// Waits until the cluster answers and its nodes are ready, as a user would see it: through the gateway with the
 // administrator's kubeconfig.
 import API
 import APIClient
@@ -27,42 +27,43 @@ struct Readiness {
     func waitForMasters(seconds: Int) async throws {
         let client = try client()
         try await wait(seconds, "the masters are not ready; see \(layout.logs)/m1.log") {
-            let answer = try await client.raw("GET", "/readyz")
-            return answer.status == 200
+            let response = try await client.raw("GET", "/readyz")
+            return response.status == 200
         }
         await client.shutdown()
     }
 
-    /// Waits until every node has reported Ready since its host started, and has renewed its Lease since `began`.
+    /// Waits until every node has reported Ready since its host started, and has renewed its Lease since `waitStart`.
     /// Reports of an earlier process, which the API still has, do not count.
-    func waitForNodes(_ hosts: [Host], since began: WallTime, seconds: Int) async throws {
+    func waitForNodes(_ hosts: [Host], since waitStart: WallTime, seconds: Int) async throws {
         let client = try client()
-        let born = hosts.map { HostProcess(layout: layout, host: $0).startedAt ?? began }
+        let startTimes = hosts.map { HostProcess(layout: layout, host: $0).startedAt ?? waitStart }
         try await wait(seconds, "not all nodes are ready; see kubectl describe nodes and \(layout.logs)/w1.log") {
             let nodes = try await client.list(.nodes, namespace: nil, ListOptions()).items
             let leases = try await client.list(.leases, namespace: "kube-node-lease", ListOptions()).items
-            return zip(hosts, born).allSatisfy { host, born in
+            return zip(hosts, startTimes).allSatisfy { host, startTime in
                 guard let node = nodes.first(where: { $0.name == host.name }),
                     let lease = leases.first(where: { $0.name == host.name })
                 else { return false }
-                return NodeReadiness.isReady(node, lease: lease, since: began, processBorn: born)
+                return NodeReadiness.isReady(node, lease: lease, since: waitStart, processStartedAt: startTime)
             }
         }
         await client.shutdown()
     }
 
-    private func wait(_ seconds: Int, _ failure: String, _ isDone: () async throws -> Bool) async throws {
+    /// Polls `isDone` for up to `seconds`. On timeout, throws `timeoutMessage` with the last error.
+    private func wait(_ seconds: Int, _ timeoutMessage: String, _ isDone: () async throws -> Bool) async throws {
         let deadline = monotonicMilliseconds() + seconds * 1000
-        var last = ""
+        var lastError = ""
         while monotonicMilliseconds() < deadline {
             do {
                 if try await isDone() { return }
             } catch {
-                last = ": \(error)"
+                lastError = ": \(error)"
             }
             try await Task.sleep(for: .milliseconds(25))
         }
-        throw CommandFailure(failure + last)
+        throw CommandFailure(timeoutMessage + lastError)
     }
 }
 

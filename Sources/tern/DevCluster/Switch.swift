@@ -13,15 +13,15 @@ struct Switch {
         if !linkExists("br0", in: name) {
             try ip(name, ["link", "add", "br0", "type", "bridge", "forward_delay", "0"])
         }
-        try address(layout.gatewayAddresses, "br0", in: name)
+        try addAddresses(layout.gatewayAddresses, "br0", in: name)
         try ip(name, ["link", "set", "br0", "up"])
-        for host in layout.hosts { try plug(host) }
+        for host in layout.hosts { try connect(host) }
     }
 
     func down() {
         for name in layout.hosts.map(layout.namespace) + [layout.switchNamespace]
         where Files.exists(layout.namespacePath(name)) {
-            attempt(["ip", "netns", "delete", name])
+            commandSucceeds(["ip", "netns", "delete", name])
         }
     }
 
@@ -30,7 +30,8 @@ struct Switch {
         try ip(layout.switchNamespace, ["link", "set", host.name, up ? "up" : "down"])
     }
 
-    private func plug(_ host: Host) throws {
+    /// Creates the host's network namespace, and connects it to the bridge with a veth pair.
+    private func connect(_ host: Host) throws {
         let namespace = layout.namespace(host)
         try addNamespace(namespace)
         if !linkExists("eth0", in: namespace) {
@@ -38,19 +39,19 @@ struct Switch {
                 layout.switchNamespace,
                 ["link", "add", host.name, "type", "veth", "peer", "name", "eth0", "netns", namespace])
         }
-        try address(host.addresses, "eth0", in: namespace)
+        try addAddresses(host.addresses, "eth0", in: namespace)
         try ip(layout.switchNamespace, ["link", "set", host.name, "master", "br0", "up"])
         try ip(namespace, ["link", "set", "eth0", "up"])
         for gateway in layout.gatewayAddresses {
             try ip(namespace, [gateway.contains(":") ? "-6" : "-4", "route", "replace", "default", "via", gateway])
         }
-        if host.role == .worker { releaseLoadBalancers(host) }
+        if host.role == .worker { removeLegacyLoadBalancerRoutes(host) }
     }
 
     /// Adds addresses to a link, without duplicate address detection, which would delay the IPv6 ones for a second.
-    private func address(_ addresses: [String], _ link: String, in namespace: String) throws {
+    private func addAddresses(_ addresses: [String], _ link: String, in namespace: String) throws {
         for address in addresses {
-            let prefix = ClusterAddresses.prefix(of: address)
+            let prefix = ClusterAddresses.prefixLength(of: address)
             try ip(
                 namespace,
                 ["addr", "replace", "\(address)/\(prefix)", "dev", link] + (address.contains(":") ? ["nodad"] : []))
@@ -59,9 +60,9 @@ struct Switch {
 
     /// Removes the local routes for load balancer addresses that earlier releases set. Workers now announce the
     /// addresses themselves.
-    private func releaseLoadBalancers(_ host: Host) {
-        for range in layout.loadBalancerRanges {
-            attempt(["ip", "-n", layout.namespace(host), "route", "del", "local", range, "dev", "lo"])
+    private func removeLegacyLoadBalancerRoutes(_ host: Host) {
+        for range in layout.legacyLoadBalancerRanges {
+            commandSucceeds(["ip", "-n", layout.namespace(host), "route", "del", "local", range, "dev", "lo"])
         }
     }
 
@@ -75,7 +76,7 @@ struct Switch {
     }
 
     private func linkExists(_ link: String, in namespace: String) -> Bool {
-        attempt(["ip", "-n", namespace, "link", "show", link])
+        commandSucceeds(["ip", "-n", namespace, "link", "show", link])
     }
 
     private func ip(_ namespace: String, _ arguments: [String]) throws {
@@ -85,6 +86,6 @@ struct Switch {
 
 /// Runs a program and returns whether it exited with 0. Use it where a failure is an expected answer.
 @discardableResult
-func attempt(_ arguments: [String]) -> Bool {
+func commandSucceeds(_ arguments: [String]) -> Bool {
     do { return try Subprocess.attempt(arguments).status == 0 } catch { return false }
 }

@@ -4,19 +4,20 @@ import Controllers
 
 enum BootstrapTokenSecret {
     static let type = "bootstrap.kubernetes.io/token"
-    private static let letters = Array("abcdefghijklmnopqrstuvwxyz0123456789")
+    private static let alphabet = Array("abcdefghijklmnopqrstuvwxyz0123456789")
 
     /// A random token of the form `abcdef.0123456789abcdef`.
     static func random(using generator: inout some RandomNumberGenerator) -> String {
-        func word(_ count: Int) -> String {
-            String((0..<count).map { _ in letters[Int.random(in: letters.indices, using: &generator)] })
+        func randomString(_ count: Int) -> String {
+            String((0..<count).map { _ in alphabet[Int.random(in: alphabet.indices, using: &generator)] })
         }
-        return word(6) + "." + word(16)
+        return randomString(6) + "." + randomString(16)
     }
 
     /// Parses a lifetime such as `30m`, `24h`, `7d` or `0` into seconds; nil if it is malformed.
     static func seconds(_ text: String) -> Int64? {
         if text == "0" { return 0 }
+        // The limit on the count keeps the result, even in milliseconds, far from overflowing.
         guard let unit = text.last, let factor = ["s": 1, "m": 60, "h": 3600, "d": 86_400][unit] as Int64?,
             let count = Int64(text.dropLast()), count > 0, count < 1 << 32
         else { return nil }
@@ -36,7 +37,7 @@ enum BootstrapTokenSecret {
         if joinsWorkers { data["auth-extra-groups"] = "system:bootstrappers:tern:default-node-token" }
         if let expiration { data["expiration"] = .string(expiration) }
         if !description.isEmpty { data["description"] = .string(description) }
-        for (member, value) in limits.data { data[member] = .string(value) }
+        for (key, value) in limits.data { data[key] = .string(value) }
         return [
             "apiVersion": "v1", "kind": "Secret",
             "metadata": ["name": .string("bootstrap-token-\(id)"), "namespace": "kube-system"],
@@ -55,9 +56,9 @@ enum BootstrapTokenSecret {
         func padded(_ text: String, _ width: Int) -> String {
             text + String(repeating: " ", count: max(1, width - text.count))
         }
-        let end = value("expiration")
+        let expiration = value("expiration")
         let limits = TokenLimits(secret).text
         return padded("\(value("token-id")).\(value("token-secret"))", 26)
-            + padded(end.isEmpty ? "<never>" : end, 23) + value("description") + (limits.isEmpty ? "" : " (\(limits))")
+            + padded(expiration.isEmpty ? "<never>" : expiration, 23) + value("description") + (limits.isEmpty ? "" : " (\(limits))")
     }
 }

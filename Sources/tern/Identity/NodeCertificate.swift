@@ -14,10 +14,11 @@ enum NodeCertificate {
         let folder = "\(dataDirectory)/pki"
         try Files.makeDirectory(folder, mode: 0o700)
         if Files.exists("\(folder)/kubelet.crt") { return }
-        let last = "\(identityDirectory)/\(ClusterIdentity.lastFile)"
+        // The master writes this file last, so the directory is complete once it exists.
+        let lastIdentityFile = "\(identityDirectory)/\(ClusterIdentity.lastFile)"
         let deadline = monotonicMilliseconds() + Self.identityWaitMilliseconds
-        while !Files.exists(last), monotonicMilliseconds() < deadline { usleep(100_000) }
-        guard Files.exists(last) else {
+        while !Files.exists(lastIdentityFile), monotonicMilliseconds() < deadline { usleep(100_000) }
+        guard Files.exists(lastIdentityFile) else {
             throw CommandFailure("\(identityDirectory) has no certificate authority")
         }
         let addresses = address.split(separator: ",").map(String.init)

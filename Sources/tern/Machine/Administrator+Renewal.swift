@@ -5,11 +5,11 @@ import Worker
 
 extension Administrator {
     /// Reissues this machine's files, after the cluster's CA has changed.
-    static func renewFiles(_ directory: String) throws {
-        if let layout = try Layout.unlessInstalled(.master) { return try Cluster(layout: layout).renewClientFiles() }
-        guard let master = try InstalledMaster.here() else { return }
+    static func renewKubeconfigs(_ directory: String) throws {
+        if let layout = try Layout.current(unlessInstalled: .master) { return try Cluster(layout: layout).renewClientFiles() }
+        guard let master = try InstalledMaster.current() else { return }
         try write(
             try ClusterIdentity(existing: directory), server: master.server,
-            kubeconfig: "\(MachineServices.usualSettingsDirectory)/kubeconfig", isRenewed: true)
+            kubeconfig: "\(MachineServices.defaultSettingsDirectory)/kubeconfig", overwrite: true)
     }
 }

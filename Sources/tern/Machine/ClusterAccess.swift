@@ -8,8 +8,8 @@ import NetPKI
 import Operations
 import Worker
 
-/// The cluster of a command: the development cluster of this clone, that of this machine's master, or one whose
-/// identity directory is on this machine.
+/// The cluster of a command: the development cluster of this directory, that of this machine's master, or one whose
+/// identity directory (its CAs and keys) is on this machine.
 struct ClusterAccess: ParsableArguments {
     @Option(
         help: "A cluster of your own: its identity directory (on a master: <data-dir>/pki). [default: the cluster here]"
@@ -18,15 +18,17 @@ struct ClusterAccess: ParsableArguments {
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...")
     var server = "127.0.0.1:6443"
 
-    struct Access {
+    /// An API client with an administrator's rights. Call `client.shutdown()` when done.
+    struct Connection {
         var client: RESTClient
+        /// The certificate of the cluster's CA.
         var authorityPEM: String
         /// The value of a worker's `--server`: host:port,host:port,...
         var servers: String
     }
 
-    func open() throws -> Access {
-        guard let pkiDir else { return try openHere() }
+    func open() throws -> Connection {
+        guard let pkiDir else { return try openLocalCluster() }
         let identity = try ClusterIdentity(existing: pkiDir)
         let admin = try TLSIdentity(try identity.administratorCertificate(name: "tern-admin"))
         let tls = try ClientTLS(trustRootsPEM: identity.clusterCA.certificatePEM, identity: admin)
@@ -36,28 +38,28 @@ struct ClusterAccess: ParsableArguments {
         let client = try RESTClient(
             RESTClientConfiguration(servers: servers, tls: tls), group: MultiThreadedEventLoopGroup.singleton,
             logger: logger)
-        return Access(client: client, authorityPEM: identity.clusterCA.certificatePEM, servers: server)
+        return Connection(client: client, authorityPEM: identity.clusterCA.certificatePEM, servers: server)
     }
 
     /// The identity directory that the command uses.
     var identityDirectory: String {
         get throws {
             if let pkiDir { return pkiDir }
-            return try Layout.unlessInstalled(.master)?.pki ?? InstalledMaster.here()?.identity ?? ""
+            return try Layout.current(unlessInstalled: .master)?.pki ?? InstalledMaster.current()?.identity ?? ""
         }
     }
 
-    private func openHere() throws -> Access {
+    private func openLocalCluster() throws -> Connection {
         try requireRoot("to read the cluster's identity")
-        guard let layout = try Layout.unlessInstalled(.master) else {
-            guard let master = try InstalledMaster.here() else { throw CommandFailure("this machine has no master") }
+        guard let layout = try Layout.current(unlessInstalled: .master) else {
+            guard let master = try InstalledMaster.current() else { throw CommandFailure("this machine has no master") }
             return try master.open()
         }
         guard let port = Gateway(layout: layout, binary: executablePath()).runningPort else {
             throw CommandFailure("the cluster does not run here: 'make up' starts it")
         }
         let authority = try PrivateFile.read("\(layout.pki)/ca.crt")
-        return Access(
+        return Connection(
             client: try Readiness(layout: layout, port: port).client(), authorityPEM: authority,
             servers: layout.masterEndpoints)
     }

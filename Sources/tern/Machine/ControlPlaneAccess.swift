@@ -3,7 +3,7 @@ import API
 import APIClient
 import Operations
 
-extension ClusterAccess.Access {
+extension ClusterAccess.Connection {
     func controlPlaneNames() async throws(StatusError) -> ControlPlaneNames {
         do throws(StatusError) {
             return ControlPlaneNames(
@@ -15,7 +15,7 @@ extension ClusterAccess.Access {
     }
 
     /// Stores the names in the ConfigMap. Every master then renews its serving certificate within seconds.
-    func keep(_ names: ControlPlaneNames) async throws(StatusError) {
+    func saveControlPlaneNames(_ names: ControlPlaneNames) async throws(StatusError) {
         let object = names.configMap
         do throws(StatusError) {
             _ = try await client.update(

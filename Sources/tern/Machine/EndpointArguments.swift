@@ -24,14 +24,16 @@ struct EndpointArguments: ParsableArguments {
         let partial = try PartialFile(file)
         while let message = try await call.next() {
             var reader = ProtobufReader(message)
+            // Field 3 is SnapshotResponse.blob.
             while try reader.next() { if reader.field == 3 { try partial.append(try reader.byteArray()) } }
         }
         try partial.finish()
         await channel.close()
     }
 
+    /// A gRPC channel to `--endpoint`, else to this machine's master, else to etcd's default address.
     func channel() throws -> GRPCChannel {
-        let master = endpoint == nil ? try InstalledMaster.here() : nil
+        let master = endpoint == nil ? try InstalledMaster.current() : nil
         let endpoint =
             endpoint ?? master.map { "https://\($0.address):\(InstalledMaster.storePort)" } ?? "http://127.0.0.1:2379"
         let pkiDir = pkiDir ?? master?.identity
@@ -70,7 +72,8 @@ struct OptionalEndpointArguments: ParsableArguments {
     @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")
     var pkiDir: String?
 
-    var named: EndpointArguments? {
+    /// These flags as `EndpointArguments`; nil without `--endpoint`.
+    var ifSpecified: EndpointArguments? {
         guard let endpoint else { return nil }
         var arguments = EndpointArguments()
         (arguments.endpoint, arguments.cacert, arguments.cert, arguments.key) = (endpoint, cacert, cert, key)

@@ -6,6 +6,7 @@ import Operations
 import Worker
 
 struct InstalledMaster {
+    /// The port on which a master serves etcd's client API.
     static let storePort = 2379
     /// The master's address as it is written before a port: in brackets if it is IPv6.
     var address: String
@@ -15,8 +16,8 @@ struct InstalledMaster {
     var identity: String
 
     /// The master that is installed on this machine, if any.
-    static func here() throws -> InstalledMaster? {
-        let file = "\(MachineServices.usualSettingsDirectory)/master.env"
+    static func current() throws -> InstalledMaster? {
+        let file = "\(MachineServices.defaultSettingsDirectory)/master.env"
         guard Files.exists(file), let settings = ServiceFlags(.master, file: try Files.text(file)) else { return nil }
         return InstalledMaster(settings)
     }
@@ -24,14 +25,14 @@ struct InstalledMaster {
     init(_ settings: ServiceFlags) {
         address = (settings["--advertise-address"] ?? "127.0.0.1").bracketed
         port = settings["--secure-port"] ?? "6443"
-        identity = settings["--pki-dir"] ?? "\(settings["--data-dir"] ?? MachineServices.usualDataDirectory)/pki"
+        identity = settings["--pki-dir"] ?? "\(settings["--data-dir"] ?? MachineServices.defaultDataDirectory)/pki"
     }
 
     /// The address without brackets.
     var host: String { address.filter { !"[]".contains($0) } }
     var server: String { "https://\(address):\(port)" }
 
-    func open() throws -> ClusterAccess.Access {
+    func open() throws -> ClusterAccess.Connection {
         try ClusterAccess(identity: identity, servers: ["\(address):\(port)"]).open()
     }
 }
@@ -39,20 +40,21 @@ struct InstalledMaster {
 extension Layout {
     /// Returns the development cluster's layout. If there is none, returns nil if this machine has an installed service
     /// of that role or, for a worker, a containerd socket (as in a container without systemd). Otherwise throws.
-    static func unlessInstalled(_ role: ServiceFlags.Role) throws -> Layout? {
+    static func current(unlessInstalled role: ServiceFlags.Role) throws -> Layout? {
         do { return try current() } catch let error as CommandFailure {
-            let file = "\(MachineServices.usualSettingsDirectory)/\(role.rawValue).env"
-            guard Files.exists(file) || role == .worker && Files.exists(Containerd.socket) else { throw error }
+            let file = "\(MachineServices.defaultSettingsDirectory)/\(role.rawValue).env"
+            let isInstalled = Files.exists(file) || (role == .worker && Files.exists(Containerd.socket))
+            guard isInstalled else { throw error }
             return nil
         }
     }
 }
 
 extension MachineServices {
-    /// Writes the administrators' kubeconfigs that are missing. With `isRenewed`, replaces existing ones too.
-    func writeKubeconfig(server: String, isRenewed: Bool = false) throws {
+    /// Writes the administrators' kubeconfigs that are missing. With `overwrite`, replaces existing ones too.
+    func writeKubeconfig(server: String, overwrite: Bool = false) throws {
         try Administrator.write(
             try ClusterIdentity(existing: "\(dataDir)/pki"), server: server, kubeconfig: "\(configDir)/kubeconfig",
-            isRenewed: isRenewed)
+            overwrite: overwrite)
     }
 }

@@ -11,11 +11,11 @@ struct JoinProgress {
     }
     private let file: String
     /// The token ID (the part before the dot), which identifies the join command.
-    private let command: String
+    private let tokenID: String
 
     init(_ dataDirectory: String, token: String) {
         file = "\(dataDirectory)/join-progress"
-        command = String(token.prefix { $0 != "." })
+        tokenID = String(token.prefix { $0 != "." })
     }
 
     /// The stage that this command has reached; nil if it has changed nothing yet.
@@ -23,12 +23,12 @@ struct JoinProgress {
         get throws {
             guard Files.exists(file) else { return nil }
             let words = try Files.text(file).split(separator: " ").map(String.init)
-            return words.count == 2 && words[0] == command ? Stage(rawValue: words[1]) : nil
+            return words.count == 2 && words[0] == tokenID ? Stage(rawValue: words[1]) : nil
         }
     }
 
-    func reach(_ stage: Stage) throws {
+    func record(_ stage: Stage) throws {
         try Files.makeDirectory(Files.parent(of: file), mode: 0o700)
-        try Files.write("\(command) \(stage.rawValue)", to: file, mode: 0o600, isDurable: true)
+        try Files.write("\(tokenID) \(stage.rawValue)", to: file, mode: 0o600, isDurable: true)
     }
 }

@@ -14,86 +14,87 @@ import Operations
 import Worker
 
 struct KeyRollout {
-    private static let restartSecondsMax = 120
+    private static let restartTimeoutSeconds = 120
     /// The identity directory.
     let directory: String
     /// A client for the cluster's API.
-    private let access: ClusterAccess.Access
+    private let connection: ClusterAccess.Connection
 
-    struct Place: Hashable {
+    struct MasterEndpoint: Hashable {
         var name: String
         /// `host:port` of its API.
         var server: String
     }
 
     /// Whether the command runs without `--pki-dir`, so that this machine has the cluster's administrator kubeconfigs.
-    private let isLocal: Bool
+    private let hasLocalKubeconfigs: Bool
 
     /// The cluster that the flags name; else the development cluster of this directory, or that of this machine's
     /// master.
     init(_ cluster: ClusterAccess) throws {
-        isLocal = cluster.pkiDir == nil
-        if let named = cluster.pkiDir {
-            (directory, access) = (named, try cluster.open())
+        hasLocalKubeconfigs = cluster.pkiDir == nil
+        if let pkiDirectory = cluster.pkiDir {
+            (directory, connection) = (pkiDirectory, try cluster.open())
             return
         }
         try requireRoot("to read the cluster's identity")
-        if let layout = try Layout.unlessInstalled(.master) {
+        if let layout = try Layout.current(unlessInstalled: .master) {
             try layout.enterNetwork()
-            (directory, access) = (layout.pki, try layout.openMasters())
-        } else if let master = try InstalledMaster.here() {
-            (directory, access) = (master.identity, try master.open())
+            (directory, connection) = (layout.pki, try layout.connectToMasters())
+        } else if let master = try InstalledMaster.current() {
+            (directory, connection) = (master.identity, try master.open())
         } else {
             throw CommandFailure("this machine has no master: run this on one")
         }
     }
 
-    func close() async { await access.client.shutdown() }
+    func close() async { await connection.client.shutdown() }
 
     /// Reissues the administrators' files of this machine, which the cluster's CA signs.
-    func renewFiles(_ key: ClusterKey) throws {
-        if isLocal && key == .cluster { try Administrator.renewFiles(directory) }
+    func renewKubeconfigs(_ key: ClusterKey) throws {
+        if hasLocalKubeconfigs && key == .cluster { try Administrator.renewKubeconfigs(directory) }
     }
 
     // MARK: - Masters
 
     /// Lists the masters with the leader last, so that restarting them in order changes the leader only once.
-    func masters() async throws -> [Place] {
-        let status = try await access.tree("/tern/status", "the cluster's members")
+    func masters() async throws -> [MasterEndpoint] {
+        let status = try await connection.fetchJSON("/tern/status", "the cluster's members")
         var servers: [String: String] = [:]
-        for server in try await access.settings().masters { servers[Backend(server)?.host ?? ""] = server }
+        for server in try await connection.settings().masters { servers[Backend(server)?.host ?? ""] = server }
         let leader = status["leader"]?.string
-        var places: [Place] = []
-        for tree in status["members"]?.elements ?? [] {
-            guard let member = KnownMember(tree) else { continue }
+        var endpoints: [MasterEndpoint] = []
+        for json in status["members"]?.elements ?? [] {
+            guard let member = StoreMember(json) else { continue }
             if let server = servers[member.host] {
-                places.append(Place(name: member.name, server: server))
+                endpoints.append(MasterEndpoint(name: member.name, server: server))
             } else {
                 throw CommandFailure(
                     "the member \(member.name.isEmpty ? member.host : member.name) only learns yet or is a witness: "
                         + "wait until it votes, or remove it ('tern member remove')")
             }
         }
-        return places.sorted { ($0.name == leader ? 1 : 0, $0.name) < ($1.name == leader ? 1 : 0, $1.name) }
+        let byName = endpoints.sorted { $0.name < $1.name }
+        return byName.filter { $0.name != leader } + byName.filter { $0.name == leader }
     }
 
-    /// Runs `question` with a client for one master. The client's certificate permits sending keys.
-    private func ask<Answer>(
-        _ place: Place, _ question: (RESTClient) async throws -> Answer
-    ) async throws -> Answer {
+    /// Runs `body` with a client for one master. The client's certificate permits sending keys.
+    private func withClient<Value>(
+        _ master: MasterEndpoint, _ body: (RESTClient) async throws -> Value
+    ) async throws -> Value {
         let identity = try ClusterIdentity(existing: directory)
         let tls = try ClientTLS(
             trustRootsPEM: identity.clusterCA.certificatePEM,
             identity: try TLSIdentity(try identity.administratorCertificate(name: KeyService.sender)))
         var logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })
         logger.logLevel = .error
-        var configuration = RESTClientConfiguration(servers: ["https://\(place.server)"], tls: tls)
+        var configuration = RESTClientConfiguration(servers: ["https://\(master.server)"], tls: tls)
         configuration.timeout = .seconds(5)
         let client = try RESTClient(configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         do {
-            let answer = try await question(client)
+            let response = try await body(client)
             await client.shutdown()
-            return answer
+            return response
         } catch {
             await client.shutdown()
             throw error
@@ -101,87 +102,89 @@ struct KeyRollout {
     }
 
     /// The keys that a master runs with, and whether it serves.
-    func keys(of place: Place) async throws -> (keys: [ClusterKey: KeyFacts], isReady: Bool) {
-        let (answer, ready) = try await ask(place) {
+    func keys(of master: MasterEndpoint) async throws -> (keys: [ClusterKey: KeyFacts], isReady: Bool) {
+        let (response, ready) = try await withClient(master) {
             (try await $0.raw("GET", KeyService.path), try await $0.raw("GET", "/readyz"))
         }
-        if answer.status == 404 {
+        if response.status == 404 {
             throw CommandFailure(
-                "\(place.name) runs an earlier version: upgrade all masters first ('tern upgrade plan')")
+                "\(master.name) runs an earlier version: upgrade all masters first ('tern upgrade plan')")
         }
         // Treated like a master that does not respond: it may be starting.
-        if answer.status == 429 || answer.status >= 500 {
-            throw Status.failure("", "status \(answer.status)", code: answer.status)
+        if response.status == 429 || response.status >= 500 {
+            throw Status.failure("", "status \(response.status)", code: response.status)
         }
-        guard answer.status == 200,
-            let keys = [ClusterKey: KeyFacts](try JSON.parse(Array(answer.body.readableBytesView))["keys"] ?? [:])
-        else { throw CommandFailure("\(place.name) answers \(answer.status)") }
+        guard response.status == 200,
+            let keys = [ClusterKey: KeyFacts](try JSON.parse(Array(response.body.readableBytesView))["keys"] ?? [:])
+        else { throw CommandFailure("\(master.name) answers \(response.status)") }
         return (keys, ready.status == 200)
     }
 
     /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by
     /// one.
-    func settle(_ plan: KeyPlan) async throws {
-        let places = try await masters()
+    func updateMasters(_ plan: KeyPlan) async throws {
+        let endpoints = try await masters()
         // Checks all masters first, so that none is restarted while another one is down.
-        var late: [Place] = []
-        for place in places {
-            let found: (keys: [ClusterKey: KeyFacts], isReady: Bool)
-            do { found = try await keys(of: place) } catch let error as StatusError {
-                throw CommandFailure("\(place.name) does not answer: \(error.message). Start it, or remove it for good")
+        var outdated: [MasterEndpoint] = []
+        for master in endpoints {
+            let state: (keys: [ClusterKey: KeyFacts], isReady: Bool)
+            do { state = try await keys(of: master) } catch let error as StatusError {
+                throw CommandFailure("\(master.name) does not answer: \(error.message). Start it, or remove it for good")
             }
-            guard found.isReady else { throw CommandFailure("\(place.name) is not ready: see its log") }
-            if found.keys[plan.key].map(plan.isUsed) != true { late.append(place) }
+            guard state.isReady else { throw CommandFailure("\(master.name) is not ready: see its log") }
+            let isUpToDate = state.keys[plan.key].map(plan.isUsed) == true
+            if !isUpToDate { outdated.append(master) }
         }
-        for place in late { try await restart(place, plan) }
+        for master in outdated { try await restart(master, plan) }
     }
 
-    private func restart(_ place: Place, _ plan: KeyPlan) async throws {
+    /// Sends the key files to one master, and waits until it has restarted with them and is ready.
+    private func restart(_ master: MasterEndpoint, _ plan: KeyPlan) async throws {
         let files = JSON(try KeyFiles(directory: directory).contents)
-        let answer = try await ask(place) {
+        let response = try await withClient(master) {
             try await $0.raw("POST", KeyService.path, body: ByteBuffer(bytes: files.serialized()))
         }
-        let tree = try JSON.parse(Array(answer.body.readableBytesView))
-        guard answer.status == 200 else {
+        let json = try JSON.parse(Array(response.body.readableBytesView))
+        guard response.status == 200 else {
             throw CommandFailure(
-                "\(place.name) refuses the keys: \(tree["error"]?.string ?? "status \(answer.status)")")
+                "\(master.name) refuses the keys: \(json["error"]?.string ?? "status \(response.status)")")
         }
-        if tree["restarts"]?.bool != true { say("Restart the master \(place.name) now.") }
-        let deadline = monotonicMilliseconds() + Self.restartSecondsMax * 1000
+        if json["restarts"]?.bool != true { printLine("Restart the master \(master.name) now.") }
+        let deadline = monotonicMilliseconds() + Self.restartTimeoutSeconds * 1000
         while monotonicMilliseconds() < deadline {
             try await Task.sleep(for: .milliseconds(200))
             do {
-                let found = try await keys(of: place)
-                if found.isReady, found.keys[plan.key].map(plan.isUsed) == true { return say("  master \(place.name)") }
+                let state = try await keys(of: master)
+                if state.isReady, state.keys[plan.key].map(plan.isUsed) == true { return printLine("  master \(master.name)") }
             } catch is StatusError { continue }
         }
-        throw CommandFailure("\(place.name) is not ready again: see its log, then repeat the command")
+        throw CommandFailure("\(master.name) is not ready again: see its log, then repeat the command")
     }
 
     // MARK: - Nodes
 
     /// The nodes that have not caught up yet, each with the reason.
-    func problems(_ plan: KeyPlan) async throws -> [(node: String, why: String)] {
-        try await access.client.list(.nodes, namespace: nil, ListOptions()).items.compactMap { node in
+    func problems(_ plan: KeyPlan) async throws -> [(node: String, reason: String)] {
+        try await connection.client.list(.nodes, namespace: nil, ListOptions()).items.compactMap { node in
             plan.problem(node).map { (node.name, $0) }
         }
     }
 
     func waitForNodes(_ plan: KeyPlan, seconds: Int) async throws {
         let deadline = monotonicMilliseconds() + seconds * 1000
-        var isTold = false
+        var hasPrintedWait = false
         while true {
-            let problems: [(node: String, why: String)]
+            let problems: [(node: String, reason: String)]
             do { problems = try await self.problems(plan) } catch let error as StatusError where error.code >= 500 {
                 problems = [("(no master answers)", error.message)]
             }
             if problems.isEmpty { return }
-            if !isTold {
-                say("  waiting for \(problems.count) nodes: \(problems.prefix(5).map(\.node).joined(separator: " "))")
+            if !hasPrintedWait {
+                printLine("  waiting for \(problems.count) nodes: \(problems.prefix(5).map(\.node).joined(separator: " "))")
             }
-            isTold = true
+            hasPrintedWait = true
             guard monotonicMilliseconds() < deadline else {
-                let list = problems.prefix(20).map { "  \($0.node): \($0.why)" }.joined(separator: "\n")
+                let list = problems.prefix(20).map { "  \($0.node): \($0.reason)" }.joined(separator: "\n")
                 throw CommandFailure(
                     "these nodes do not follow:\n\(list)\nStart or upgrade their workers, or delete the Nodes; then "
                         + "repeat the command")

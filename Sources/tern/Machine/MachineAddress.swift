@@ -7,19 +7,20 @@ import Worker
 
 enum MachineAddress {
     /// IFF_UP of netdevice(7).
-    private static let isUp: UInt32 = 1
+    private static let upFlag: UInt32 = 1
 
     /// Whether there is an IPv4 default route. `routes` is the content of `/proc/net/route`.
     static func hasDefaultRoute(_ routes: String) -> Bool {
         routes.split(separator: "\n").dropFirst().contains { line in
             let fields = line.split(whereSeparator: \.isWhitespace)
+            // Column 1 is the destination and column 7 the mask, both in hexadecimal.
             return fields.count > 7 && fields[1] == "00000000" && fields[7] == "00000000"
         }
     }
 
     /// The machine's name in the cluster: the one that the operator gave, else its host name.
-    static func name(_ given: String?) throws -> String {
-        if let given { return try NodeName.ofMachine(given) }
+    static func name(_ requested: String?) throws -> String {
+        if let requested { return try NodeName.ofMachine(requested) }
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, buffer.count - 1) == 0 else {
             throw CommandFailure("this machine's name cannot be read: use --name")
@@ -29,65 +30,68 @@ enum MachineAddress {
     }
 
     /// Returns the given address after validating it. Without one, picks this machine's address that has a route to
-    /// `other`, or else an address of `family`. Addresses in the ranges `inside` are skipped, because they belong to
+    /// `peerHost`, or else an address of `family`. Addresses in `excludedRanges` are skipped, because they belong to
     /// pods and Services.
     static func resolve(
-        _ given: String?, towards other: String? = nil, family: IPFamily = .v4, outside inside: [CIDR] = []
+        _ requested: String?, towards peerHost: String? = nil, family: IPFamily = .v4, excluding excludedRanges: [CIDR] = []
     ) throws -> String {
-        if let given {
-            guard let address = IPAddress(given), !address.isUnspecified else {
-                throw CommandFailure("--advertise-address must be an IP address, not '\(given)'")
+        if let requested {
+            guard let address = IPAddress(requested), !address.isUnspecified else {
+                throw CommandFailure("--advertise-address must be an IP address, not '\(requested)'")
             }
             return address.description
         }
-        let choice = try choice(outside: inside)
-        guard let address = choice.address(towards: try other.flatMap { try place($0) }, family: family) else {
+        let choice = try choice(excluding: excludedRanges)
+        guard let address = choice.address(towards: try peerHost.flatMap { try lookUp($0) }, family: family) else {
             throw CommandFailure(
                 "this machine has several addresses: name the one for the cluster, --advertise-address")
         }
         return address.description
     }
 
-    static func choice(outside inside: [CIDR]) throws -> AddressChoice {
+    /// This machine's addresses and routes, from which `AddressChoice` picks an address.
+    static func choice(excluding excludedRanges: [CIDR]) throws -> AddressChoice {
         let tableV6 = "/proc/net/ipv6_route"
         return AddressChoice(
-            candidates: candidates().filter { one in !inside.contains { $0.contains(one.address) } },
+            candidates: candidates().filter { candidate in !excludedRanges.contains { $0.contains(candidate.address) } },
             routes: try Files.text("/proc/net/route"),
             routesV6: Files.exists(tableV6) ? try Files.text(tableV6) : "")
     }
 
-    static func place(_ host: String) throws -> IPAddress? {
+    /// Parses an IP address, or resolves a host name.
+    static func lookUp(_ host: String) throws -> IPAddress? {
         try IPAddress(host) ?? RemoteAddresses.resolve(host).first
     }
 
+    /// The addresses of all interfaces that are up.
     private static func candidates() -> [AddressChoice.Candidate] {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&first) == 0 else { return [] }
         defer { freeifaddrs(first) }
-        var found: [AddressChoice.Candidate] = []
+        var candidates: [AddressChoice.Candidate] = []
         var next = first
         while let entry = next {
             next = entry.pointee.ifa_next
-            guard entry.pointee.ifa_flags & isUp != 0, let address = address(entry.pointee.ifa_addr),
+            guard entry.pointee.ifa_flags & upFlag != 0, let address = address(entry.pointee.ifa_addr),
                 let mask = self.address(entry.pointee.ifa_netmask),
                 let network = CIDR(address, prefix: mask.number.nonzeroBitCount)
             else { continue }
-            found.append(
+            candidates.append(
                 AddressChoice.Candidate(
                     interface: String(cString: entry.pointee.ifa_name), address: address, network: network))
         }
-        return found
+        return candidates
     }
 
     private static func address(_ pointer: UnsafeMutablePointer<sockaddr>?) -> IPAddress? {
         guard let pointer else { return nil }
         // The byte range of the address within `sockaddr_in` or `sockaddr_in6`; see ip(7) and ipv6(7).
-        let place: Range<Int>
+        let byteRange: Range<Int>
         switch pointer.pointee.sa_family {
-        case sa_family_t(AF_INET): place = 4..<8
-        case sa_family_t(AF_INET6): place = 8..<24
+        case sa_family_t(AF_INET): byteRange = 4..<8
+        case sa_family_t(AF_INET6): byteRange = 8..<24
         default: return nil
         }
-        return IPAddress(bytes: Array(UnsafeRawBufferPointer(start: pointer, count: place.upperBound)[place]))
+        return IPAddress(bytes: Array(UnsafeRawBufferPointer(start: pointer, count: byteRange.upperBound)[byteRange]))
     }
 }

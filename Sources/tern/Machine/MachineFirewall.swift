@@ -5,10 +5,10 @@ import Worker
 
 enum MachineFirewall {
     /// Prints the problems and the commands that fix them.
-    static func tell(_ settings: ServiceFlags) {
+    static func printProblems(_ settings: ServiceFlags) {
         for finding in findings(settings) {
             guard let trouble = finding.trouble else { continue }
-            say("\(finding.subject): \(trouble)" + (finding.remedy.map { "\n  -> \($0)" } ?? ""))
+            printLine("\(finding.subject): \(trouble)" + (finding.remedy.map { "\n  -> \($0)" } ?? ""))
         }
     }
 
@@ -19,7 +19,7 @@ enum MachineFirewall {
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
         guard !unnamed.ports.isEmpty else { return }
         let ports = unnamed.ports.joined(separator: ", ")
-        say("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.opening(program))")
+        printLine("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.opening(program))")
     }
 
     /// The active firewall and its rules; nil unless it is ufw or firewalld.

@@ -6,26 +6,26 @@ import Operations
 import Worker
 
 struct MachineHealth {
-    static let backups = "/var/backups/tern"
+    static let backupDirectory = "/var/backups/tern"
     var machine: MachineServices
 
-    func master(_ settings: ServiceFlags) throws -> [Finding] {
-        try service(.master, settings) + store(settings) + backups()
+    func checkMaster(_ settings: ServiceFlags) throws -> [Finding] {
+        try checkService(.master, settings) + checkStore(settings) + checkBackups()
     }
 
-    func worker(_ settings: ServiceFlags) throws -> [Finding] {
-        try service(.worker, settings) + certificate(settings) + address(settings) + network(settings)
+    func checkWorker(_ settings: ServiceFlags) throws -> [Finding] {
+        try checkService(.worker, settings) + checkCertificate(settings) + checkAddress(settings) + checkNetwork(settings)
     }
 
     /// Checks the firewall and the default route. `settings` are the worker's, if there is one already.
-    func network(_ settings: ServiceFlags?) throws -> [Finding] {
+    func checkNetwork(_ settings: ServiceFlags?) throws -> [Finding] {
         let family = CIDR.list(settings?["--cluster-cidr"] ?? "")?.first?.family ?? .v4
-        return MachineFirewall.findings(settings) + [try defaultRoute(family)]
+        return MachineFirewall.findings(settings) + [try checkDefaultRoute(family)]
     }
 
     // MARK: - Services
 
-    private func service(_ role: ServiceFlags.Role, _ settings: ServiceFlags) throws -> [Finding] {
+    private func checkService(_ role: ServiceFlags.Role, _ settings: ServiceFlags) throws -> [Finding] {
         guard MachineServices.hasSystemd else { return [] }
         let unit = MachineServices.unit(role), subject = "service \(unit)"
         let state = try machine.state(role)
@@ -35,7 +35,7 @@ struct MachineHealth {
             }
             return [
                 Finding(
-                    subject, "it is \(state):\n\(machine.lastWords(role))",
+                    subject, "it is \(state):\n\(machine.logTail(role))",
                     remedy: "systemctl enable --now \(unit)" + (state == "activating" ? ", when its log is silent" : "")
                 )
             ]
@@ -48,21 +48,22 @@ struct MachineHealth {
 
     /// Detects that the files of a running master's store were deleted. The master keeps working, but would have no
     /// data at its next start.
-    private func store(_ settings: ServiceFlags) throws -> [Finding] {
+    private func checkStore(_ settings: ServiceFlags) throws -> [Finding] {
         let store = "\(settings["--data-dir"] ?? machine.dataDir)/store"
         guard !Files.exists("\(store)/state.sqlite"), MachineServices.hasSystemd else { return [] }
         let unit = MachineServices.unit(.master)
-        let process = try Subprocess.run(["systemctl", "show", "-p", "MainPID", "--value", unit]).filter(\.isNumber)
-        let files = Files.names(in: "/proc/\(process)/fd").compactMap { Files.readLink("/proc/\(process)/fd/\($0)") }
+        let pid = try Subprocess.run(["systemctl", "show", "-p", "MainPID", "--value", unit]).filter(\.isNumber)
+        let files = Files.names(in: "/proc/\(pid)/fd").compactMap { Files.readLink("/proc/\(pid)/fd/\($0)") }
         guard files.contains(where: { $0.hasPrefix("\(store)/") && $0.hasSuffix(" (deleted)") }) else { return [] }
         return [
             Finding(
                 "store", "\(store) is gone: the master that runs on it has nothing after its next start",
-                remedy: "tern backup \(Self.backups), then systemctl stop tern-master and tern restore with that file")
+                remedy: "tern backup \(Self.backupDirectory), then systemctl stop tern-master and tern restore "
+                    + "with that file")
         ]
     }
 
-    private func backups() throws -> [Finding] {
+    private func checkBackups() throws -> [Finding] {
         guard MachineServices.hasSystemd else { return [] }
         let subject = "daily backup", timer = "tern-backup.timer", unit = "tern-backup"
         guard try Subprocess.attempt(["systemctl", "is-active", "--quiet", timer]).status == 0 else {
@@ -79,7 +80,7 @@ struct MachineHealth {
 
     // MARK: - Worker
 
-    private func certificate(_ settings: ServiceFlags) throws -> [Finding] {
+    private func checkCertificate(_ settings: ServiceFlags) throws -> [Finding] {
         let files = NodeFiles(dataDirectory: settings["--data-dir"] ?? "\(machine.dataDir)/worker")
         guard Files.exists(files.certificate) else { return [] }
         let end = try ClientCertificate(pem: try PrivateFile.read(files.certificate)).notAfter
@@ -90,13 +91,13 @@ struct MachineHealth {
     }
 
     /// Reports a `--node-ip` that this machine no longer has. A worker with this flag does not follow address changes.
-    private func address(_ settings: ServiceFlags) throws -> [Finding] {
-        let own = (settings["--node-ip"] ?? "").split(separator: ",").map(String.init)
-        guard let lost = try own.first(where: { try !MachineAddress.isHere($0) }) else { return [] }
-        let file = machine.file(.worker)
+    private func checkAddress(_ settings: ServiceFlags) throws -> [Finding] {
+        let nodeIPs = (settings["--node-ip"] ?? "").split(separator: ",").map(String.init)
+        guard let missingAddress = try nodeIPs.first(where: { try !MachineAddress.isLocal($0) }) else { return [] }
+        let file = machine.settingsFile(.worker)
         return [
             Finding(
-                "worker's address", "this machine has no address \(lost), which \(file) names",
+                "worker's address", "this machine has no address \(missingAddress), which \(file) names",
                 remedy: "sed -i 's/--node-ip [^ \"]*//' \(file) && systemctl restart tern-worker")
         ]
     }
@@ -104,13 +105,13 @@ struct MachineHealth {
     // MARK: - Network
 
     /// Checks for a default route in `family`, the cluster's primary one.
-    private func defaultRoute(_ family: IPFamily) throws -> Finding {
-        let hasOne =
+    private func checkDefaultRoute(_ family: IPFamily) throws -> Finding {
+        let hasRoute =
             family == .v4
             ? MachineAddress.hasDefaultRoute(try Files.text("/proc/net/route"))
             : AddressChoice(candidates: [], routes: "", routesV6: try Files.text("/proc/net/ipv6_route"))
                 .defaultInterfaceV6 != nil
-        if hasOne { return Finding("default route") }
+        if hasRoute { return Finding("default route") }
         let command = "ip \(family == .v4 ? "" : "-6 ")route add default"
         return Finding(
             "default route", "there is none: programs outside pods reach no Service",

@@ -6,18 +6,19 @@ import Operations
 import Worker
 
 struct MachineServices: ParsableArguments {
-    static let usualDataDirectory = "/var/lib/tern"
-    static let usualSettingsDirectory = "/etc/tern"
-    private static let startSecondsMax = 120
-    @Option(help: "The data directory.") var dataDir = MachineServices.usualDataDirectory
-    @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices.usualSettingsDirectory
+    static let defaultDataDirectory = "/var/lib/tern"
+    static let defaultSettingsDirectory = "/etc/tern"
+    private static let startTimeoutSeconds = 120
+    @Option(help: "The data directory.") var dataDir = MachineServices.defaultDataDirectory
+    @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices.defaultSettingsDirectory
 
-    func file(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }
+    /// The systemd environment file that holds the service's flags.
+    func settingsFile(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }
     static func unit(_ role: ServiceFlags.Role) -> String { "tern-\(role.rawValue)" }
     /// The command that starts the service on a machine without systemd.
-    func command(_ role: ServiceFlags.Role) -> String {
+    func manualStartCommand(_ role: ServiceFlags.Role) -> String {
         let name = "TERN_\(role.rawValue.uppercased())"
-        return "sh -ac '. \(file(role)); exec tern \(role.rawValue) $\(name)_FLAGS $\(name)_OPTIONS'"
+        return "sh -ac '. \(settingsFile(role)); exec tern \(role.rawValue) $\(name)_FLAGS $\(name)_OPTIONS'"
     }
 
     func validate() throws {
@@ -28,36 +29,36 @@ struct MachineServices: ParsableArguments {
 
     /// The flags of this machine's service with that role; nil if there is no such service.
     func settings(_ role: ServiceFlags.Role) throws -> ServiceFlags? {
-        guard Files.exists(file(role)) else { return nil }
-        guard let settings = ServiceFlags(role, file: try Files.text(file(role))) else {
-            throw CommandFailure("\(file(role)) has no line TERN_\(role.rawValue.uppercased())_FLAGS=\"...\"")
+        guard Files.exists(settingsFile(role)) else { return nil }
+        guard let settings = ServiceFlags(role, file: try Files.text(settingsFile(role))) else {
+            throw CommandFailure("\(settingsFile(role)) has no line TERN_\(role.rawValue.uppercased())_FLAGS=\"...\"")
         }
         return settings
     }
 
     func write(_ settings: ServiceFlags) throws {
         try Files.makeDirectory(configDir, mode: 0o755)
-        try Files.write(try settings.text(), to: file(settings.role), mode: 0o644, isDurable: true)
+        try Files.write(try settings.text(), to: settingsFile(settings.role), mode: 0o644, isDurable: true)
     }
 
     static var hasSystemd: Bool { Files.exists("/run/systemd/system") }
 
     /// Enables the service and (re)starts it, without waiting until it is ready. `units` are enabled and started too.
     /// Returns false if systemd or the unit is missing, so that the operator must start the service.
-    func run(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
-        try start(role, units, isAnew: true)
+    func restart(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
+        try start(role, units, stopsFirst: true)
     }
 
-    /// Like `run`, but does not restart a service that is running or starting.
-    func runUnlessActive(_ role: ServiceFlags.Role, besides units: [String] = []) throws -> Bool {
-        try start(role, units, isAnew: false)
+    /// Like `restart`, but leaves a service alone that is running or starting.
+    func startUnlessActive(_ role: ServiceFlags.Role, alsoStarting units: [String] = []) throws -> Bool {
+        try start(role, units, stopsFirst: false)
     }
 
-    private func start(_ role: ServiceFlags.Role, _ units: [String], isAnew: Bool) throws -> Bool {
+    private func start(_ role: ServiceFlags.Role, _ units: [String], stopsFirst: Bool) throws -> Bool {
         guard Self.hasSystemd else { return false }
         let unit = Self.unit(role)
         guard try Subprocess.attempt(["systemctl", "cat", unit]).status == 0 else {
-            complain("systemd has no unit \(unit): install the package, or 'systemctl link' the unit of make install")
+            printError("systemd has no unit \(unit): install the package, or 'systemctl link' the unit of make install")
             return false
         }
         if try state(role) != "active", let settings = try settings(role), let holder = try PortHolder.first(settings) {
@@ -65,7 +66,7 @@ struct MachineServices: ParsableArguments {
         }
         try Subprocess.run(["systemctl", "enable", "--quiet", unit] + units)
         // Stops the old process first, so that callers that wait for readiness do not get its answers.
-        if isAnew { try Subprocess.run(["systemctl", "stop", unit]) }
+        if stopsFirst { try Subprocess.run(["systemctl", "stop", unit]) }
         try Subprocess.run(["systemctl", "start", "--no-block", unit] + units)
         return true
     }
@@ -80,17 +81,17 @@ struct MachineServices: ParsableArguments {
     func requireStarted(_ role: ServiceFlags.Role) throws {
         let unit = Self.unit(role)
         do throws(SubprocessError) {
-            let answer = try Subprocess.attempt(["systemctl", "start", unit], timeoutSeconds: Self.startSecondsMax)
-            guard answer.status != 0 else { return }
+            let result = try Subprocess.attempt(["systemctl", "start", unit], timeoutSeconds: Self.startTimeoutSeconds)
+            guard result.status != 0 else { return }
         } catch {
             guard case .timedOut = error else { throw error }
-            return say("\(unit) is still starting: see journalctl -u \(unit)")
+            return printLine("\(unit) is still starting: see journalctl -u \(unit)")
         }
-        throw CommandFailure("\(unit) does not start:\n\(lastWords(role))")
+        throw CommandFailure("\(unit) does not start:\n\(logTail(role))")
     }
 
     /// The end of the service's log, and the command that shows all of it.
-    func lastWords(_ role: ServiceFlags.Role) -> String {
+    func logTail(_ role: ServiceFlags.Role) -> String {
         let unit = Self.unit(role), advice = "see journalctl -u \(unit)"
         do {
             let log = try Subprocess.run(["journalctl", "-u", unit, "-n", "3", "-o", "cat", "--no-pager"])
@@ -98,15 +99,15 @@ struct MachineServices: ParsableArguments {
         } catch { return advice }
     }
 
-    /// Renames a directory to `<path>.before-<why>-<number>` and returns the new path; nil if there is no such
+    /// Renames a directory to `<path>.before-<reason>-<number>` and returns the new path; nil if there is no such
     /// directory.
-    static func setAside(_ path: String, _ why: String) throws -> String? {
+    static func moveAside(_ path: String, _ reason: String) throws -> String? {
         guard Files.exists(path) else { return nil }
         for number in 1..<1000 {
-            let aside = "\(path).before-\(why)-\(number)"
-            if Files.exists(aside) { continue }
-            guard rename(path, aside) == 0 else { throw FileError("rename", path) }
-            return aside
+            let newPath = "\(path).before-\(reason)-\(number)"
+            if Files.exists(newPath) { continue }
+            guard rename(path, newPath) == 0 else { throw FileError("rename", path) }
+            return newPath
         }
         throw CommandFailure("\(path) was set aside too often: remove what is not needed")
     }
@@ -120,7 +121,7 @@ struct MachineServices: ParsableArguments {
         guard lock < 0 || flock(lock, LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure("a master runs on \(store): stop it first (systemctl stop tern-master)")
         }
-        guard Self.hasSystemd, configDir == Self.usualSettingsDirectory,
+        guard Self.hasSystemd, configDir == Self.defaultSettingsDirectory,
             try settings(.master)?["--data-dir"] == dataDir, try ["active", "activating"].contains(state(.master))
         else { return }
         try Subprocess.run(["systemctl", "stop", Self.unit(.master)])

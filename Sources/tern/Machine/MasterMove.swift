@@ -11,11 +11,14 @@ import Protobuf
 import Raft
 import Worker
 
-struct MasterMove {
-    private static let secondsMax = 60
-    private let me: PeerAddress
+struct MasterAddressChange {
+    private static let timeoutSeconds = 60
+    /// This master as the cluster knows it, with the old address.
+    private let ownMember: PeerAddress
     private let others: [PeerAddress]
+    /// The new address.
     private let address: String
+    /// The directory with the cluster's CAs and keys.
     private let identity: String
 
     /// Returns nil if the cluster already knows this master by its configured address, or does not know it yet. Masters
@@ -23,69 +26,69 @@ struct MasterMove {
     init?(_ settings: ServiceFlags, identity: String) throws {
         let members = try ClusterRecord(identity)?.members ?? []
         guard let name = settings["--name"], let address = settings["--advertise-address"],
-            let me = members.first(where: { $0.name == name }), me.host != address,
-            InitialMember.host(of: settings) ?? address == address
+            let ownMember = members.first(where: { $0.name == name }), ownMember.host != address,
+            (InitialMember.host(of: settings) ?? address) == address
         else { return nil }
-        self.me = me
+        self.ownMember = ownMember
         self.address = address
         self.identity = identity
-        others = members.filter { $0.id != me.id }
+        others = members.filter { $0.id != ownMember.id }
     }
 
     /// Updates this master's peer address in the member list. Tries the other masters first, because this master has no
     /// majority until they know its new address.
     func run() async throws {
         var request = ProtobufWriter()
-        request.uint64(1, me.id.rawValue)
-        request.strings(2, ["https://\(address.bracketed):\(me.port)"])
-        let deadline = monotonicMilliseconds() + Self.secondsMax * 1000
-        var last = ""
+        request.uint64(1, ownMember.id.rawValue)  // MemberUpdateRequest.ID
+        request.strings(2, ["https://\(address.bracketed):\(ownMember.port)"])  // MemberUpdateRequest.peerURLs
+        let deadline = monotonicMilliseconds() + Self.timeoutSeconds * 1000
+        var lastError = ""
         repeat {
             for host in others.map(\.host) + [address] {
                 let endpoint = EndpointArguments(
                     master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
                 do {
-                    _ = try await endpoint.ask("Cluster/MemberUpdate", request.bytes)
-                    return say("The master \(me.name) is at \(address) now. It was at \(me.host).")
-                } catch let error as CommandFailure { last = "\(host): \(error)" }
+                    _ = try await endpoint.call("Cluster/MemberUpdate", request.bytes)
+                    return printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")
+                } catch let error as CommandFailure { lastError = "\(host): \(error)" }
             }
             try await Task.sleep(for: .seconds(1))
         } while monotonicMilliseconds() < deadline
-        throw CommandFailure("the cluster does not take the new address \(address): \(last)")
+        throw CommandFailure("the cluster does not take the new address \(address): \(lastError)")
     }
 
     /// Updates the settings of the worker on this machine, which still have the old address.
-    func takeWorker(_ machine: MachineServices) throws {
+    func updateWorkerSettings(_ machine: MachineServices) throws {
         guard var settings = try machine.settings(.worker) else { return }
-        let present = settings
-        let own = (settings["--node-ip"] ?? "").split(separator: ",").map(String.init)
-        if own.contains(me.host) {
-            settings["--node-ip"] = own.map { $0 == me.host ? address : $0 }.joined(separator: ",")
+        let original = settings
+        let nodeIPs = (settings["--node-ip"] ?? "").split(separator: ",").map(String.init)
+        if nodeIPs.contains(ownMember.host) {
+            settings["--node-ip"] = nodeIPs.map { $0 == ownMember.host ? address : $0 }.joined(separator: ",")
         }
         let masters = (settings["--masters"] ?? "").split(separator: ",").map(String.init)
-        let moved = masters.map { text in
-            guard let master = Backend(text), master.host == me.host else { return text }
+        let updatedMasters = masters.map { text in
+            guard let master = Backend(text), master.host == ownMember.host else { return text }
             return "\(address.bracketed):\(master.port)"
         }
-        if moved != masters { settings["--masters"] = moved.joined(separator: ",") }
-        guard settings != present else { return }
+        if updatedMasters != masters { settings["--masters"] = updatedMasters.joined(separator: ",") }
+        guard settings != original else { return }
         try machine.write(settings)
-        if try !machine.run(.worker) {
-            say("Start this machine's worker again, too, as root:\n  \(machine.command(.worker))")
+        if try !machine.restart(.worker) {
+            printLine("Start this machine's worker again, too, as root:\n  \(machine.manualStartCommand(.worker))")
         }
     }
 
     /// Prints how to update the workers if this is the only master. Otherwise they learn the address from the other
     /// masters.
     func printWorkerUpdate(_ server: String) {
-        if others.isEmpty { say(Self.hint(server)) }
+        if others.isEmpty { printLine(Self.workerUpdateInstructions(server)) }
     }
 
     /// Instructions for pointing workers at the moved master, whose `host:port` is `server`.
-    static func hint(_ server: String) -> String {
+    static func workerUpdateInstructions(_ server: String) -> String {
         """
         Workers that joined before look for the masters at the old address. Run as root on each:
-          sed -i 's/--masters [^ "]*/--masters \(server)/' \(MachineServices.usualSettingsDirectory)/worker.env
+          sed -i 's/--masters [^ "]*/--masters \(server)/' \(MachineServices.defaultSettingsDirectory)/worker.env
           systemctl restart tern-worker
         """
     }
@@ -99,7 +102,8 @@ extension InitialMember {
 }
 
 extension MachineAddress {
-    static func isHere(_ address: String) throws -> Bool {
+    /// Whether this machine has the address. A host name counts as local.
+    static func isLocal(_ address: String) throws -> Bool {
         guard let address = IPAddress(address) else { return true }
         return try address.isLoopback || LocalAddresses.all().contains(address)
     }
@@ -108,12 +112,12 @@ extension MachineAddress {
     /// address, or if the address is a host name. Behind NAT the mismatch is harmless, as long as the master is
     /// reachable at that address.
     static func problem(ofMaster address: String) throws -> (trouble: String, remedy: String)? {
-        guard let known = IPAddress(address), try !isHere(address) else { return nil }
-        let present: String
-        do { present = try resolve(nil, family: known.family) } catch is CommandFailure { present = "NEW" }
+        guard let parsed = IPAddress(address), try !isLocal(address) else { return nil }
+        let newAddress: String
+        do { newAddress = try resolve(nil, family: parsed.family) } catch is CommandFailure { newAddress = "NEW" }
         return (
             "this machine has no address \(address), by which the others know its master",
-            "if the address has changed: tern init --advertise-address \(present)"
+            "if the address has changed: tern init --advertise-address \(newAddress)"
         )
     }
 }

@@ -8,53 +8,55 @@ import Network
 import Operations
 import Worker
 
-struct NodeAddress {
-    private static let period: Duration = .seconds(3)
+struct NodeAddressDetector {
+    private static let checkInterval: Duration = .seconds(3)
     /// After this many checks (one minute), an address in another subnet is accepted.
-    private static let looksMax = 20
+    private static let uncertainChecksMax = 20
     /// The file that stores the last address, for a machine whose network is not up yet.
     let file: String
+    /// A master; the address with a route to it is preferred.
     let master: Backend?
     /// The CIDRs of pods and Services. The machine's addresses in these ranges are never chosen.
-    let inside: [CIDR]
+    let excludedRanges: [CIDR]
 
+    /// Returns the address to use now, and saves it. Falls back to the saved address if no other one is found.
     func find() throws -> String {
-        guard Files.exists(file), let known = IPAddress(try Files.text(file)) else {
-            let found = try MachineAddress.resolve(nil, towards: master?.host, outside: inside)
-            try Files.write(found, to: file)
-            return found
+        guard Files.exists(file), let saved = IPAddress(try Files.text(file)) else {
+            let detected = try MachineAddress.resolve(nil, towards: master?.host, excluding: excludedRanges)
+            try Files.write(detected, to: file)
+            return detected
         }
         let next: IPAddress?
         do {
-            next = try MachineAddress.choice(outside: inside).next(after: known, on: nil, towards: place())?.address
+            next = try MachineAddress.choice(excluding: excludedRanges).next(after: saved, on: nil, towards: masterAddress())?.address
         } catch is UnknownHost { next = nil }
-        if let next, next != known { try Files.write(next.description, to: file) }
-        return (next ?? known).description
+        if let next, next != saved { try Files.write(next.description, to: file) }
+        return (next ?? saved).description
     }
 
-    private func place() throws -> IPAddress? { try master.flatMap { try MachineAddress.place($0.host) } }
+    private func masterAddress() throws -> IPAddress? { try master.flatMap { try MachineAddress.lookUp($0.host) } }
 
-    /// Returns once the machine has lost the address `used` and has a replacement. An uncertain replacement counts only
-    /// after `looksMax` checks, because `used` may return (for example after a cable change) and another network may
-    /// not lead to the cluster.
-    func changes(from used: String, _ logger: Logger) async {
-        var (interface, looks): (String?, Int) = (nil, 0)
+    /// Returns once the machine has lost `currentAddress` and has a replacement. An uncertain replacement counts only
+    /// after `uncertainChecksMax` checks, because the old address may return (for example after a cable change) and
+    /// another network may not lead to the cluster.
+    func waitForChange(from currentAddress: String, _ logger: Logger) async {
+        var (interface, checksWithoutAddress): (String?, Int) = (nil, 0)
         while !Task.isCancelled {
-            do { try await Task.sleep(for: Self.period) } catch { return }
+            do { try await Task.sleep(for: Self.checkInterval) } catch { return }
             do {
-                let choice = try MachineAddress.choice(outside: inside)
+                let choice = try MachineAddress.choice(excluding: excludedRanges)
                 // Nothing changes while the machine still has the address, even if it has gained others.
-                if let present = choice.candidates.first(where: { $0.address.description == used }) {
-                    (interface, looks) = (present.interface, 0)
+                if let candidate = choice.candidates.first(where: { $0.address.description == currentAddress }) {
+                    (interface, checksWithoutAddress) = (candidate.interface, 0)
                     continue
                 }
-                looks += 1
-                guard let next = choice.next(after: IPAddress(used), on: interface, towards: try place()),
-                    next.isSure || looks >= Self.looksMax
+                checksWithoutAddress += 1
+                guard let next = choice.next(after: IPAddress(currentAddress), on: interface, towards: try masterAddress()),
+                    next.isSure || checksWithoutAddress >= Self.uncertainChecksMax
                 else { continue }
-                logger.notice("this machine's address is \(next.address), no longer \(used): the worker starts again")
+                logger.notice("the address changed from \(currentAddress) to \(next.address); restarting the worker")
                 return
-            } catch { logger.debug("this machine has no address now", metadata: ["error": "\(error)"]) }
+            } catch { logger.debug("cannot detect this machine's address", metadata: ["error": "\(error)"]) }
         }
     }
 }

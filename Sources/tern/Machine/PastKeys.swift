@@ -6,28 +6,28 @@ import NetPKI
 import Objects
 import Operations
 
-struct PastKeys {
-    private var rings: [KeyRing] = []
+struct SnapshotKeys {
+    private var keyRings: [KeyRing] = []
 
     /// Reads encryption configurations. Missing files are skipped.
     init(_ files: [String?]) throws {
         for file in files.compactMap({ $0 }) where PrivateFile.exists(file) {
             let text = Array(try PrivateFile.read(file).utf8)
-            rings.append(KeyRing(try EncryptionConfiguration(text: text, file: file)))
+            keyRings.append(KeyRing(try EncryptionConfiguration(text: text, file: file)))
         }
     }
 
-    /// Throws when no key decrypts the value.
-    func opened(_ record: KeyValue) throws(EncryptionError) -> KeyValue {
+    /// Returns the record with its value decrypted. Throws if no key decrypts it.
+    func decrypted(_ record: KeyValue) throws(EncryptionError) -> KeyValue {
         guard record.isEncrypted else { return record }
-        var problem = EncryptionError("this machine has no keys for it: name the identity's directory with --pki-dir")
-        for ring in rings {
+        var lastError = EncryptionError("this machine has no keys for it: name the identity's directory with --pki-dir")
+        for ring in keyRings {
             do throws(EncryptionError) {
-                var opened = record
-                opened.value = try ring.open(record.value, at: record.key)
-                return opened
-            } catch { problem = error }
+                var plain = record
+                plain.value = try ring.open(record.value, at: record.key)
+                return plain
+            } catch { lastError = error }
         }
-        throw problem
+        throw lastError
     }
 }

@@ -9,15 +9,16 @@ import Worker
 
 struct PortHolder {
     private var port: Int
-    /// The process that has the port; nil if it is unknown.
+    /// The PID of the process that has the port; nil if it is unknown.
     private var process: String?
     private var program = "another program"
+    /// The systemd unit of that process, if it has one.
     private var service: String?
 
     /// The first program that blocks a service with these settings; nil if its ports are free or held by the service
     /// itself.
     static func first(_ settings: ServiceFlags) throws -> PortHolder? {
-        for (host, port) in places(settings) where try isTaken(host, port) {
+        for (host, port) in listenAddresses(settings) where try isTaken(host, port) {
             let holder = try PortHolder(port)
             if holder.service != "\(MachineServices.unit(settings.role)).service" { return holder }
         }
@@ -32,13 +33,15 @@ struct PortHolder {
         return process.map { "kill \($0)" } ?? "ss -ltnp 'sport = :\(port)'"
     }
 
-    private static func places(_ settings: ServiceFlags) -> [(host: String, port: Int)] {
-        let usual = "0.0.0.0"
-        guard settings.role == .master else { return [("127.0.0.1", 6444), (usual, 10250)] }
-        let host = settings["--bind-address"] ?? usual
+    private static func listenAddresses(_ settings: ServiceFlags) -> [(host: String, port: Int)] {
+        let anyAddress = "0.0.0.0"
+        // A worker listens on its local load balancer for the masters, and on the kubelet's port.
+        guard settings.role == .master else { return [("127.0.0.1", 6444), (anyAddress, 10250)] }
+        let host = settings["--bind-address"] ?? anyAddress
         let members = InitialMember.parse(settings["--initial-cluster"] ?? "") ?? []
         let peerPort = members.first { $0.name == settings["--name"] }?.port ?? 2380
-        return [Int(settings["--secure-port"] ?? "") ?? 6443, InstalledMaster.storePort, peerPort].map { (host, $0) }
+        let apiPort = Int(settings["--secure-port"] ?? "") ?? 6443
+        return [apiPort, InstalledMaster.storePort, peerPort].map { (host, $0) }
     }
 
     /// Tries to bind the port, and returns whether it is in use. Returns false for a host name, or for an address that
@@ -50,11 +53,12 @@ struct PortHolder {
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
         // Sets SO_REUSEADDR, so that connections in TIME_WAIT do not count.
-        var isOn: Int32 = 1
-        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+        var enabled: Int32 = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &enabled, socklen_t(MemoryLayout<Int32>.size))
         return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) } != 0 && errno == EADDRINUSE
     }
 
+    /// Finds the process that listens on `port`, by looking for the inode of its socket in `/proc/*/fd`.
     private init(_ port: Int) throws {
         self.port = port
         let tables = try ["/proc/net/tcp", "/proc/net/tcp6"].filter(Files.exists).map { path in try Files.text(path) }

@@ -8,32 +8,32 @@ import Network
 import Operations
 
 enum PortProbe {
-    private static let answerSecondsMax: Int64 = 3
+    private static let responseTimeoutSeconds: Int64 = 3
     /// The maximum number of nodes that are probed, since each probe needs a socket. Further nodes are skipped.
-    private static let placesMax = 500
+    private static let targetsMax = 500
     private static let kubeletPort = 10250
 
     /// A finding for each ready node whose kubelet this machine does not reach.
     static func kubelets(of nodes: [JSON]) async -> [Finding] {
         let all = MachinePorts.kubelets(of: nodes)
-        let silent = await silent(all.map { ($0.host, $0.port) }).map { all[$0] }
-        let firewall = silent.isEmpty ? nil : MachineFirewall.active()?.program
-        return silent.map { MachinePorts.unreached(node: $0.node, port: $0.port, firewall: firewall) }
+        let unreachable = await unreachableIndices(all.map { ($0.host, $0.port) }).map { all[$0] }
+        let firewall = unreachable.isEmpty ? nil : MachineFirewall.active()?.program
+        return unreachable.map { MachinePorts.unreached(node: $0.node, port: $0.port, firewall: firewall) }
     }
 
     /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding.
     static func overlay() async throws -> [Finding] {
         let ends = try Overlay.tunnelEnds()
         guard !ends.isEmpty else { return [] }
-        let silent = await silent(ends.map { ($0.gateway.description, kubeletPort) }).map { ends[$0].pods }
-        return [MachinePorts.tunnel(silent: silent, firewall: MachineFirewall.active()?.program)]
+        let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map { ends[$0].pods }
+        return [MachinePorts.tunnel(silent: unreachable, firewall: MachineFirewall.active()?.program)]
     }
 
     /// Probes the addresses concurrently, and returns the sorted indices of those that do not answer.
-    private static func silent(_ places: [(host: String, port: Int)]) async -> [Int] {
+    private static func unreachableIndices(_ targets: [(host: String, port: Int)]) async -> [Int] {
         await withTaskGroup(of: Int?.self) { group in
-            for (index, place) in places.prefix(placesMax).enumerated() {
-                group.addTask { await answers(place.host, place.port) ? nil : index }
+            for (index, target) in targets.prefix(targetsMax).enumerated() {
+                group.addTask { await isReachable(target.host, target.port) ? nil : index }
             }
             return await group.reduce(into: [Int?]()) { $0.append($1) }.compactMap(\.self).sorted()
         }
@@ -41,10 +41,10 @@ enum PortProbe {
 
     /// Whether the address answers a TCP connect. A refusal counts as an answer: no firewall dropped the packet, and
     /// the worker may just be starting.
-    private static func answers(_ host: String, _ port: Int) async -> Bool {
+    private static func isReachable(_ host: String, _ port: Int) async -> Bool {
         do {
             try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .connectTimeout(.seconds(answerSecondsMax))
+                .connectTimeout(.seconds(responseTimeoutSeconds))
                 .connect(to: try SocketAddress(ipAddress: host, port: port)).get().close(promise: nil)
             return true
         } catch { return (error as? IOError)?.errnoCode == ECONNREFUSED }

@@ -5,27 +5,27 @@ import Synchronization
 import Worker
 
 enum ProgramRestart {
-    private static let isAsked = Atomic(false)
+    private static let isRequested = Atomic(false)
 
-    /// Ends the process as SIGTERM does; `runIfAsked` then starts the program again.
-    static func ask() {
-        isAsked.store(true, ordering: .sequentiallyConsistent)
+    /// Ends the process as SIGTERM does; `execIfRequested` then starts the program again.
+    static func request() {
+        isRequested.store(true, ordering: .sequentiallyConsistent)
         kill(getpid(), SIGTERM)
     }
 
     /// Tells the service manager that the process ends, unless the program starts again.
     static func notifyStopping() {
-        if !isAsked.load(ordering: .sequentiallyConsistent) { ServiceNotice.stopping() }
+        if !isRequested.load(ordering: .sequentiallyConsistent) { SystemdNotifier.stopping() }
     }
 
     /// Restarts the program if that was requested, and otherwise returns.
-    static func runIfAsked() throws {
-        guard isAsked.load(ordering: .sequentiallyConsistent) else { return }
+    static func execIfRequested() throws {
+        guard isRequested.load(ordering: .sequentiallyConsistent) else { return }
         // The new process must not inherit this one's sockets and files.
-        for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > 2 {
+        for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > STDERR_FILENO {
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }
-        ServiceNotice.prepareReplacement()
+        SystemdNotifier.prepareReplacement()
         throw replaceProcess(with: CommandLine.arguments)
     }
 }

@@ -9,11 +9,11 @@ import NetPKI
 import Operations
 import Worker
 
-struct WorkerMasters {
-    private static let answerSecondsMax: Int64 = 5
+struct MasterReachability {
+    private static let responseTimeoutSeconds: Int64 = 5
     private let configured: [Backend]
     /// The masters that the worker last learned from the cluster.
-    private let known: [Backend]
+    private let learned: [Backend]
     private let files: NodeFiles
 
     init(_ settings: ServiceFlags, _ machine: MachineServices) {
@@ -21,7 +21,7 @@ struct WorkerMasters {
             Backend(String($0))
         }
         let directory = settings["--data-dir"] ?? "\(machine.dataDir)/worker"
-        known = MasterList.known("\(directory)/masters")
+        learned = MasterList.known("\(directory)/masters")
         files = NodeFiles(dataDirectory: directory)
     }
 
@@ -34,10 +34,10 @@ struct WorkerMasters {
                 configuration: HTTPClientConfiguration(tls: tls), group: MultiThreadedEventLoopGroup.singleton)
         } catch { return [Finding("masters", "this worker has no certificate to ask them: \(error)")] }
         let probe = MasterProbe(client)
-        var masters = configured + known.filter { !configured.contains($0) }
-        let answers = await withTaskGroup(of: (Backend, BackendHealth).self) { group in
+        var masters = configured + learned.filter { !configured.contains($0) }
+        let healthByMaster = await withTaskGroup(of: (Backend, BackendHealth).self) { group in
             for master in masters {
-                group.addTask { (master, await probe.check(master, within: .seconds(Self.answerSecondsMax))) }
+                group.addTask { (master, await probe.check(master, within: .seconds(Self.responseTimeoutSeconds))) }
             }
             return await group.reduce(into: [Backend: BackendHealth]()) { $0[$1.0] = $1.1 }
         }
@@ -47,8 +47,8 @@ struct WorkerMasters {
             logger: Logger(label: "tern") { _ in SwiftLogNoOpLogHandler() })
         if let trouble = clock?.trouble { return [Finding("clock", trouble, remedy: ClockDifference.remedy)] }
         // Ignores unreachable masters that the cluster no longer lists, since the settings may still name them.
-        let isServed = masters.contains { answers[$0] != .failed }
-        if isServed, !known.isEmpty { masters.removeAll { !known.contains($0) && answers[$0] == .failed } }
-        return Diagnosis.mastersOfWorker(masters.map { ("\($0)", answers[$0] != .failed) })
+        let isAnyReachable = masters.contains { healthByMaster[$0] != .failed }
+        if isAnyReachable, !learned.isEmpty { masters.removeAll { !learned.contains($0) && healthByMaster[$0] == .failed } }
+        return Diagnosis.mastersOfWorker(masters.map { ("\($0)", healthByMaster[$0] != .failed) })
     }
 }

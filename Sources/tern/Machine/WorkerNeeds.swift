@@ -3,60 +3,61 @@ import Glibc
 import Operations
 import Worker
 
-enum WorkerNeeds {
-    private struct Need {
+enum WorkerPrerequisites {
+    private struct Prerequisite {
         var subject: String
-        var isThere: Bool
-        var source: String
+        var isInstalled: Bool
+        var debianPackage: String
     }
 
-    private static let runtime: [(program: String, source: String)] = [
+    private static let runtimePrograms: [(program: String, debianPackage: String)] = [
         ("containerd", "containerd"), ("ctr", "containerd"), ("runc", "runc")
     ]
-    private static let programs: [(program: String, source: String)] = [
+    private static let systemPrograms: [(program: String, debianPackage: String)] = [
         ("ip", "iproute2"), ("nsenter", "util-linux"), ("unshare", "util-linux"), ("conntrack", "conntrack")
     ]
 
-    private static func needs(hasOtherRuntime: Bool) -> [Need] {
-        var needs: [Need] = []
-        for (program, source) in (hasOtherRuntime ? [] : runtime) + programs {
-            needs.append(Need(subject: program, isThere: Subprocess.find(program) != nil, source: source))
+    private static func prerequisites(hasExternalRuntime: Bool) -> [Prerequisite] {
+        var prerequisites: [Prerequisite] = []
+        for (program, debianPackage) in (hasExternalRuntime ? [] : runtimePrograms) + systemPrograms {
+            prerequisites.append(Prerequisite(subject: program, isInstalled: Subprocess.find(program) != nil, debianPackage: debianPackage))
         }
-        let hasTables = dlopen("libnftables.so.1", RTLD_NOW) != nil
-        needs.append(Need(subject: "libnftables", isThere: hasTables, source: "libnftables1"))
+        let hasNftables = dlopen("libnftables.so.1", RTLD_NOW) != nil
+        prerequisites.append(Prerequisite(subject: "libnftables", isInstalled: hasNftables, debianPackage: "libnftables1"))
         // Does not check the CNI plugins of an external runtime, which may keep them anywhere.
-        let hasPlugins = hasOtherRuntime || NetworkPlugins().areThere
-        needs.append(Need(subject: "CNI plugins", isThere: hasPlugins, source: "containernetworking-plugins"))
-        return needs
+        let hasPlugins = hasExternalRuntime || NetworkPlugins().areThere
+        prerequisites.append(Prerequisite(subject: "CNI plugins", isInstalled: hasPlugins, debianPackage: "containernetworking-plugins"))
+        return prerequisites
     }
 
-    /// The Debian packages that must still be installed, without duplicates. With `hasOtherRuntime`, the worker uses an
-    /// external container runtime and needs no containerd of its own.
-    static func missingPackages(hasOtherRuntime: Bool = false) -> [String] {
+    /// The Debian packages that must still be installed, without duplicates. With `hasExternalRuntime`, the worker uses
+    /// an external container runtime and needs no containerd of its own.
+    static func missingPackages(hasExternalRuntime: Bool = false) -> [String] {
         var missing: [String] = []
-        for need in needs(hasOtherRuntime: hasOtherRuntime) where !need.isThere && !missing.contains(need.source) {
-            missing.append(need.source)
+        for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
+            if prerequisite.isInstalled || missing.contains(prerequisite.debianPackage) { continue }
+            missing.append(prerequisite.debianPackage)
         }
         return missing
     }
 
-    static func findings(hasOtherRuntime: Bool) throws -> [Finding] {
-        var found: [Finding] = []
-        for need in needs(hasOtherRuntime: hasOtherRuntime) {
-            found.append(
-                need.isThere
-                    ? Finding(need.subject)
-                    : Finding(need.subject, "missing", remedy: "apt-get install \(need.source)"))
+    static func findings(hasExternalRuntime: Bool) throws -> [Finding] {
+        var findings: [Finding] = []
+        for prerequisite in prerequisites(hasExternalRuntime: hasExternalRuntime) {
+            findings.append(
+                prerequisite.isInstalled
+                    ? Finding(prerequisite.subject)
+                    : Finding(prerequisite.subject, "missing", remedy: "apt-get install \(prerequisite.debianPackage)"))
         }
         let filesystems = Files.exists("/proc/filesystems") ? try Files.text("/proc/filesystems") : ""
-        found.append(
+        findings.append(
             filesystems.contains("overlay")
                 ? Finding("overlay file system")
                 : Finding("overlay file system", "missing", remedy: "modprobe overlay"))
         let hasCgroups = Files.exists("/sys/fs/cgroup/cgroup.controllers") || Files.exists("/sys/fs/cgroup/memory")
-        found.append(
+        findings.append(
             hasCgroups
                 ? Finding("cgroups") : Finding("cgroups", "missing", remedy: "mount -t cgroup2 none /sys/fs/cgroup"))
-        return found
+        return findings
     }
 }

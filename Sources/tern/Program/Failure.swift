@@ -1,7 +1,7 @@
-// The error type of commands, and the few functions of the process that commands share.
+// The error type of commands, and the helpers that commands share: output, paths, exec and the check for root.
 import Glibc
 
-/// A failure in words for the user; the exit code is 1.
+/// An error with a message for the user. The command prints it and exits with 1.
 struct CommandFailure: Error, CustomStringConvertible {
     var description: String
     init(_ description: String) { self.description = description }
@@ -21,33 +21,34 @@ func executablePath() -> String {
 }
 
 /// Writes a line to standard error.
-func complain(_ text: String) { write(text, to: 2) }
+func printError(_ text: String) { write(text, to: STDERR_FILENO) }
 
-/// Writes a line to standard output, at once.
-func say(_ text: String) { write(text, to: 1) }
+/// Writes a line to standard output, unbuffered.
+func printLine(_ text: String) { write(text, to: STDOUT_FILENO) }
 
 private func write(_ text: String, to descriptor: Int32) {
     let bytes = Array((text + "\n").utf8)
-    var done = 0
-    while done < bytes.count {
-        let count = bytes[done...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+    var written = 0
+    while written < bytes.count {
+        let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
         if count < 0 && errno == EINTR { continue }
         if count <= 0 { return }
-        done += count
+        written += count
     }
 }
 
 /// Replaces this process with another program, and returns only on failure. It unblocks all signals first: the Swift
 /// runtime's threads block them, and the new program would inherit that and ignore SIGTERM and Ctrl-C.
 func replaceProcess(with arguments: [String]) -> CommandFailure {
-    var none = sigset_t()
-    sigemptyset(&none)
-    pthread_sigmask(SIG_SETMASK, &none, nil)
+    var emptySet = sigset_t()
+    sigemptyset(&emptySet)
+    pthread_sigmask(SIG_SETMASK, &emptySet, nil)
     var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
     execvp(arguments[0], &argv)
     return CommandFailure("\(arguments[0]): \(String(cString: strerror(errno)))")
 }
 
-func requireRoot(_ why: String) throws {
-    guard geteuid() == 0 else { throw CommandFailure("root is needed \(why): run this with sudo") }
+/// Throws unless the process runs as root. `reason` completes the message: "root is needed <reason>".
+func requireRoot(_ reason: String) throws {
+    guard geteuid() == 0 else { throw CommandFailure("root is needed \(reason): run this with sudo") }
 }

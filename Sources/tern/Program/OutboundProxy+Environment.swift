@@ -3,5 +3,5 @@ import Access
 import Glibc
 
 extension OutboundProxy {
-    static let ofEnvironment = OutboundProxy { name in getenv(name).map { String(cString: $0) } }
+    static let fromEnvironment = OutboundProxy { name in getenv(name).map { String(cString: $0) } }
 }

@@ -3,15 +3,15 @@
 import CLinux
 import Glibc
 
-enum ServiceNotice {
-    private static let variable = "NOTIFY_SOCKET"
-    private static let sendSecondsMax = 5
+enum SystemdNotifier {
+    private static let variableName = "NOTIFY_SOCKET"
+    private static let sendTimeoutSeconds = 5
 
     /// The name of the notification socket; nil if no service manager listens. The variable is removed, so that child
     /// processes do not send notices for this one.
     private static let socketName: String? = {
-        guard let name = getenv(variable).map({ String(cString: $0) }), !name.isEmpty else { return nil }
-        unsetenv(variable)
+        guard let name = getenv(variableName).map({ String(cString: $0) }), !name.isEmpty else { return nil }
+        unsetenv(variableName)
         return name
     }()
 
@@ -26,11 +26,11 @@ enum ServiceNotice {
     static func stopping() { send("STOPPING=1") }
 
     /// Restores the environment variable, for a program that replaces this one in the same process.
-    static func prepareReplacement() { if let socketName { setenv(variable, socketName, 1) } }
+    static func prepareReplacement() { if let socketName { setenv(variableName, socketName, 1) } }
 
     private static func send(_ text: String) {
         guard let socketName else { return }
-        do { try send(text, to: socketName) } catch { complain("the service manager at \(socketName): \(error)") }
+        do { try send(text, to: socketName) } catch { printError("the service manager at \(socketName): \(error)") }
     }
 
     private static func send(_ text: String, to name: String) throws(CommandFailure) {
@@ -45,8 +45,8 @@ enum ServiceNotice {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw CommandFailure(String(cString: strerror(errno))) }
         defer { close(descriptor) }
-        var limit = timeval(tv_sec: sendSecondsMax, tv_usec: 0)
-        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
+        var timeout = timeval(tv_sec: sendTimeoutSeconds, tv_usec: 0)
+        setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         let sent = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 sendto(descriptor, text, text.utf8.count, Int32(MSG_NOSIGNAL), $0, socklen_t(length))

@@ -5,26 +5,27 @@ import Synchronization
 
 enum Signals {
     /// Counts signals that arrived; `sem_post` is one of the few functions that a handler may call. Never freed.
-    nonisolated(unsafe) private static let arrived: UnsafeMutablePointer<sem_t> = {
-        let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
-        sem_init(semaphore, 0, 0)
-        return semaphore
+    nonisolated(unsafe) private static let semaphore: UnsafeMutablePointer<sem_t> = {
+        let pointer = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
+        sem_init(pointer, 0, 0)
+        return pointer
     }()
 
     /// Whether a signal wakes `wait`. If false, a signal ends the process at once.
-    private static let isAwaited = Atomic(true)
+    private static let wakesWaiter = Atomic(true)
 
-    /// Installs handlers so that SIGTERM and SIGINT wake `wait` instead of ending the process. With `endsEarly`, the
-    /// signals still end the process until `wait` or `block()` is called. That suits a start that may wait long for
-    /// other members. The handler exits explicitly, because a container's pid 1 has no default signal actions.
-    static func block(endsEarly: Bool = false) {
+    /// Installs handlers so that SIGTERM and SIGINT wake `wait` instead of ending the process. With
+    /// `exitsImmediately`, the signals still end the process until `wait` or `installHandlers()` is called. That suits
+    /// a start that may wait long for other members. The handler exits explicitly, because a container's pid 1 has no
+    /// default signal actions.
+    static func installHandlers(exitsImmediately: Bool = false) {
         // Creates the semaphore before a handler needs it.
-        _ = arrived
-        isAwaited.store(!endsEarly, ordering: .sequentiallyConsistent)
+        _ = semaphore
+        wakesWaiter.store(!exitsImmediately, ordering: .sequentiallyConsistent)
         for number in [SIGTERM, SIGINT] {
             signal(number) { _ in
-                guard Signals.isAwaited.load(ordering: .sequentiallyConsistent) else { _exit(0) }
-                sem_post(Signals.arrived)
+                guard Signals.wakesWaiter.load(ordering: .sequentiallyConsistent) else { _exit(0) }
+                sem_post(Signals.semaphore)
             }
         }
         signal(SIGPIPE, SIG_IGN)
@@ -32,14 +33,14 @@ enum Signals {
 
     /// Waits until SIGTERM or SIGINT arrives.
     static func wait() async {
-        isAwaited.store(true, ordering: .sequentiallyConsistent)
+        wakesWaiter.store(true, ordering: .sequentiallyConsistent)
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             var thread = pthread_t()
             let box = Unmanaged.passRetained(Box(continuation))
             pthread_create(
                 &thread, nil,
                 { raw in
-                    while sem_wait(Signals.arrived) != 0 {}
+                    while sem_wait(Signals.semaphore) != 0 {}
                     if let raw { Unmanaged<Box>.fromOpaque(raw).takeRetainedValue().continuation.resume() }
                     return nil
                 }, box.toOpaque())
@@ -47,6 +48,7 @@ enum Signals {
         }
     }
 
+    /// Carries the continuation through the C pointer argument of `pthread_create`.
     private final class Box: Sendable {
         let continuation: CheckedContinuation<Void, Never>
         init(_ continuation: CheckedContinuation<Void, Never>) { self.continuation = continuation }
