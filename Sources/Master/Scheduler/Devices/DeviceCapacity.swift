@@ -47,8 +47,11 @@ struct DeviceCapacity: Sendable {
         if let range, let min = range.min {
             guard request >= min else { return min }
             guard let step = range.step?.value, step > 0 else { return request }
-            let over = request.value &- min.value
-            return Quantity(min.value &+ (over &+ step &- 1) / step &* step, format: .binary)
+            // Compute in 128 bits, because rounding up a huge request would overflow to a negative amount.
+            let excess = Int128(request.value) - Int128(min.value)
+            let stepCount = (excess + Int128(step) - 1) / Int128(step)
+            let roundedUp = Int128(min.value) + stepCount * Int128(step)
+            return Quantity(Int64(clamping: roundedUp), format: .binary)
         }
         return values.first { request <= $0 } ?? request
     }

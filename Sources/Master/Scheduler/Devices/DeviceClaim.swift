@@ -55,7 +55,8 @@ struct DeviceSubRequest: Sendable {
         self.name = name
         className = tree["deviceClassName"]?.string ?? ""
         selectors = (tree["selectors"]?.elements ?? []).map { $0["cel", "expression"]?.string ?? "" }
-        count = tree["allocationMode"] == "All" ? nil : Int(clamping: tree["count"]?.int ?? 1)
+        // The API allows any positive 64-bit count. Limit it to 32 bits, so that sums of counts cannot overflow.
+        count = tree["allocationMode"] == "All" ? nil : Int(Int32(clamping: tree["count"]?.int ?? 1))
         isAdmin = tree["adminAccess"]?.bool ?? false
         tolerations = tree["tolerations"]?.elements ?? []
         tolerated = tolerations.map(Toleration.init)

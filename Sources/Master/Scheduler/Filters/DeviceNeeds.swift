@@ -43,7 +43,9 @@ struct DeviceNeeds: Sendable {
         podUID = pod.uid
         self.book = book
         for used in pod.deviceClaims where problem == nil && !awaitsClaim { add(used, pod) }
-        let depth = open.flatMap(\.requests).reduce(0) { sum, request in
+        // The search also recurses once for a claim without requests.
+        let emptyClaimCount = open.filter { $0.requests.isEmpty }.count
+        let depth = open.flatMap(\.requests).reduce(emptyClaimCount) { sum, request in
             sum + 1 + (request.alternatives.map { min($0.count ?? 1, DeviceSearch.devicesMax) }.max() ?? 0)
         }
         if depth > Self.depthMax { problem = "the pod's resourceclaims have more than \(Self.depthMax) requests" }
