@@ -15,6 +15,7 @@ struct Binding: Sendable {
     let pod: SchedulingPod
     let client: any ObjectClient
     let recorder: EventRecorder
+    /// The time for timestamps, in milliseconds since 1970.
     let now: Int64
 
     init(_ pod: SchedulingPod, _ client: any ObjectClient, _ recorder: EventRecorder, _ now: Int64) {
@@ -24,22 +25,25 @@ struct Binding: Sendable {
         self.now = now
     }
 
-    /// A binding that timed out may still commit, so the pod must keep its room. It is sent again until the answer is
-    /// certain: the log is ordered, so that answer comes after the outcome of the earlier attempts.
+    /// Binds the pod to the node.
+    ///
+    /// A binding that timed out may still commit, so the pod must stay assumed. It is sent again until the answer is
+    /// certain: the Raft log is ordered, so that answer comes after the outcome of the earlier attempts.
     func bind(to node: String) async -> Outcome {
         let binding: JSON = [
             "apiVersion": "v1", "kind": "Binding",
             "metadata": ["name": .string(pod.name), "namespace": .string(pod.namespace), "uid": .string(pod.uid)],
             "target": ["apiVersion": "v1", "kind": "Node", "name": .string(node)]
         ]
-        var isInDoubt = false
+        var mayHaveCommitted = false
         while let error = await send(binding) {
             if error.isNotFound { return .gone }
             // The pod has a node or is being deleted, which the cache will show.
-            if isInDoubt && error.isConflict { break }
+            if mayHaveCommitted && error.isConflict { break }
             recordEvent(warning: true, "FailedScheduling", "running Bind plugin \"DefaultBinder\": \(error.message)")
-            guard error.code == 504 else { return .failed }
-            isInDoubt = true
+            let isGatewayTimeout = error.code == 504
+            guard isGatewayTimeout else { return .failed }
+            mayHaveCommitted = true
         }
         recordEvent("Scheduled", "Successfully assigned \(pod.namespace)/\(pod.name) to \(node)")
         return .done
@@ -56,21 +60,21 @@ struct Binding: Sendable {
     }
 
     /// Reports a scheduling error. The pod is retried after its back-off.
-    func fail(because message: String) async {
+    func reportError(_ message: String) async {
         recordEvent(warning: true, "FailedScheduling", message)
-        if pod.lastMessage != message { await mark(message, reason: "SchedulerError") }
+        if pod.unscheduledMessage != message { await setNotScheduledCondition(message, reason: "SchedulerError") }
     }
 
     /// Reports that the pod is unschedulable, and deletes the victims if there is a preemption.
-    func refuse(_ message: String, _ preemption: Preemption?) async {
+    func reportUnschedulable(_ message: String, _ preemption: Preemption?) async {
         recordEvent(warning: true, "FailedScheduling", message)
-        if preemption != nil || pod.lastMessage != message { await mark(message, nominated: preemption?.node) }
+        if preemption != nil || pod.unscheduledMessage != message { await setNotScheduledCondition(message, nominated: preemption?.node) }
         if let preemption { await preempt(preemption) }
     }
 
     /// Withdraws the nomination, because a pod of higher priority took the reserved resources.
     func withdrawNomination() async {
-        await attempt {
+        await ignoringErrors {
             _ = try await client.patch(
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .merge,
                 ["status": ["nominatedNodeName": .null]])
@@ -78,7 +82,7 @@ struct Binding: Sendable {
     }
 
     /// Sets the pod's condition `PodScheduled=False` and, with `nominated`, its `nominatedNodeName`.
-    private func mark(_ message: String, nominated: String? = nil, reason: String = "Unschedulable") async {
+    private func setNotScheduledCondition(_ message: String, nominated: String? = nil, reason: String = "Unschedulable") async {
         let condition: JSON = [
             "type": "PodScheduled", "status": "False", "lastProbeTime": .null,
             "lastTransitionTime": .string(Timestamp.seconds(now)),
@@ -86,45 +90,47 @@ struct Binding: Sendable {
         ]
         var status: JSON = ["conditions": [condition]]
         if let nominated { status["nominatedNodeName"] = .string(nominated) }
-        await attempt {
+        await ignoringErrors {
             _ = try await client.patch(
                 .pods, namespace: pod.namespace, name: pod.name, subresource: "status", type: .strategic,
                 ["status": status])
         }
     }
 
+    /// Marks each victim with the condition `DisruptionTarget` and deletes it.
     private func preempt(_ preemption: Preemption) async {
         for victim in preemption.victims {
             let parts = victim.key.split(separator: "/", maxSplits: 1).map(String.init)
             guard parts.count == 2 else { continue }
+            let (namespace, name) = (parts[0], parts[1])
             let condition: JSON = [
                 "type": "DisruptionTarget", "status": "True", "lastTransitionTime": .string(Timestamp.seconds(now)),
                 "reason": "PreemptionByScheduler",
                 "message": "default-scheduler: preempting to accommodate a higher priority pod"
             ]
-            await attempt {
+            await ignoringErrors {
                 _ = try await client.patch(
-                    .pods, namespace: parts[0], name: parts[1], subresource: "status", type: .strategic,
+                    .pods, namespace: namespace, name: name, subresource: "status", type: .strategic,
                     ["status": ["conditions": [condition]]])
-                try await client.delete(.pods, namespace: parts[0], name: parts[1], DeleteOptions(uid: victim.uid))
+                try await client.delete(.pods, namespace: namespace, name: name, DeleteOptions(uid: victim.uid))
             }
-            let about = ObjectReference(
-                apiVersion: "v1", kind: "Pod", namespace: parts[0], name: parts[1], uid: victim.uid, resourceVersion: ""
+            let subject = ObjectReference(
+                apiVersion: "v1", kind: "Pod", namespace: namespace, name: name, uid: victim.uid, resourceVersion: ""
             )
             recorder.record(
-                about, reason: "Preempted", message: "Preempted by pod \(pod.uid) on node \(preemption.node)",
+                subject, reason: "Preempted", message: "Preempted by pod \(pod.uid) on node \(preemption.node)",
                 through: client)
         }
     }
 
     /// Runs a write and ignores a failure: the write is repeated when the pod is next scheduled.
-    private func attempt(_ write: () async throws -> Void) async {
+    private func ignoringErrors(_ write: () async throws -> Void) async {
         do { try await write() } catch { return }
     }
 
     func recordEvent(warning: Bool = false, _ reason: String, _ message: String) {
-        let about = ObjectReference(
+        let subject = ObjectReference(
             apiVersion: "v1", kind: "Pod", namespace: pod.namespace, name: pod.name, uid: pod.uid, resourceVersion: "")
-        recorder.record(about, warning: warning, reason: reason, message: message, through: client)
+        recorder.record(subject, warning: warning, reason: reason, message: message, through: client)
     }
 }

@@ -15,11 +15,12 @@ package enum Decision: Sendable, Hashable {
 enum Placement {
     case node(String)
     /// No node fits. The list has the reason for each node, which is identified by its slot in the snapshot.
-    case nowhere([(slot: Int, refusal: Refusal)])
+    case unschedulable([(slot: Int, refusal: Refusal)])
     /// Filtering ended with this error message.
     case failed(String)
 }
 
+/// The scheduling algorithm: filter the nodes, score them, and fall back to preemption.
 package enum Decider {
     /// Filtering stops once it has found this many feasible nodes.
     static let feasibleNodesMax = 200
@@ -28,16 +29,17 @@ package enum Decider {
     package static func decide(
         _ pod: SchedulingPod, _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
     ) -> Decision {
-        let cycle = Cycle(pod, snapshot)
-        switch place(cycle, snapshot, using: &random) {
+        let cycle = SchedulingCycle(pod, snapshot)
+        switch findNode(cycle, snapshot, using: &random) {
         case .node(let node): return .bind(node: node)
-        case .nowhere(let refusals): return PreemptionSearch(cycle, snapshot, refusals).run()
+        case .unschedulable(let refusals): return PreemptionSearch(cycle, snapshot, refusals).run()
         case .failed(let message): return .fail(message: message)
         }
     }
 
-    static func place(
-        _ cycle: Cycle, _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
+    /// Filters and scores the nodes. The pod's nominated node is tried first, and is chosen if it fits.
+    static func findNode(
+        _ cycle: SchedulingCycle, _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
     ) -> Placement {
         let pod = cycle.pod
         if !pod.nominatedNodeName.isEmpty, let slot = snapshot.slot(of: pod.nominatedNodeName),
@@ -46,14 +48,15 @@ package enum Decider {
             return .node(pod.nominatedNodeName)
         }
         var feasible: [Int] = []
-        feasible.reserveCapacity(min(snapshot.order.count, feasibleNodesMax))
+        feasible.reserveCapacity(min(snapshot.sortedSlots.count, feasibleNodesMax))
         var refusals: [(slot: Int, refusal: Refusal)] = []
-        let count = snapshot.order.count
-        let start = start(pod, count)
+        let count = snapshot.sortedSlots.count
+        let start = startIndex(pod, count)
         for step in 0..<count where feasible.count < feasibleNodesMax {
-            let slot = snapshot.order[start + step < count ? start + step : start + step - count]
+            let position = start + step
+            let slot = snapshot.sortedSlots[position < count ? position : position - count]
             if let refusal = cycle.refusal(of: slot, in: snapshot) {
-                if refusal.isFault { return .failed(refusal.reasons.joined(separator: ", ")) }
+                if refusal.isError { return .failed(refusal.reasons.joined(separator: ", ")) }
                 refusals.append((slot, refusal))
             } else {
                 feasible.append(slot)
@@ -62,28 +65,30 @@ package enum Decider {
         if feasible.isEmpty {
             // The device search timed out on a node that might still fit. Report an error, so that the pod is retried
             // after its back-off instead of waiting for a cluster change.
-            if let late = refusals.first(where: \.refusal.isOutOfTime) {
-                return .failed("running \"DynamicResources\" filter plugin: \(late.refusal.reasons[0])")
+            if let timedOut = refusals.first(where: \.refusal.isTimedOut) {
+                return .failed("running \"DynamicResources\" filter plugin: \(timedOut.refusal.reasons[0])")
             }
-            return .nowhere(refusals)
+            return .unschedulable(refusals)
         }
-        return .node(snapshot.slots[best(cycle, feasible, snapshot, using: &random)].view.name)
+        return .node(snapshot.slots[highestScoringSlot(cycle, feasible, snapshot, using: &random)].view.name)
     }
 
     /// The index of the node at which the search begins. In a large cluster it differs by pod, so that the limit
     /// `feasibleNodesMax` favours no node.
-    private static func start(_ pod: SchedulingPod, _ count: Int) -> Int {
+    private static func startIndex(_ pod: SchedulingPod, _ count: Int) -> Int {
         guard count > feasibleNodesMax else { return 0 }
-        return pod.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF } % count
+        let uidHash = pod.uid.utf8.reduce(0) { ($0 &* 31 &+ Int($1)) & 0xFFFFFF }
+        return uidHash % count
     }
 
-    private static func best(
-        _ cycle: Cycle, _ feasible: [Int], _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
+    /// Returns the feasible slot with the highest score. Ties are broken randomly.
+    private static func highestScoringSlot(
+        _ cycle: SchedulingCycle, _ feasible: [Int], _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
     ) -> Int {
         if feasible.count == 1 { return feasible[0] }
         let scores = Scores(cycle.pod, feasible, snapshot).total(cycle.devices)
-        let top = scores.max() ?? 0
-        let winners = feasible.indices.filter { scores[$0] == top }
+        let highestScore = scores.max() ?? 0
+        let winners = feasible.indices.filter { scores[$0] == highestScore }
         return feasible[winners.randomElement(using: &random) ?? 0]
     }
 

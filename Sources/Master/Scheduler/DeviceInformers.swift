@@ -13,7 +13,7 @@ struct DeviceInformers: Sendable {
         slices = Informer(client, InformerScope(.resourceSlices)) { DeviceSlice($0) }
     }
 
-    var copies: [any LocalCopy] { [claims, classes, slices] }
+    var caches: [any LocalCopy] { [claims, classes, slices] }
 
     func start() {
         classes.start()
@@ -27,19 +27,20 @@ struct DeviceInformers: Sendable {
         slices.stop()
     }
 
-    /// Forwards the informers' changes to the scheduler. `feed` runs its argument with exclusive access to the core.
+    /// Forwards the informers' changes to the scheduler. `updateCore` runs its argument with exclusive access to the
+    /// core.
     func connect(
-        now: @escaping @Sendable () -> Int64, _ feed: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
+        now: @escaping @Sendable () -> Int64, _ updateCore: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
     ) {
         claims.onChange { change in
-            feed { core in
+            updateCore { core in
                 switch change {
                 case .added(_, let claim), .updated(_, _, let claim): core.apply(deviceClaim: claim, now: now())
                 case .deleted(let key, let claim): core.removeDeviceClaim(key, uid: claim.uid, now: now())
                 }
             }
         }
-        classes.onChange { change in feed { $0.apply(deviceClass: change.key, change.value, now: now()) } }
-        slices.onChange { change in feed { $0.apply(slice: change.key, change.value, now: now()) } }
+        classes.onChange { change in updateCore { $0.apply(deviceClass: change.key, change.value, now: now()) } }
+        slices.onChange { change in updateCore { $0.apply(slice: change.key, change.value, now: now()) } }
     }
 }

@@ -31,61 +31,62 @@ package struct PreemptionSearch: Sendable {
     /// The search stops at this many candidate nodes, or at a tenth of all nodes if that is more.
     static let candidatesMin = 100
 
-    private let cycle: Cycle
+    private let cycle: SchedulingCycle
     private let refusals: [(slot: Int, refusal: Refusal)]
     private let slots: [NodeState]
-    private let nominated: NodeState?
+    private let nominatedNode: NodeState?
     /// Whether any node has a pod of lower priority.
-    private let hasVictims: Bool
+    private let hasLowerPriorityPods: Bool
 
-    init(_ cycle: Cycle, _ snapshot: Snapshot, _ refusals: [(slot: Int, refusal: Refusal)]) {
+    init(_ cycle: SchedulingCycle, _ snapshot: Snapshot, _ refusals: [(slot: Int, refusal: Refusal)]) {
         self.cycle = cycle
         self.refusals = refusals
-        hasVictims = snapshot.hasPods(below: cycle.pod.priority)
+        hasLowerPriorityPods = snapshot.hasPods(below: cycle.pod.priority)
         // Keep the slots only if they are needed: a second reference forces a copy when the snapshot next changes.
-        slots = hasVictims ? snapshot.slots : []
-        nominated = snapshot.node(cycle.pod.nominatedNodeName)
+        slots = hasLowerPriorityPods ? snapshot.slots : []
+        nominatedNode = snapshot.node(cycle.pod.nominatedNodeName)
     }
 
     /// Whether `run` may have to search nodes for victims, which is too slow to do under the scheduler's lock.
-    var isLong: Bool { hasVictims && cycle.pod.mayPreempt }
+    var isExpensive: Bool { hasLowerPriorityPods && cycle.pod.mayPreempt }
 
     package func run() -> Decision {
         guard !refusals.isEmpty else {
             return .refuse(message: "no nodes available to schedule pods", preemption: nil)
         }
         let message = Decider.summary(refusals.flatMap(\.refusal.reasons), nodes: refusals.count)
-        func refuse(_ why: String) -> Decision {
-            .refuse(message: "\(message) \(aboutClaims), preemption: \(why)", preemption: nil)
+        func refuse(_ reason: String) -> Decision {
+            .refuse(message: "\(message) \(claimsMessage), preemption: \(reason)", preemption: nil)
         }
         guard cycle.pod.mayPreempt else { return refuse("not eligible due to preemptionPolicy=Never.") }
-        if isWaiting { return refuse("not eligible due to a terminating pod on the nominated node.") }
-        if hasVictims, let found = cheapest() { return .refuse(message: message, preemption: found) }
-        let why = refusals.map {
+        if isWaitingForVictims { return refuse("not eligible due to a terminating pod on the nominated node.") }
+        if hasLowerPriorityPods, let preemption = cheapestPreemption() { return .refuse(message: message, preemption: preemption) }
+        let reasons = refusals.map {
             $0.refusal.isUnresolvable
                 ? "Preemption is not helpful for scheduling" : "No preemption victims found for incoming pod"
         }
-        return refuse(Decider.summary(why, nodes: refusals.count))
+        return refuse(Decider.summary(reasons, nodes: refusals.count))
     }
 
     /// The part of the failure message that reports on deallocating ResourceClaims, which kube-scheduler tries before
     /// preemption.
-    private var aboutClaims: String {
+    private var claimsMessage: String {
         guard let devices = cycle.devices else { return "no new claims to deallocate" }
-        return devices.movable == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"
+        return devices.claimToDeallocate == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"
     }
 
     /// Whether victims of an earlier preemption are still terminating on the nominated node.
-    private var isWaiting: Bool {
-        guard let nominated else { return false }
-        return nominated.pods.values.contains { $0.isPreempted && $0.priority < cycle.pod.priority }
+    private var isWaitingForVictims: Bool {
+        guard let nominatedNode else { return false }
+        return nominatedNode.pods.values.contains { $0.isPreempted && $0.priority < cycle.pod.priority }
     }
 
-    private func cheapest() -> Preemption? {
+    /// Returns the preemption with the lowest cost among the candidate nodes; nil if none helps.
+    private func cheapestPreemption() -> Preemption? {
         var best: (node: NodeState, victims: [SchedulingPod], cost: [Int64])?
         var tried = 0
-        let most = max(Self.candidatesMin, refusals.count / 10)
-        for (slot, refusal) in refusals where !refusal.isUnresolvable && tried < most {
+        let candidatesMax = max(Self.candidatesMin, refusals.count / 10)
+        for (slot, refusal) in refusals where !refusal.isUnresolvable && tried < candidatesMax {
             guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }) else { continue }
             tried += 1
             guard let victims = victims(on: slots[slot]) else { continue }
@@ -102,15 +103,16 @@ package struct PreemptionSearch: Sendable {
     private func victims(on node: NodeState) -> [SchedulingPod]? {
         var trial = node
         var cycle = cycle
-        let lower = node.pods.values.filter { $0.priority < cycle.pod.priority }
+        // Sort by descending priority, and older pods first within a priority.
+        let lowerPriorityPods = node.pods.values.filter { $0.priority < cycle.pod.priority }
             .sorted { ($0.priority, $1.createdAt, $0.key) > ($1.priority, $0.createdAt, $1.key) }
-        for victim in lower {
+        for victim in lowerPriorityPods {
             trial.remove(victim.key)
             cycle.change(victim, on: node.view, by: -1)
         }
         guard cycle.refusal(of: trial) == nil else { return nil }
         var victims: [SchedulingPod] = []
-        for candidate in lower {
+        for candidate in lowerPriorityPods {
             trial.add(candidate)
             cycle.change(candidate, on: node.view, by: 1)
             if cycle.refusal(of: trial) == nil { continue }
@@ -125,8 +127,9 @@ package struct PreemptionSearch: Sendable {
     /// their number, then how long the most important ones have run.
     private static func cost(_ victims: [SchedulingPod]) -> [Int64] {
         let highest = victims.map(\.priority).max() ?? 0
+        // Add 2^31 to make every priority non-negative, so that an additional victim never lowers the sum.
         let sum = victims.reduce(Int64(0)) { $0 &+ $1.priority &+ (1 << 31) }
-        let starts = victims.filter { $0.priority == highest }.compactMap { Timestamp.milliseconds($0.createdAt) }
-        return [highest, sum, Int64(victims.count), -(starts.min() ?? 0)]
+        let creationTimes = victims.filter { $0.priority == highest }.compactMap { Timestamp.milliseconds($0.createdAt) }
+        return [highest, sum, Int64(victims.count), -(creationTimes.min() ?? 0)]
     }
 }

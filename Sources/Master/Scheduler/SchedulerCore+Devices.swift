@@ -7,28 +7,28 @@ extension SchedulerCore {
     package mutating func apply(deviceClaim claim: DeviceClaim, now: Int64) {
         let old = snapshot.devices.claims[claim.key]
         guard snapshot.devices.set(claim) else { return }
-        let frees = old?.allocation != nil && claim.allocation == nil
-        wake(.devices(claim: frees ? nil : claim.key), now: now)
+        let releasesDevices = old?.allocation != nil && claim.allocation == nil
+        requeuePods(.devices(claim: releasesDevices ? nil : claim.key), now: now)
     }
 
     package mutating func removeDeviceClaim(_ key: String, uid: String, now: Int64) {
         guard let old = snapshot.devices.remove(key, uid: uid) else { return }
-        wake(.devices(claim: old.allocation == nil ? key : nil), now: now)
+        requeuePods(.devices(claim: old.allocation == nil ? key : nil), now: now)
     }
 
-    package mutating func apply(deviceClass name: String, _ found: SchedulingDeviceClass?, now: Int64) {
-        guard snapshot.devices.classes[name] != found else { return }
-        snapshot.devices.classes[name] = found
-        wake(.devices(claim: nil), now: now)
+    package mutating func apply(deviceClass name: String, _ deviceClass: SchedulingDeviceClass?, now: Int64) {
+        guard snapshot.devices.classes[name] != deviceClass else { return }
+        snapshot.devices.classes[name] = deviceClass
+        requeuePods(.devices(claim: nil), now: now)
     }
 
     package mutating func apply(slice name: String, _ slice: DeviceSlice?, now: Int64) {
-        if snapshot.devices.set(slice: name, slice) { wake(.devices(claim: nil), now: now) }
+        if snapshot.devices.set(slice: name, slice) { requeuePods(.devices(claim: nil), now: now) }
     }
 
     /// Releases the devices that were held for a pod, once its claims have been written or the writes have failed. From
     /// then on, only the claims' stored allocations count.
     package mutating func releaseDevices(of pod: SchedulingPod, now: Int64) {
-        if snapshot.devices.release(podUID: pod.uid) { wake(.devices(claim: nil), now: now) }
+        if snapshot.devices.release(podUID: pod.uid) { requeuePods(.devices(claim: nil), now: now) }
     }
 }

@@ -5,35 +5,35 @@ import API
 
 extension SchedulerCore {
     package mutating func apply(claim key: String, _ claim: SchedulingClaim?, now: Int64) {
-        change(\.claims, key, claim, now)
+        store(\.claims, key, claim, now)
     }
 
     package mutating func apply(volume name: String, _ volume: SchedulingVolume?, now: Int64) {
-        change(\.volumes, name, volume, now)
+        store(\.volumes, name, volume, now)
     }
 
-    package mutating func apply(storageClass name: String, _ found: SchedulingStorageClass?, now: Int64) {
-        change(\.classes, name, found, now)
+    package mutating func apply(storageClass name: String, _ storageClass: SchedulingStorageClass?, now: Int64) {
+        store(\.classes, name, storageClass, now)
     }
 
     /// Records the attachment limits from a node's CSINode; nil removes them.
     package mutating func apply(limits node: String, _ limits: AttachLimits?, now: Int64) {
-        change(\.limits, node, limits, now)
+        store(\.limits, node, limits, now)
     }
 
     /// Records a CSIStorageCapacity; nil removes it.
-    package mutating func apply(room key: String, _ room: VolumeRoom?, now: Int64) { change(\.rooms, key, room, now) }
+    package mutating func apply(capacity key: String, _ capacity: SchedulingStorageCapacity?, now: Int64) { store(\.capacities, key, capacity, now) }
 
     /// Records a CSIDriver's `spec.storageCapacity`; nil removes the driver.
-    package mutating func apply(driver name: String, tellsRoom: Bool?, now: Int64) {
-        change(\.drivers, name, tellsRoom, now)
+    package mutating func apply(driver name: String, reportsCapacity: Bool?, now: Int64) {
+        store(\.driverReportsCapacity, name, reportsCapacity, now)
     }
 
-    private mutating func change<View: Equatable>(
-        _ views: WritableKeyPath<VolumeBook, [String: View]>, _ key: String, _ view: View?, _ now: Int64
+    private mutating func store<Value: Equatable>(
+        _ table: WritableKeyPath<StorageInventory, [String: Value]>, _ key: String, _ value: Value?, _ now: Int64
     ) {
-        guard snapshot.book[keyPath: views][key] != view else { return }
-        snapshot.book[keyPath: views][key] = view
-        wake(.storage, now: now)
+        guard snapshot.storage[keyPath: table][key] != value else { return }
+        snapshot.storage[keyPath: table][key] = value
+        requeuePods(.storage, now: now)
     }
 }

@@ -10,13 +10,13 @@ package struct Attempt: Sendable {
     package var decision: Decision
     /// Whether the caller must still call `search(for:)` to find preemption victims. `decision` is then only a
     /// placeholder.
-    package var maySearch = false
+    package var needsPreemptionSearch = false
     /// The keys of the unbound PersistentVolumeClaims that wait for the pod's node.
-    package var openClaims: [String] = []
+    package var unboundClaimKeys: [String] = []
     /// ResourceClaims to reserve for the pod.
     package var devices: [ClaimedDevices] = []
     /// A ResourceClaim to deallocate, because the pod fits no node with the claim's current devices.
-    package var movable: ClaimedDevices?
+    package var claimToDeallocate: ClaimedDevices?
 }
 
 /// The scheduler's state: the cluster snapshot, the queue and the assumed pods.
@@ -25,7 +25,7 @@ package struct SchedulerCore: Sendable {
     package internal(set) var snapshot = Snapshot()
     package private(set) var queue = SchedulingQueue()
     /// Pods that wait for a node, by key.
-    private var waiting: [String: SchedulingPod] = [:]
+    private var pendingPods: [String: SchedulingPod] = [:]
     /// The uids of the pods that were assigned a node but are not yet seen as bound, by key.
     private var assumed: [String: String] = [:]
     /// The nominated node of each waiting pod that has one, by pod key.
@@ -35,80 +35,82 @@ package struct SchedulerCore: Sendable {
 
     package mutating func apply(node: SchedulingNode, now: Int64) {
         let (old, isChanged) = snapshot.set(node)
-        if old == nil { renominate(on: node.name) }
-        if isChanged { wake(.node(old: old, new: node), now: now) }
+        if old == nil { restoreNominations(on: node.name) }
+        if isChanged { requeuePods(.node(old: old, new: node), now: now) }
     }
 
     package mutating func removeNode(_ name: String, now: Int64) {
         snapshot.removeNode(name)
-        wake(.nodeGone, now: now)
+        requeuePods(.nodeRemoved, now: now)
     }
 
     package mutating func apply(namespace: String, labels: [String: String]?, now: Int64) {
         snapshot.namespaceLabels[namespace] = labels
-        wake(.namespaceLabels, now: now)
+        requeuePods(.namespaceLabels, now: now)
     }
 
     /// Records a pod that was added or changed.
     package mutating func apply(pod: SchedulingPod, now: Int64) {
-        if pod.occupies { return placed(pod, now: now) }
-        guard pod.waits(for: name) else { return removePod(pod.key, now: now) }
-        let before = waiting.updateValue(pod, forKey: pod.key)
+        if pod.usesNodeResources { return applyBoundPod(pod, now: now) }
+        guard pod.isPending(for: name) else { return removePod(pod.key, now: now) }
+        let previous = pendingPods.updateValue(pod, forKey: pod.key)
         if assumed[pod.key] == pod.uid { return }
-        if assumed[pod.key] != nil { forget(pod.key, now: now) }
-        if pod.nominatedNodeName != before?.nominatedNodeName ?? "" { followNomination(of: pod) }
-        queue.add(pod.key, priority: pod.priority, again: before.map { !$0.isScheduledLike(pod) } ?? false)
+        if assumed[pod.key] != nil { removeFromNode(pod.key, now: now) }
+        if pod.nominatedNodeName != (previous?.nominatedNodeName ?? "") { followNomination(of: pod) }
+        let hasChanged = previous.map { !$0.hasSameSchedulingInputs(pod) } ?? false
+        queue.add(pod.key, priority: pod.priority, forceReady: hasChanged)
     }
 
+    /// Forgets a pod that was deleted or no longer concerns this scheduler.
     package mutating func removePod(_ key: String, now: Int64) {
-        let pod = waiting.removeValue(forKey: key)
+        let pod = pendingPods.removeValue(forKey: key)
         let nominated = nominations[key].flatMap { snapshot.node($0) }
         assumed[key] = nil
         queue.remove(key)
-        withdraw(key)
-        if let pod, let nominated { wake(.podGone(pod, from: nominated), now: now) }
-        forget(key, now: now)
+        withdrawNomination(key)
+        if let pod, let nominated { requeuePods(.podRemoved(pod, from: nominated), now: now) }
+        removeFromNode(key, now: now)
     }
 
     /// The next scheduling decision; nil if no pod is due.
     package mutating func next(now: Int64, using random: inout some RandomNumberGenerator) -> Attempt? {
         while let key = queue.next(now: now) {
-            guard let pod = waiting[key] else {
+            guard let pod = pendingPods[key] else {
                 queue.remove(key)
                 continue
             }
-            if !pod.deviceClaims.isEmpty { snapshot.devices.settle() }
-            let cycle = Cycle(pod, snapshot)
+            if !pod.deviceClaims.isEmpty { snapshot.devices.rebuildStalePools() }
+            let cycle = SchedulingCycle(pod, snapshot)
             if cycle.devices?.awaitsClaim == true {
-                queue.refused(key, now: now)
+                queue.markUnschedulable(key, now: now)
                 continue
             }
             if !cycle.problem.isEmpty {
-                queue.refused(key, now: now)
-                let text = "0/\(snapshot.order.count) nodes are available: \(cycle.problem)."
+                queue.markUnschedulable(key, now: now)
+                let text = "0/\(snapshot.sortedSlots.count) nodes are available: \(cycle.problem)."
                 return Attempt(pod: pod, decision: .refuse(message: text, preemption: nil))
             }
-            switch Decider.place(cycle, snapshot, using: &random) {
+            switch Decider.findNode(cycle, snapshot, using: &random) {
             case .node(let node):
-                let claimed = cycle.devices?.claimed(on: node, using: &random) ?? []
-                for one in claimed { snapshot.devices.hold(one.claim.key, one.held, for: pod.uid) }
+                let reservations = cycle.devices?.reservations(on: node, using: &random) ?? []
+                for reservation in reservations { snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid) }
                 snapshot.put(pod, on: node)
                 assumed[key] = pod.uid
-                withdraw(key)
+                withdrawNomination(key)
                 return Attempt(
-                    pod: pod, decision: .bind(node: node), openClaims: cycle.volumes.open,
-                    devices: claimed.map(\.claim))
-            case .nowhere(let refusals):
-                queue.refused(key, now: now)
-                let movable = cycle.devices?.movable
+                    pod: pod, decision: .bind(node: node), unboundClaimKeys: cycle.volumes.unboundClaimKeys,
+                    devices: reservations.map(\.claim))
+            case .unschedulable(let refusals):
+                queue.markUnschedulable(key, now: now)
+                let claimToDeallocate = cycle.devices?.claimToDeallocate
                 let search = PreemptionSearch(cycle, snapshot, refusals)
-                if search.isLong {
+                if search.isExpensive {
                     let decision = Decision.refuse(message: "", preemption: nil)
-                    return Attempt(pod: pod, decision: decision, maySearch: true, movable: movable)
+                    return Attempt(pod: pod, decision: decision, needsPreemptionSearch: true, claimToDeallocate: claimToDeallocate)
                 }
-                return Attempt(pod: pod, decision: search.run(), movable: movable)
+                return Attempt(pod: pod, decision: search.run(), claimToDeallocate: claimToDeallocate)
             case .failed(let message):
-                queue.failed(key, now: now)
+                queue.markFailed(key, now: now)
                 return Attempt(pod: pod, decision: .fail(message: message))
             }
         }
@@ -118,12 +120,12 @@ package struct SchedulerCore: Sendable {
     /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
     /// is gone, or if it fits a node by now; in the last case it is queued again at once.
     package mutating func search(for pod: SchedulingPod) -> PreemptionSearch? {
-        guard let current = waiting[pod.key], current.uid == pod.uid, assumed[pod.key] == nil else { return nil }
-        let cycle = Cycle(current, snapshot)
+        guard let current = pendingPods[pod.key], current.uid == pod.uid, assumed[pod.key] == nil else { return nil }
+        let cycle = SchedulingCycle(current, snapshot)
         var refusals: [(slot: Int, refusal: Refusal)] = []
-        for slot in snapshot.order {
+        for slot in snapshot.sortedSlots {
             guard let refusal = cycle.refusal(of: slot, in: snapshot) else {
-                queue.add(pod.key, priority: current.priority, again: true)
+                queue.add(pod.key, priority: current.priority, forceReady: true)
                 return nil
             }
             refusals.append((slot, refusal))
@@ -133,10 +135,10 @@ package struct SchedulerCore: Sendable {
 
     /// Nominates a node for a preempting pod. Returns the lower-priority pods that lose their nomination there.
     package mutating func nominate(_ pod: SchedulingPod, on node: String) -> [SchedulingPod] {
-        guard waiting[pod.key]?.uid == pod.uid, assumed[pod.key] == nil else { return [] }
-        let displaced = snapshot.node(node)?.nominees.filter { $0.priority < pod.priority } ?? []
-        for other in displaced { withdraw(other.key) }
-        keepRoom(for: pod, on: node)
+        guard pendingPods[pod.key]?.uid == pod.uid, assumed[pod.key] == nil else { return [] }
+        let displaced = snapshot.node(node)?.nominatedPods.filter { $0.priority < pod.priority } ?? []
+        for other in displaced { withdrawNomination(other.key) }
+        setNomination(for: pod, on: node)
         return displaced
     }
 
@@ -144,8 +146,8 @@ package struct SchedulerCore: Sendable {
     package mutating func bindingFailed(_ pod: SchedulingPod, now: Int64) {
         guard assumed[pod.key] == pod.uid else { return }
         assumed[pod.key] = nil
-        forget(pod.key, now: now)
-        queue.failed(pod.key, now: now)
+        removeFromNode(pod.key, now: now)
+        queue.markFailed(pod.key, now: now)
     }
 
     /// Drops a pod whose binding failed because the pod no longer exists.
@@ -159,7 +161,7 @@ package struct SchedulerCore: Sendable {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]
         snapshot.devices.releaseAll()
-        for key in nominations.keys.sorted() where waiting[key]?.nominatedNodeName.isEmpty ?? true { withdraw(key) }
+        for key in nominations.keys.sorted() where pendingPods[key]?.nominatedNodeName.isEmpty ?? true { withdrawNomination(key) }
         queue.reset()
     }
 
@@ -169,57 +171,57 @@ package struct SchedulerCore: Sendable {
 
 extension SchedulerCore {
     /// Removes a pod from its node, and requeues the pods that this may help.
-    private mutating func forget(_ key: String, now: Int64) {
+    private mutating func removeFromNode(_ key: String, now: Int64) {
         guard let (pod, slot) = snapshot.remove(key) else { return }
         assumed[key] = nil
-        wake(.podGone(pod, from: snapshot.slots[slot]), now: now)
+        requeuePods(.podRemoved(pod, from: snapshot.slots[slot]), now: now)
     }
 
     /// Records a pod that is bound to a node, and requeues the pods that this may help.
-    private mutating func placed(_ pod: SchedulingPod, now: Int64) {
-        let isNew = waiting.removeValue(forKey: pod.key) != nil
+    private mutating func applyBoundPod(_ pod: SchedulingPod, now: Int64) {
+        let wasPending = pendingPods.removeValue(forKey: pod.key) != nil
         assumed[pod.key] = nil
         queue.remove(pod.key)
-        withdraw(pod.key)
-        let before = snapshot.pod(pod.key)
+        withdrawNomination(pod.key)
+        let previous = snapshot.pod(pod.key)
         snapshot.put(pod, on: pod.nodeName)
-        let isRelabelled = before?.labels != pod.labels
-        if isNew || isRelabelled { wake(.podCame(pod), now: now) }
-        guard let before, let node = snapshot.node(pod.nodeName) else { return }
+        let isRelabelled = previous?.labels != pod.labels
+        if wasPending || isRelabelled { requeuePods(.podAdded(pod), now: now) }
+        guard let previous, let node = snapshot.node(pod.nodeName) else { return }
         // Three changes may unblock other pods: new labels, deletion (a terminating pod does not count for spreading)
         // and smaller requests.
-        let frees =
-            isRelabelled || before.isBeingDeleted != pod.isBeingDeleted
-            || before.requests.offersMore(than: pod.requests, for: before.requests)
-        if frees { wake(.podGone(before, from: node), now: now) }
+        let mayUnblockOthers =
+            isRelabelled || previous.isBeingDeleted != pod.isBeingDeleted
+            || previous.requests.hasMore(than: pod.requests, for: previous.requests)
+        if mayUnblockOthers { requeuePods(.podRemoved(previous, from: node), now: now) }
     }
 
     /// Requeues the unschedulable pods that the change may help.
-    mutating func wake(_ change: ClusterChange, now: Int64) {
+    mutating func requeuePods(_ change: ClusterChange, now: Int64) {
         let labels = snapshot.namespaceLabels
-        let waiting = waiting
-        queue.changed(now: now) { key in waiting[key].map { change.helps($0, labels) } ?? false }
+        let pendingPods = pendingPods
+        queue.handleChange(now: now) { key in pendingPods[key].map { change.mayHelp($0, labels) } ?? false }
     }
 
     /// Follows the nomination in the pod's status; an empty name withdraws it.
     private mutating func followNomination(of pod: SchedulingPod) {
-        if pod.nominatedNodeName.isEmpty { withdraw(pod.key) } else { keepRoom(for: pod, on: pod.nominatedNodeName) }
+        if pod.nominatedNodeName.isEmpty { withdrawNomination(pod.key) } else { setNomination(for: pod, on: pod.nominatedNodeName) }
     }
 
-    private mutating func keepRoom(for pod: SchedulingPod, on node: String) {
-        withdraw(pod.key)
+    private mutating func setNomination(for pod: SchedulingPod, on node: String) {
+        withdrawNomination(pod.key)
         nominations[pod.key] = node
         snapshot.nominate(pod, for: node)
     }
 
-    private mutating func withdraw(_ key: String) {
-        if let node = nominations.removeValue(forKey: key) { snapshot.withdraw(key, from: node) }
+    private mutating func withdrawNomination(_ key: String) {
+        if let node = nominations.removeValue(forKey: key) { snapshot.withdrawNomination(key, from: node) }
     }
 
     /// Restores the nominations for a node that has just been added to the snapshot.
-    private mutating func renominate(on node: String) {
+    private mutating func restoreNominations(on node: String) {
         for (key, name) in nominations where name == node {
-            if let pod = waiting[key] { snapshot.nominate(pod, for: node) }
+            if let pod = pendingPods[key] { snapshot.nominate(pod, for: node) }
         }
     }
 }

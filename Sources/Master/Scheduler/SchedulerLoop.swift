@@ -34,11 +34,11 @@ package final class SchedulerLoop: Sendable {
         /// A local counter that increases with every change of leadership. Results from an earlier value are ignored.
         var term = 0
         /// The number of decisions whose API writes are in progress.
-        var writes = 0
+        var writesInFlight = 0
         /// The time of the next scheduled wake-up; `Int64.max` if there is none.
-        var timer: Int64 = Int64.max
+        var nextWakeUp: Int64 = Int64.max
         var task: Task<Void, Never>?
-        var waits = WaitingTimes()
+        var waitingTimes = WaitingTimes()
     }
 
     private let options: SchedulerOptions
@@ -50,7 +50,7 @@ package final class SchedulerLoop: Sendable {
     private let recorder: EventRecorder
     private let state: Mutex<State>
     /// Serializes preemption searches, so that each sees the result of the previous one.
-    private let searches = Turnstile()
+    private let preemptionLock = AsyncMutex()
 
     /// `client` is used only to fill the caches. Writes use the client that is passed to `activate`.
     package init(client: any ObjectClient, options: SchedulerOptions) {
@@ -63,8 +63,8 @@ package final class SchedulerLoop: Sendable {
         recorder = EventRecorder(component: options.name, host: "\(options.name)-\(options.identity)", now: options.now)
         state = Mutex(State(core: SchedulerCore(name: options.name)))
         connect()
-        storage.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
-        devices.connect(now: Self.steadyNow) { [weak self] in self?.feed($0) }
+        storage.connect(now: Self.monotonicNow) { [weak self] in self?.updateCore($0) }
+        devices.connect(now: Self.monotonicNow) { [weak self] in self?.updateCore($0) }
     }
 
     /// Begins to fill the caches.
@@ -94,10 +94,10 @@ package final class SchedulerLoop: Sendable {
             state.task?.cancel()
             state.term += 1
             state.core.reset()
-            state.writes = 0
-            state.timer = Int64.max
+            state.writesInFlight = 0
+            state.nextWakeUp = Int64.max
             let term = state.term
-            state.task = Task { await self.lead(client, lease, term) }
+            state.task = Task { await self.runAsLeader(client, lease, term) }
         }
     }
 
@@ -112,12 +112,13 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
-    private func lead(_ client: any ObjectClient, _ lease: LeaderLease, _ term: Int) async {
-        await client.bringUpToDate([nodes, namespaces, pods] + storage.copies + devices.copies)
+    /// Waits until the caches are up to date, enables scheduling, and renews the Lease until it is cancelled.
+    private func runAsLeader(_ client: any ObjectClient, _ lease: LeaderLease, _ term: Int) async {
+        await client.bringUpToDate([nodes, namespaces, pods] + storage.caches + devices.caches)
         state.withLock { state in
             guard state.term == term else { return }
             state.client = client
-            pump(&state)
+            schedulePendingPods(&state)
         }
         await lease.run(client)
     }
@@ -125,12 +126,12 @@ package final class SchedulerLoop: Sendable {
     private static let epoch = ContinuousClock.now
 
     /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
-    private static let steadyNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
+    private static let monotonicNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
 
     private func connect() {
-        let now = Self.steadyNow
+        let now = Self.monotonicNow
         nodes.onChange { [weak self] change in
-            self?.feed { core in
+            self?.updateCore { core in
                 switch change {
                 case .added(_, let node), .updated(_, _, let node): core.apply(node: node, now: now())
                 case .deleted(let name, _): core.removeNode(name, now: now())
@@ -138,7 +139,7 @@ package final class SchedulerLoop: Sendable {
             }
         }
         namespaces.onChange { [weak self] change in
-            self?.feed { core in
+            self?.updateCore { core in
                 switch change {
                 case .added(let name, let labels), .updated(let name, _, let labels):
                     core.apply(namespace: name, labels: labels, now: now())
@@ -147,8 +148,8 @@ package final class SchedulerLoop: Sendable {
             }
         }
         pods.onChange { [weak self] change in
-            self?.note(change)
-            self?.feed { core in
+            self?.trackWaitingTime(change)
+            self?.updateCore { core in
                 switch change {
                 case .added(_, let pod): core.apply(pod: pod, now: now())
                 case .updated(let key, let old, let pod):
@@ -160,59 +161,61 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
-    private func feed(_ change: (inout SchedulerCore) -> Void) {
+    /// Applies a change to the core under the lock, and then schedules the pods that are ready.
+    private func updateCore(_ change: (inout SchedulerCore) -> Void) {
         state.withLock { state in
             change(&state.core)
-            pump(&state)
+            schedulePendingPods(&state)
         }
     }
 
     /// Makes decisions while pods wait and fewer than `writesMax` writes are in progress.
-    private func pump(_ state: inout State) {
+    private func schedulePendingPods(_ state: inout State) {
         guard let client = state.client else { return }
         let term = state.term
-        let now = Self.steadyNow()
+        let now = Self.monotonicNow()
         var began = ContinuousClock.now
-        while state.writes < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
-            state.writes += 1
-            state.waits.tried(attempt.pod.uid)
+        while state.writesInFlight < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
+            state.writesInFlight += 1
+            state.waitingTimes.recordAttempt(attempt.pod.uid)
             let start = began
             began = .now
             options.measure(.algorithm(began - start))
-            Task { await self.carryOut(attempt, client, term, since: start) }
+            Task { await self.execute(attempt, client, term, since: start) }
         }
-        if state.writes < options.writesMax, let deadline = state.core.deadline() { wake(at: deadline, now, &state) }
+        if state.writesInFlight < options.writesMax, let deadline = state.core.deadline() { scheduleWakeUp(at: deadline, now, &state) }
     }
 
-    private func wake(at deadline: Int64, _ now: Int64, _ state: inout State) {
-        guard deadline < state.timer else { return }
-        state.timer = deadline
+    private func scheduleWakeUp(at deadline: Int64, _ now: Int64, _ state: inout State) {
+        guard deadline < state.nextWakeUp else { return }
+        state.nextWakeUp = deadline
         let term = state.term
         let wait = max(1, deadline &- now)
         Task {
             do { try await Task.sleep(for: .milliseconds(wait)) } catch { return }
             self.state.withLock { state in
-                guard state.term == term, state.timer == deadline else { return }
-                state.timer = Int64.max
-                self.pump(&state)
+                guard state.term == term, state.nextWakeUp == deadline else { return }
+                state.nextWakeUp = Int64.max
+                self.schedulePendingPods(&state)
             }
         }
     }
 
-    private func refuse(_ attempt: Attempt, _ client: any ObjectClient, _ term: Int) async {
+    /// Handles a pod that got no node: searches for victims if necessary, and writes the pod's condition and events.
+    private func handleFailure(_ attempt: Attempt, _ client: any ObjectClient, _ term: Int) async {
         var decision: Decision? = attempt.decision
         var displaced: [SchedulingPod] = []
-        if attempt.maySearch {
-            (decision, displaced) = await searches.pass { self.search(for: attempt.pod, term) }
+        if attempt.needsPreemptionSearch {
+            (decision, displaced) = await preemptionLock.withLock { self.search(for: attempt.pod, term) }
         }
         if case .fail(let message)? = decision {
-            return await Binding(attempt.pod, client, recorder, options.now()).fail(because: message)
+            return await Binding(attempt.pod, client, recorder, options.now()).reportError(message)
         }
         guard case .refuse(let message, let preemption)? = decision else { return }
         for pod in displaced { await Binding(pod, client, recorder, options.now()).withdrawNomination() }
         let binding = Binding(attempt.pod, client, recorder, options.now())
-        await binding.refuse(message, preemption)
-        if let claim = attempt.movable { await binding.unreserve([claim], { learn($0, term) }, takesDevices: true) }
+        await binding.reportUnschedulable(message, preemption)
+        if let claim = attempt.claimToDeallocate { await binding.unreserve([claim], { updateCache($0, term) }, deallocate: true) }
     }
 
     /// Searches for victims without holding the scheduler's lock. Returns no decision if the pod was requeued instead.
@@ -226,53 +229,55 @@ package final class SchedulerLoop: Sendable {
         return (decision, displaced)
     }
 
-    private func carryOut(
+    /// Makes the API writes for a decision, and reports their outcome to the core.
+    private func execute(
         _ attempt: Attempt, _ client: any ObjectClient, _ term: Int, since start: ContinuousClock.Instant
     ) async {
         let outcome: Binding.Outcome
         switch attempt.decision {
-        case .bind(let node) where !attempt.openClaims.isEmpty || !attempt.devices.isEmpty:
+        case .bind(let node) where !attempt.unboundClaimKeys.isEmpty || !attempt.devices.isEmpty:
             outcome = await prepareAndBind(attempt, to: node, client, term)
         case .bind(let node): outcome = await Binding(attempt.pod, client, recorder, options.now()).bind(to: node)
         case .refuse, .fail:
-            await refuse(attempt, client, term)
+            await handleFailure(attempt, client, term)
             outcome = .done
         }
-        measure(attempt, outcome, since: start)
+        recordMetrics(attempt, outcome, since: start)
         state.withLock { state in
             guard state.term == term else { return }
-            state.writes -= 1
-            state.core.releaseDevices(of: attempt.pod, now: Self.steadyNow())
+            state.writesInFlight -= 1
+            state.core.releaseDevices(of: attempt.pod, now: Self.monotonicNow())
             switch outcome {
             case .done: break
-            case .failed: state.core.bindingFailed(attempt.pod, now: Self.steadyNow())
-            case .gone: state.core.podIsGone(attempt.pod, now: Self.steadyNow())
+            case .failed: state.core.bindingFailed(attempt.pod, now: Self.monotonicNow())
+            case .gone: state.core.podIsGone(attempt.pod, now: Self.monotonicNow())
             }
-            pump(&state)
+            schedulePendingPods(&state)
         }
     }
 }
 
 extension SchedulerLoop {
     /// Records when a pod starts waiting for a node, and reports the wait when it gets one.
-    private func note(_ change: InformerChange<SchedulingPod>) {
+    private func trackWaitingTime(_ change: InformerChange<SchedulingPod>) {
         let name = options.name
         switch change {
         case .added(_, let pod):
-            if pod.waits(for: name) { state.withLock { $0.waits.begin(pod.uid) } }
+            if pod.isPending(for: name) { state.withLock { $0.waitingTimes.begin(pod.uid) } }
         case .updated(_, let old, let pod):
-            let (waited, waits) = (old.waits(for: name), pod.waits(for: name))
-            if waits, !waited || old.uid != pod.uid { state.withLock { $0.waits.begin(pod.uid) } }
-            guard waited, !waits || old.uid != pod.uid else { return }
-            let wait = state.withLock { $0.waits.end(old.uid) }
-            guard old.uid == pod.uid, !pod.nodeName.isEmpty, let wait, wait.attempts > 0 else { return }
+            let (wasPending, isPending) = (old.isPending(for: name), pod.isPending(for: name))
+            let isRecreated = old.uid != pod.uid
+            if isPending, !wasPending || isRecreated { state.withLock { $0.waitingTimes.begin(pod.uid) } }
+            guard wasPending, !isPending || isRecreated else { return }
+            let wait = state.withLock { $0.waitingTimes.end(old.uid) }
+            guard !isRecreated, !pod.nodeName.isEmpty, let wait, wait.attempts > 0 else { return }
             options.measure(.scheduled(after: wait.waited, attempts: wait.attempts))
         case .deleted(_, let pod):
-            if pod.waits(for: name) { state.withLock { _ = $0.waits.end(pod.uid) } }
+            if pod.isPending(for: name) { state.withLock { _ = $0.waitingTimes.end(pod.uid) } }
         }
     }
 
-    private func measure(_ attempt: Attempt, _ outcome: Binding.Outcome, since start: ContinuousClock.Instant) {
+    private func recordMetrics(_ attempt: Attempt, _ outcome: Binding.Outcome, since start: ContinuousClock.Instant) {
         var result = SchedulerMeasure.Result.error
         if case .refuse = attempt.decision { result = .unschedulable }
         if case .bind = attempt.decision, case .done = outcome { result = .scheduled }
@@ -286,29 +291,29 @@ extension SchedulerLoop {
     ) async -> Binding.Outcome {
         state.withLock { state in
             guard state.term == term else { return }
-            state.writes -= 1
-            pump(&state)
+            state.writesInFlight -= 1
+            schedulePendingPods(&state)
         }
         let binding = Binding(attempt.pod, client, recorder, options.now())
-        var early = await binding.reserve(attempt.devices) { learn($0, term) }
-        if early == nil, !attempt.openClaims.isEmpty {
+        var preBindFailure = await binding.reserve(attempt.devices) { updateCache($0, term) }
+        if preBindFailure == nil, !attempt.unboundClaimKeys.isEmpty {
             let began = ContinuousClock.now
-            early = await binding.prepare(attempt.openClaims, on: node)
+            preBindFailure = await binding.bindVolumes(attempt.unboundClaimKeys, on: node)
             options.measure(.volumes(.now - began))
         }
-        state.withLock { state in if state.term == term { state.writes += 1 } }
+        state.withLock { state in if state.term == term { state.writesInFlight += 1 } }
         let outcome: Binding.Outcome
-        if let early { outcome = early } else { outcome = await binding.bind(to: node) }
-        if case .failed = outcome { await binding.unreserve(attempt.devices) { learn($0, term) } }
+        if let preBindFailure { outcome = preBindFailure } else { outcome = await binding.bind(to: node) }
+        if case .failed = outcome { await binding.unreserve(attempt.devices) { updateCache($0, term) } }
         return outcome
     }
 
     /// Records a claim from an API response, without waiting for the informer to report it.
-    private func learn(_ claim: DeviceClaim, _ term: Int) {
+    private func updateCache(_ claim: DeviceClaim, _ term: Int) {
         state.withLock { state in
             guard state.term == term else { return }
-            state.core.apply(deviceClaim: claim, now: Self.steadyNow())
-            pump(&state)
+            state.core.apply(deviceClaim: claim, now: Self.monotonicNow())
+            schedulePendingPods(&state)
         }
     }
 }

@@ -23,7 +23,7 @@ struct WaitingTimes: Sendable {
 
     mutating func begin(_ uid: String) { if waits[uid] == nil { waits[uid] = Wait(since: .now) } }
 
-    mutating func tried(_ uid: String) { waits[uid]?.attempts += 1 }
+    mutating func recordAttempt(_ uid: String) { waits[uid]?.attempts += 1 }
 
     mutating func end(_ uid: String) -> (waited: Duration, attempts: Int)? {
         waits.removeValue(forKey: uid).map { (.now - $0.since, $0.attempts) }

@@ -10,13 +10,13 @@ package struct SchedulingQueue: Sendable {
     package static let unschedulableMillisecondsMax: Int64 = 300_000
 
     /// The state of a pod in the queue.
-    private enum Place: Sendable {
+    private enum Phase: Sendable {
         case ready
         /// Returned by `next`; the outcome is not reported yet.
-        case decided
+        case inFlight
         case backoff
         /// The pod is unschedulable and waits for a cluster change.
-        case refused
+        case unschedulable
     }
 
     private struct Entry: Sendable {
@@ -24,35 +24,36 @@ package struct SchedulingQueue: Sendable {
         var serial: UInt64
         var attempts: Int
         var lastAttempt: Int64
-        var place: Place
+        var phase: Phase
         /// The time at which a pod in back-off or an unschedulable pod becomes ready again.
         var due: Int64
     }
 
     /// An element of the heap of ready pods, which is ordered by priority and then by arrival.
-    private struct Turn: Sendable {
+    private struct ReadyItem: Sendable {
         var priority: Int64
         var serial: UInt64
         var key: String
-        static func before(_ left: Turn, _ right: Turn) -> Bool {
+        static func precedes(_ left: ReadyItem, _ right: ReadyItem) -> Bool {
             left.priority != right.priority ? left.priority > right.priority : left.serial < right.serial
         }
     }
 
-    private struct Alarm: Sendable {
+    /// An element of the heap of waiting pods, which is ordered by the time at which they become ready.
+    private struct RetryTimer: Sendable {
         var due: Int64
         var serial: UInt64
         var key: String
-        static func before(_ left: Alarm, _ right: Alarm) -> Bool {
+        static func precedes(_ left: RetryTimer, _ right: RetryTimer) -> Bool {
             (left.due, left.serial) < (right.due, right.serial)
         }
     }
 
     private var entries: [String: Entry] = [:]
-    private var turns: [Turn] = []
+    private var readyHeap: [ReadyItem] = []
     /// A heap of the times at which waiting pods become ready. Outdated entries are dropped when they reach the top.
-    private var alarms: [Alarm] = []
-    private var refusedKeys: Set<String> = []
+    private var timerHeap: [RetryTimer] = []
+    private var unschedulableKeys: Set<String> = []
     /// Increases whenever a pod becomes ready. A heap element is outdated if its serial differs from its pod's entry.
     private var serial: UInt64 = 0
 
@@ -60,11 +61,11 @@ package struct SchedulingQueue: Sendable {
 
     package var count: Int { entries.count }
 
-    /// Adds a pod as ready. A pod that is already queued keeps its state, unless `again` is set or its priority has
-    /// changed.
-    package mutating func add(_ key: String, priority: Int64, again: Bool = false) {
+    /// Adds a pod as ready. A pod that is already queued keeps its state, unless `forceReady` is set or its priority
+    /// has changed.
+    package mutating func add(_ key: String, priority: Int64, forceReady: Bool = false) {
         if let entry = entries[key] {
-            if again || entry.priority != priority { makeReady(key, entry.attempts, entry.lastAttempt, priority) }
+            if forceReady || entry.priority != priority { makeReady(key, entry.attempts, entry.lastAttempt, priority) }
             return
         }
         makeReady(key, 0, 0, priority)
@@ -72,44 +73,44 @@ package struct SchedulingQueue: Sendable {
 
     package mutating func remove(_ key: String) {
         entries[key] = nil
-        refusedKeys.remove(key)
+        unschedulableKeys.remove(key)
     }
 
-    /// The next pod to schedule. It stays in the queue until `remove`, `refused` or `failed` is called.
+    /// The next pod to schedule. It stays in the queue until `remove`, `markUnschedulable` or `markFailed`.
     package mutating func next(now: Int64) -> String? {
-        wake(now)
-        while let turn = turns.popFirst(Turn.before) {
-            guard let entry = entries[turn.key], entry.serial == turn.serial, case .ready = entry.place else {
+        promoteDuePods(now)
+        while let item = readyHeap.popFirst(ReadyItem.precedes) {
+            guard let entry = entries[item.key], entry.serial == item.serial, case .ready = entry.phase else {
                 continue
             }
-            entries[turn.key]?.attempts += 1
-            entries[turn.key]?.lastAttempt = now
-            entries[turn.key]?.place = .decided
-            return turn.key
+            entries[item.key]?.attempts += 1
+            entries[item.key]?.lastAttempt = now
+            entries[item.key]?.phase = .inFlight
+            return item.key
         }
         return nil
     }
 
     /// Records that the pod fits no node. It then waits for a change.
-    package mutating func refused(_ key: String, now: Int64) {
-        rest(key, .refused, until: now &+ Self.unschedulableMillisecondsMax)
+    package mutating func markUnschedulable(_ key: String, now: Int64) {
+        park(key, .unschedulable, until: now &+ Self.unschedulableMillisecondsMax)
     }
 
     /// Records that an attempt failed. The pod is tried again after its back-off.
-    package mutating func failed(_ key: String, now: Int64) {
+    package mutating func markFailed(_ key: String, now: Int64) {
         guard let entry = entries[key] else { return }
-        rest(key, .backoff, until: now &+ Self.backoff(entry.attempts))
+        park(key, .backoff, until: now &+ Self.backoff(entry.attempts))
     }
 
     /// Handles a change: unschedulable pods that it may help are tried again after their back-off.
-    package mutating func changed(now: Int64, helps: (String) -> Bool) {
-        let woken = refusedKeys.filter(helps).compactMap { key in entries[key].map { (key, $0) } }
-        for (key, entry) in woken.sorted(by: { $0.1.serial < $1.1.serial }) {
+    package mutating func handleChange(now: Int64, mayHelp: (String) -> Bool) {
+        let helped = unschedulableKeys.filter(mayHelp).compactMap { key in entries[key].map { (key: key, entry: $0) } }
+        for (key, entry) in helped.sorted(by: { $0.entry.serial < $1.entry.serial }) {
             let until = entry.lastAttempt &+ Self.backoff(entry.attempts)
             if until <= now {
                 makeReady(key, entry.attempts, entry.lastAttempt, entry.priority)
             } else {
-                rest(key, .backoff, until: until)
+                park(key, .backoff, until: until)
             }
         }
     }
@@ -123,49 +124,53 @@ package struct SchedulingQueue: Sendable {
 
     /// The time at which `next` may return a pod again; nil if only a change can make one ready.
     package mutating func deadline() -> Int64? {
-        if !turns.isEmpty { return 0 }
-        while let first = alarms.first {
-            if isValid(first) { return first.due }
-            _ = alarms.popFirst(Alarm.before)
+        if !readyHeap.isEmpty { return 0 }
+        while let first = timerHeap.first {
+            if isCurrent(first) { return first.due }
+            _ = timerHeap.popFirst(RetryTimer.precedes)
         }
         return nil
     }
 
     private static func backoff(_ attempts: Int) -> Int64 {
-        min(backoffMillisecondsMax, backoffMillisecondsMin << Int64(min(max(attempts - 1, 0), 10)))
+        // The back-off doubles with each attempt. The shift is capped so that it cannot overflow.
+        let doublings = Int64(min(max(attempts - 1, 0), 10))
+        return min(backoffMillisecondsMax, backoffMillisecondsMin << doublings)
     }
 
-    private mutating func rest(_ key: String, _ place: Place, until due: Int64) {
+    /// Keeps a pod waiting in the given phase until `due`.
+    private mutating func park(_ key: String, _ phase: Phase, until due: Int64) {
         guard let entry = entries[key] else { return }
-        entries[key]?.place = place
+        entries[key]?.phase = phase
         entries[key]?.due = due
-        if case .refused = place { refusedKeys.insert(key) } else { refusedKeys.remove(key) }
-        alarms.push(Alarm(due: due, serial: entry.serial, key: key), Alarm.before)
-        if alarms.count > 1024 && alarms.count > 4 * entries.count {
-            alarms = alarms.filter(isValid).sorted(by: Alarm.before)
+        if case .unschedulable = phase { unschedulableKeys.insert(key) } else { unschedulableKeys.remove(key) }
+        timerHeap.push(RetryTimer(due: due, serial: entry.serial, key: key), RetryTimer.precedes)
+        // Compact the heap when most of it is outdated. A sorted array is a valid heap.
+        if timerHeap.count > 1024 && timerHeap.count > 4 * entries.count {
+            timerHeap = timerHeap.filter(isCurrent).sorted(by: RetryTimer.precedes)
         }
     }
 
-    private func isValid(_ alarm: Alarm) -> Bool {
-        guard let entry = entries[alarm.key], entry.serial == alarm.serial, entry.due == alarm.due else { return false }
-        switch entry.place {
-        case .backoff, .refused: return true
-        case .ready, .decided: return false
+    private func isCurrent(_ timer: RetryTimer) -> Bool {
+        guard let entry = entries[timer.key], entry.serial == timer.serial, entry.due == timer.due else { return false }
+        switch entry.phase {
+        case .backoff, .unschedulable: return true
+        case .ready, .inFlight: return false
         }
     }
 
     private mutating func makeReady(_ key: String, _ attempts: Int, _ lastAttempt: Int64, _ priority: Int64) {
         serial += 1
         entries[key] = Entry(
-            priority: priority, serial: serial, attempts: attempts, lastAttempt: lastAttempt, place: .ready, due: 0)
-        refusedKeys.remove(key)
-        turns.push(Turn(priority: priority, serial: serial, key: key), Turn.before)
+            priority: priority, serial: serial, attempts: attempts, lastAttempt: lastAttempt, phase: .ready, due: 0)
+        unschedulableKeys.remove(key)
+        readyHeap.push(ReadyItem(priority: priority, serial: serial, key: key), ReadyItem.precedes)
     }
 
-    private mutating func wake(_ now: Int64) {
-        while let first = alarms.first, first.due <= now {
-            _ = alarms.popFirst(Alarm.before)
-            guard isValid(first), let entry = entries[first.key] else { continue }
+    private mutating func promoteDuePods(_ now: Int64) {
+        while let first = timerHeap.first, first.due <= now {
+            _ = timerHeap.popFirst(RetryTimer.precedes)
+            guard isCurrent(first), let entry = entries[first.key] else { continue }
             makeReady(first.key, entry.attempts, entry.lastAttempt, entry.priority)
         }
     }
@@ -173,29 +178,29 @@ package struct SchedulingQueue: Sendable {
 
 /// A binary heap in an array.
 extension Array {
-    mutating func push(_ element: Element, _ before: (Element, Element) -> Bool) {
+    mutating func push(_ element: Element, _ precedes: (Element, Element) -> Bool) {
         append(element)
         var i = count - 1
-        while i > 0, before(self[i], self[(i - 1) / 2]) {
+        while i > 0, precedes(self[i], self[(i - 1) / 2]) {
             swapAt(i, (i - 1) / 2)
             i = (i - 1) / 2
         }
     }
 
-    mutating func popFirst(_ before: (Element, Element) -> Bool) -> Element? {
+    mutating func popFirst(_ precedes: (Element, Element) -> Bool) -> Element? {
         guard let first else { return nil }
         let last = removeLast()
         guard !isEmpty else { return first }
         self[0] = last
         var i = 0
         while true {
-            var least = i
-            for child in [2 * i + 1, 2 * i + 2] where child < count && before(self[child], self[least]) {
-                least = child
+            var smallest = i
+            for child in [2 * i + 1, 2 * i + 2] where child < count && precedes(self[child], self[smallest]) {
+                smallest = child
             }
-            if least == i { return first }
-            swapAt(i, least)
-            i = least
+            if smallest == i { return first }
+            swapAt(i, smallest)
+            i = smallest
         }
     }
 }

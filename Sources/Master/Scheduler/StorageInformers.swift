@@ -7,7 +7,7 @@ struct StorageInformers: Sendable {
     private let volumes: Informer<SchedulingVolume>
     private let classes: Informer<SchedulingStorageClass>
     private let limits: Informer<AttachLimits>
-    private let rooms: Informer<VolumeRoom>
+    private let capacities: Informer<SchedulingStorageCapacity>
     private let drivers: Informer<Bool>
 
     init(_ client: any ObjectClient) {
@@ -15,18 +15,18 @@ struct StorageInformers: Sendable {
         volumes = Informer(client, InformerScope(.persistentVolumes)) { SchedulingVolume($0) }
         classes = Informer(client, InformerScope(.storageClasses)) { SchedulingStorageClass($0) }
         limits = Informer(client, InformerScope(.csiNodes)) { AttachLimits($0) }
-        rooms = Informer(client, InformerScope(.csiStorageCapacities)) { VolumeRoom($0) }
+        capacities = Informer(client, InformerScope(.csiStorageCapacities)) { SchedulingStorageCapacity($0) }
         drivers = Informer(client, InformerScope(.csiDrivers)) { $0["spec", "storageCapacity"]?.bool ?? false }
     }
 
-    var copies: [any LocalCopy] { [claims, volumes, classes, limits, rooms, drivers] }
+    var caches: [any LocalCopy] { [claims, volumes, classes, limits, capacities, drivers] }
 
     func start() {
         claims.start()
         volumes.start()
         classes.start()
         limits.start()
-        rooms.start()
+        capacities.start()
         drivers.start()
     }
 
@@ -35,18 +35,20 @@ struct StorageInformers: Sendable {
         volumes.stop()
         classes.stop()
         limits.stop()
-        rooms.stop()
+        capacities.stop()
         drivers.stop()
     }
 
+    /// Forwards the informers' changes to the scheduler. `updateCore` runs its argument with exclusive access to the
+    /// core.
     func connect(
-        now: @escaping @Sendable () -> Int64, _ feed: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
+        now: @escaping @Sendable () -> Int64, _ updateCore: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
     ) {
-        claims.onChange { change in feed { $0.apply(claim: change.key, change.value, now: now()) } }
-        volumes.onChange { change in feed { $0.apply(volume: change.key, change.value, now: now()) } }
-        classes.onChange { change in feed { $0.apply(storageClass: change.key, change.value, now: now()) } }
-        limits.onChange { change in feed { $0.apply(limits: change.key, change.value, now: now()) } }
-        rooms.onChange { change in feed { $0.apply(room: change.key, change.value, now: now()) } }
-        drivers.onChange { change in feed { $0.apply(driver: change.key, tellsRoom: change.value, now: now()) } }
+        claims.onChange { change in updateCore { $0.apply(claim: change.key, change.value, now: now()) } }
+        volumes.onChange { change in updateCore { $0.apply(volume: change.key, change.value, now: now()) } }
+        classes.onChange { change in updateCore { $0.apply(storageClass: change.key, change.value, now: now()) } }
+        limits.onChange { change in updateCore { $0.apply(limits: change.key, change.value, now: now()) } }
+        capacities.onChange { change in updateCore { $0.apply(capacity: change.key, change.value, now: now()) } }
+        drivers.onChange { change in updateCore { $0.apply(driver: change.key, reportsCapacity: change.value, now: now()) } }
     }
 }

@@ -5,26 +5,26 @@ import API
 
 extension Binding {
     /// The time limit for binding volumes; Kubernetes' default.
-    private static let volumesWithin = Duration.seconds(600)
-    private static let pauseMax = Duration.milliseconds(500)
+    private static let volumeBindingTimeout = Duration.seconds(600)
+    private static let pollDelayMax = Duration.milliseconds(500)
 
     /// Annotates the claims with the selected node and waits until they are bound. Returns nil on success, and
     /// otherwise the outcome that ends the binding.
-    func prepare(_ claims: [String], on node: String) async -> Outcome? {
-        for key in claims { if let outcome = await select(key, node) { return outcome } }
-        let end = ContinuousClock.now + Self.volumesWithin
-        var pause = Duration.milliseconds(5)
-        var rest = claims
-        while !rest.isEmpty {
-            if Task.isCancelled || ContinuousClock.now > end { return fail("context deadline exceeded") }
-            do { try await Task.sleep(for: pause) } catch { return .failed }
-            pause = min(pause * 2, Self.pauseMax)
+    func bindVolumes(_ claims: [String], on node: String) async -> Outcome? {
+        for key in claims { if let outcome = await setSelectedNode(key, node) { return outcome } }
+        let deadline = ContinuousClock.now + Self.volumeBindingTimeout
+        var pollDelay = Duration.milliseconds(5)
+        var unboundClaims = claims
+        while !unboundClaims.isEmpty {
+            if Task.isCancelled || ContinuousClock.now > deadline { return fail("context deadline exceeded") }
+            do { try await Task.sleep(for: pollDelay) } catch { return .failed }
+            pollDelay = min(pollDelay * 2, Self.pollDelayMax)
             do throws(StatusError) {
-                let claim = try await get(rest[0])
+                let claim = try await get(unboundClaims[0])
                 if SchedulingClaim(claim).isBound {
-                    rest.removeFirst()
+                    unboundClaims.removeFirst()
                 } else if claim.annotations[LocalStorage.selectedNode] != node {
-                    return fail("the volume can not be had on node \(node)")
+                    return fail("the volume cannot be provisioned on node \(node)")
                 }
             } catch { if error.isNotFound { return fail(error.message) } }
         }
@@ -36,7 +36,8 @@ extension Binding {
         return try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
     }
 
-    private func select(_ key: String, _ node: String) async -> Outcome? {
+    /// Sets the `selected-node` annotation of a claim. Returns nil on success.
+    private func setSelectedNode(_ key: String, _ node: String) async -> Outcome? {
         do throws(StatusError) {
             let claim = try await get(key)
             if claim.annotations[LocalStorage.selectedNode] == node || SchedulingClaim(claim).isBound { return nil }

@@ -5,6 +5,8 @@ import NetDNS
 package struct AnswerCache: Sendable {
     package static let entriesMax = 10_000
     package static let bytesMax = 8 << 20
+    /// Larger answers are not cached.
+    private static let answerBytesMax = bytesMax / 64
 
     /// The cache key. It includes the client's DNSSEC flags, because they affect the answer.
     package struct Key: Hashable, Sendable {
@@ -20,16 +22,16 @@ package struct AnswerCache: Sendable {
 
     private struct Entry: Sendable {
         var answer: ForwardedAnswer
-        var since: Int
-        var number: UInt64
+        var storedAt: Int
+        var serial: UInt64
     }
     private var entries: [Key: Entry] = [:]
-    /// The keys in insertion order, starting at index `first`. A key that was added again appears more than once; only
-    /// the occurrence whose `number` matches its entry is current.
-    private var order: [(key: Key, number: UInt64)] = []
-    private var first = 0
+    /// The keys in insertion order, starting at index `orderStart`. A key that was added again appears more than once;
+    /// only the occurrence whose `serial` matches its entry is current.
+    private var insertionOrder: [(key: Key, serial: UInt64)] = []
+    private var orderStart = 0
     private var bytes = 0
-    private var number: UInt64 = 0
+    private var serial: UInt64 = 0
 
     package init() {}
 
@@ -38,7 +40,7 @@ package struct AnswerCache: Sendable {
     /// A cached answer and its age, which the caller subtracts from the records' TTL. `now` is in seconds.
     package mutating func find(_ key: Key, now: Int) -> (answer: ForwardedAnswer, age: UInt32)? {
         guard let entry = entries[key] else { return nil }
-        let age = UInt32(clamping: now - entry.since)
+        let age = UInt32(clamping: now - entry.storedAt)
         guard age < entry.answer.secondsToKeep else {
             remove(key)
             return nil
@@ -47,20 +49,21 @@ package struct AnswerCache: Sendable {
     }
 
     package mutating func add(_ answer: ForwardedAnswer, _ key: Key, now: Int) {
-        guard answer.secondsToKeep > 0, answer.size <= Self.bytesMax / 64 else { return }
+        guard answer.secondsToKeep > 0, answer.size <= Self.answerBytesMax else { return }
         remove(key)
-        number += 1
-        entries[key] = Entry(answer: answer, since: now, number: number)
-        order.append((key, number))
+        serial += 1
+        entries[key] = Entry(answer: answer, storedAt: now, serial: serial)
+        insertionOrder.append((key, serial))
         bytes += answer.size
-        while entries.count > Self.entriesMax || bytes > Self.bytesMax || order.count - first > 2 * Self.entriesMax {
-            let oldest = order[first]
-            first += 1
-            if entries[oldest.key]?.number == oldest.number { remove(oldest.key) }
+        // Evict the oldest entries. The last condition bounds the outdated keys in `insertionOrder`.
+        while entries.count > Self.entriesMax || bytes > Self.bytesMax || insertionOrder.count - orderStart > 2 * Self.entriesMax {
+            let oldest = insertionOrder[orderStart]
+            orderStart += 1
+            if entries[oldest.key]?.serial == oldest.serial { remove(oldest.key) }
         }
-        if first > Self.entriesMax {
-            order.removeFirst(first)
-            first = 0
+        if orderStart > Self.entriesMax {
+            insertionOrder.removeFirst(orderStart)
+            orderStart = 0
         }
     }
 

@@ -10,15 +10,17 @@ import NetPlaces
 import Synchronization
 
 final class DNSForwarder: Sendable {
-    static let questionsMax = 1024
+    static let pendingQueriesMax = 1024
     static let attemptsMax = 3
     static let attemptTimeout = TimeAmount.seconds(2)
     static let penaltySeconds = 10
 
     private struct State {
         var servers: [SocketAddress] = []
-        var places = FairPlaces(DNSForwarder.questionsMax)
-        var silentUntil: [SocketAddress: NIODeadline] = [:]
+        /// Shares the limit on concurrent queries among the clients.
+        var slots = FairPlaces(DNSForwarder.pendingQueriesMax)
+        /// The time until which each server that failed is tried last.
+        var penalizedUntil: [SocketAddress: NIODeadline] = [:]
     }
     private let loop: any EventLoop
     private let logger: Logger
@@ -38,11 +40,11 @@ final class DNSForwarder: Sendable {
                 return try SocketAddress(
                     ipAddress: String(parts.first ?? ""), port: parts.count > 1 ? Int(parts[1]) ?? 53 : 53)
             } catch {
-                logger.warning("dns: upstream \(text) is no address: \(error)")
+                logger.warning("dns: ignoring upstream \(text), which is not an IP address: \(error)")
                 return nil
             }
         }
-        state.withLock { ($0.servers, $0.silentUntil) = (servers, [:]) }
+        state.withLock { ($0.servers, $0.penalizedUntil) = (servers, [:]) }
     }
 
     /// Forwards a question. `reply` gets nil if no server answered, or if the client has too many pending queries.
@@ -50,18 +52,18 @@ final class DNSForwarder: Sendable {
         _ question: DNSQuestion, for query: DNSQuery, client: String, overTCP: Bool,
         _ reply: @escaping @Sendable (ForwardedAnswer?) -> Void
     ) {
-        let order: [SocketAddress]? = state.withLock { state in
-            guard !state.servers.isEmpty, state.places.reserve(client) else { return nil }
+        let serversToTry: [SocketAddress]? = state.withLock { state in
+            guard !state.servers.isEmpty, state.slots.reserve(client) else { return nil }
             let now = NIODeadline.now()
-            let silent = state.servers.filter { state.silentUntil[$0].map { $0 > now } ?? false }
-            let known = state.servers.filter { !silent.contains($0) } + silent
+            let penalized = state.servers.filter { state.penalizedUntil[$0].map { $0 > now } ?? false }
+            let ordered = state.servers.filter { !penalized.contains($0) } + penalized
             // A single server is tried twice, because a packet may be lost.
-            return Array((known.count == 1 ? known + known : known).prefix(Self.attemptsMax))
+            return Array((ordered.count == 1 ? ordered + ordered : ordered).prefix(Self.attemptsMax))
         }
-        guard let order else { return reply(nil) }
+        guard let serversToTry else { return reply(nil) }
         let exchange = Exchange(question: question, query: query, overTCP: overTCP)
-        attempt(exchange, order[...], fallback: nil) { [self] answer in
-            state.withLock { $0.places.leave(client) }
+        tryServers(exchange, serversToTry[...], fallback: nil) { [self] answer in
+            state.withLock { $0.slots.leave(client) }
             reply(answer)
         }
     }
@@ -72,22 +74,24 @@ final class DNSForwarder: Sendable {
         var overTCP: Bool
     }
 
-    private func attempt(
-        _ exchange: Exchange, _ rest: ArraySlice<SocketAddress>, fallback: ForwardedAnswer?,
+    /// Sends the query to the first server in `servers`, and on failure to the next. `done` gets `fallback` if no
+    /// server is left.
+    private func tryServers(
+        _ exchange: Exchange, _ servers: ArraySlice<SocketAddress>, fallback: ForwardedAnswer?,
         _ done: @escaping @Sendable (ForwardedAnswer?) -> Void
     ) {
-        guard let server = rest.first else { return done(fallback) }
+        guard let server = servers.first else { return done(fallback) }
         // Create the socket on the loop's thread, because a socket belongs to the network namespace of its creator.
         loop.execute { [self] in
             let promise = loop.makePromise(of: ForwardedAnswer.self)
             let id = UInt16.random(in: 0 ... .max)
             let bytes = encodeDNSQuery(id: id, exchange.question, onBehalfOf: exchange.query)
-            let waiter: @Sendable () -> AnswerWaiter = {
+            let makeWaiter: @Sendable () -> AnswerWaiter = {
                 AnswerWaiter(id: id, question: exchange.question, promise: promise)
             }
             let channel =
                 exchange.overTCP
-                ? dialStream(server, bytes, waiter) : dialDatagrams(server, bytes, waiter)
+                ? connectTCP(server, bytes, makeWaiter) : connectUDP(server, bytes, makeWaiter)
             channel.cascadeFailure(to: promise)
             let timer = loop.scheduleTask(in: Self.attemptTimeout) {
                 promise.fail(ChannelError.connectTimeout(Self.attemptTimeout))
@@ -97,28 +101,28 @@ final class DNSForwarder: Sendable {
                 channel.whenSuccess { $0.close(promise: nil) }
                 switch result {
                 case .success(let answer):
-                    state.withLock { _ = $0.silentUntil.removeValue(forKey: server) }
+                    state.withLock { _ = $0.penalizedUntil.removeValue(forKey: server) }
                     // After SERVFAIL or REFUSED, try the next server, and keep this answer as a fallback.
-                    if [DNSCode.serverFailure, DNSCode.refused].contains(answer.code), rest.count > 1 {
-                        attempt(exchange, rest.dropFirst(), fallback: answer, done)
+                    if [DNSCode.serverFailure, DNSCode.refused].contains(answer.code), servers.count > 1 {
+                        tryServers(exchange, servers.dropFirst(), fallback: answer, done)
                     } else {
                         done(answer)
                     }
                 case .failure:
-                    state.withLock { $0.silentUntil[server] = .now() + .seconds(Int64(Self.penaltySeconds)) }
-                    attempt(exchange, rest.dropFirst(), fallback: fallback, done)
+                    state.withLock { $0.penalizedUntil[server] = .now() + .seconds(Int64(Self.penaltySeconds)) }
+                    tryServers(exchange, servers.dropFirst(), fallback: fallback, done)
                 }
             }
         }
     }
 
-    private func dialDatagrams(
-        _ server: SocketAddress, _ bytes: [UInt8], _ waiter: @escaping @Sendable () -> AnswerWaiter
+    private func connectUDP(
+        _ server: SocketAddress, _ bytes: [UInt8], _ makeWaiter: @escaping @Sendable () -> AnswerWaiter
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: loop)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandlers([DatagramContent(server), waiter()])
+                    try channel.pipeline.syncOperations.addHandlers([DatagramPayloadCodec(server), makeWaiter()])
                 }
             }
             .connect(to: server)
@@ -128,15 +132,15 @@ final class DNSForwarder: Sendable {
             }
     }
 
-    private func dialStream(
-        _ server: SocketAddress, _ bytes: [UInt8], _ waiter: @escaping @Sendable () -> AnswerWaiter
+    private func connectTCP(
+        _ server: SocketAddress, _ bytes: [UInt8], _ makeWaiter: @escaping @Sendable () -> AnswerWaiter
     ) -> EventLoopFuture<any Channel> {
         ClientBootstrap(group: loop)
             .connectTimeout(Self.attemptTimeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([
-                        ByteToMessageHandler(DNSMessageDecoder()), MessageToByteHandler(DNSMessageEncoder()), waiter()
+                        ByteToMessageHandler(DNSMessageDecoder()), MessageToByteHandler(DNSMessageEncoder()), makeWaiter()
                     ])
                 }
             }
@@ -149,7 +153,7 @@ final class DNSForwarder: Sendable {
 }
 
 /// Converts between addressed datagrams and plain buffers, for a socket that is connected to one server.
-private final class DatagramContent: ChannelDuplexHandler {
+private final class DatagramPayloadCodec: ChannelDuplexHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
     typealias InboundOut = ByteBuffer
     typealias OutboundIn = ByteBuffer

@@ -16,21 +16,25 @@ struct DNSRequest: Sendable {
 
     func answer(_ response: DNSResponse) { reply(response.encoded(for: query, bytesMax: bytesMax)) }
 
-    func refuse(_ code: UInt8) { answer(DNSResponse(code: code, isAuthoritative: false)) }
+    func replyWithError(_ code: UInt8) { answer(DNSResponse(code: code, isAuthoritative: false)) }
 }
 
 final class DNSResolver: Sendable {
     /// How long a query waits for the zone's initial sync. It is shorter than the 5 s after which clients retry.
-    static let waitMax = TimeAmount.seconds(3)
+    static let syncWaitMax = TimeAmount.seconds(3)
     /// How long a stopping server waits for pending answers.
-    static let finishMax = TimeAmount.seconds(1)
+    static let drainWaitMax = TimeAmount.seconds(1)
+
+    private static let headerBytes = 12
+    /// The QR bit in the third byte of the header, which is set in responses.
+    private static let responseFlag: UInt8 = 0x80
 
     private let zone: SharedZone
     private let forwarder: DNSForwarder
     private let loop: any EventLoop
     private let cache = Mutex(AnswerCache())
     /// The number of unanswered questions.
-    private let open = Atomic(0)
+    private let pendingCount = Atomic(0)
 
     init(zone: SharedZone, forwarder: DNSForwarder, loop: any EventLoop) {
         self.zone = zone
@@ -45,33 +49,35 @@ final class DNSResolver: Sendable {
         do {
             query = try DNSQuery(decoding: bytes)
         } catch {
-            if bytes.count >= 12, bytes[2] & 0x80 == 0 { reply(Self.formatError(bytes)) }
+            let isQuery = bytes.count >= Self.headerBytes && (bytes[2] & Self.responseFlag) == 0
+            if isQuery { reply(Self.formatError(bytes)) }
             return
         }
         guard !query.isResponse else { return }
-        open.add(1, ordering: .relaxed)
+        pendingCount.add(1, ordering: .relaxed)
         let request = DNSRequest(query: query, client: client, overTCP: overTCP) { [self] answer in
             reply(answer)
-            open.subtract(1, ordering: .relaxed)
+            pendingCount.subtract(1, ordering: .relaxed)
         }
+        // Only standard queries (opcode 0) with EDNS version 0 and class IN (1) are supported.
         if query.opcode != 0 {
-            request.refuse(DNSCode.notImplemented)
+            request.replyWithError(DNSCode.notImplemented)
         } else if query.ednsVersion > 0 {
-            request.refuse(DNSCode.badVersion)
+            request.replyWithError(DNSCode.badVersion)
         } else if query.question.class != 1 {
-            request.refuse(DNSCode.refused)
+            request.replyWithError(DNSCode.refused)
         } else {
             resolve(request)
         }
     }
 
     /// Empties the cache.
-    func forget() { cache.withLock { $0 = AnswerCache() } }
+    func clearCache() { cache.withLock { $0 = AnswerCache() } }
 
-    /// Waits until all queries are answered, for at most `finishMax`.
-    func finish() async {
-        let deadline = NIODeadline.now() + Self.finishMax
-        while open.load(ordering: .relaxed) > 0, NIODeadline.now() < deadline {
+    /// Waits until all queries are answered, for at most `drainWaitMax`.
+    func drain() async {
+        let deadline = NIODeadline.now() + Self.drainWaitMax
+        while pendingCount.load(ordering: .relaxed) > 0, NIODeadline.now() < deadline {
             do { try await Task.sleep(for: .milliseconds(5)) } catch { return }
         }
     }
@@ -79,55 +85,56 @@ final class DNSResolver: Sendable {
     private func resolve(_ request: DNSRequest) {
         switch zone.answer(request.query.question) {
         case .answer(let response): request.answer(response)
-        case .alias(let aliases, let target): follow(aliases, to: target, request)
+        case .alias(let aliases, let target): resolveAlias(aliases, to: target, request)
         case .notInZone: forward(request)
         case nil:
-            let giveUp = zone.wait { [self] isComplete in
-                if isComplete { resolve(request) } else { request.refuse(DNSCode.serverFailure) }
+            // The zone has not synced yet.
+            let cancelWait = zone.wait { [self] isComplete in
+                if isComplete { resolve(request) } else { request.replyWithError(DNSCode.serverFailure) }
             }
-            loop.scheduleTask(in: Self.waitMax) { giveUp() }
+            loop.scheduleTask(in: Self.syncWaitMax) { cancelWait() }
         }
     }
 
     private func forward(_ request: DNSRequest) {
         ask(request.query.question, request) { answer, age in
-            guard let answer else { return request.refuse(DNSCode.serverFailure) }
+            guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
             request.reply(answer.encoded(for: request.query, age: age, bytesMax: request.bytesMax))
         }
     }
 
     /// Resolves the target of an ExternalName Service upstream. Most clients expect the addresses in the same response
     /// as the CNAME, and do not send a second query.
-    private func follow(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
+    private func resolveAlias(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
         let question = DNSQuestion(name: target, type: request.query.question.type)
         ask(question, request) { answer, age in
-            guard let answer else { return request.refuse(DNSCode.serverFailure) }
-            let found = answer.answers.map { record in
+            guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
+            let records = answer.answers.map { record in
                 var record = record
                 record.secondsToLive -= min(age, record.secondsToLive)
                 return record
             }
-            request.answer(DNSResponse(code: answer.code, answers: aliases + found))
+            request.answer(DNSResponse(code: answer.code, answers: aliases + records))
         }
     }
 
     /// Resolves a question from the cache or from upstream. After a truncated answer the client itself retries over
-    /// TCP.
+    /// TCP. `done` gets the answer and its age in seconds.
     private func ask(
         _ question: DNSQuestion, _ request: DNSRequest, _ done: @escaping @Sendable (ForwardedAnswer?, UInt32) -> Void
     ) {
         let key = AnswerCache.Key(request.query, question)
-        if let (answer, age) = cache.withLock({ $0.find(key, now: Self.seconds) }) { return done(answer, age) }
+        if let (answer, age) = cache.withLock({ $0.find(key, now: Self.uptimeSeconds) }) { return done(answer, age) }
         forwarder.ask(question, for: request.query, client: request.client, overTCP: request.overTCP) { [self] answer in
-            if let answer { cache.withLock { $0.add(answer, key, now: Self.seconds) } }
+            if let answer { cache.withLock { $0.add(answer, key, now: Self.uptimeSeconds) } }
             done(answer, 0)
         }
     }
 
-    private static var seconds: Int { Int(NIODeadline.now().uptimeNanoseconds / 1_000_000_000) }
+    private static var uptimeSeconds: Int { Int(NIODeadline.now().uptimeNanoseconds / 1_000_000_000) }
 
     /// Returns a header-only FORMERR response for a malformed query.
     private static func formatError(_ bytes: [UInt8]) -> [UInt8] {
-        [bytes[0], bytes[1], 0x80, DNSCode.formatError, 0, 0, 0, 0, 0, 0, 0, 0]
+        [bytes[0], bytes[1], responseFlag, DNSCode.formatError, 0, 0, 0, 0, 0, 0, 0, 0]
     }
 }

@@ -57,7 +57,7 @@ package final class DNSService: Sendable {
     /// network.
     package func use(upstreams: [String]) {
         forwarder.use(upstreams)
-        resolver.withLock { $0 }?.forget()
+        resolver.withLock { $0 }?.clearCache()
     }
 
     /// Starts listening on UDP and TCP. Throws if an address cannot be bound. `sockets`, if given, has a pair of bound
@@ -69,14 +69,14 @@ package final class DNSService: Sendable {
         for (index, host) in configuration.hosts.enumerated() {
             // Create the socket on the loop's thread, because a socket belongs to the network namespace of its creator.
             let udp = try await loop.flatSubmit {
-                let bootstrap = Self.datagrams(loop, resolver)
+                let bootstrap = Self.udpBootstrap(loop, resolver)
                 return sockets.map { bootstrap.withBoundSocket($0[index].datagrams) }
                     ?? bootstrap.bind(host: host, port: port)
             }.get()
             channels.withLock { $0.append(udp) }
             let bound = udp.localAddress?.port ?? port
             let tcp = try await loop.flatSubmit {
-                let bootstrap = Self.streams(loop, resolver)
+                let bootstrap = Self.tcpBootstrap(loop, resolver)
                 return sockets.map { bootstrap.withBoundSocket($0[index].streams) }
                     ?? bootstrap.bind(host: host, port: bound)
             }.get()
@@ -85,7 +85,7 @@ package final class DNSService: Sendable {
         self.resolver.withLock { $0 = resolver }
     }
 
-    private static func datagrams(_ loop: any EventLoop, _ resolver: DNSResolver) -> DatagramBootstrap {
+    private static func udpBootstrap(_ loop: any EventLoop, _ resolver: DNSResolver) -> DatagramBootstrap {
         DatagramBootstrap(group: loop)
             .channelOption(.socketOption(.so_reuseaddr), value: 1)
             .channelInitializer { channel in
@@ -95,19 +95,19 @@ package final class DNSService: Sendable {
             }
     }
 
-    private static func streams(_ loop: any EventLoop, _ resolver: DNSResolver) -> ServerBootstrap {
-        let places = SharedPlaces(connectionsMax)
+    private static func tcpBootstrap(_ loop: any EventLoop, _ resolver: DNSResolver) -> ServerBootstrap {
+        let slots = ConnectionLimiter(connectionsMax)
         return ServerBootstrap(group: loop)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
                 let client = channel.remoteAddress?.ipAddress ?? ""
-                let hasPlace = places.reserve(client)
-                if hasPlace { channel.closeFuture.whenComplete { _ in places.leave(client) } }
+                let isAdmitted = slots.reserve(client)
+                if isAdmitted { channel.closeFuture.whenComplete { _ in slots.leave(client) } }
                 return channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([
                         IdleStateHandler(allTimeout: .seconds(10)), ByteToMessageHandler(DNSMessageDecoder()),
                         MessageToByteHandler(DNSMessageEncoder()),
-                        DNSStreamHandler(resolver, client, isRefused: !hasPlace)
+                        DNSStreamHandler(resolver, client, isRefused: !isAdmitted)
                     ])
                 }
             }
@@ -118,28 +118,28 @@ package final class DNSService: Sendable {
 
     /// Stops reading queries, answers the pending ones, and closes the sockets.
     package func stop() async {
-        let open = channels.withLock { channels in
+        let openChannels = channels.withLock { channels in
             defer { channels = [] }
             return channels
         }
-        for channel in open {
+        for channel in openChannels {
             do { try await channel.setOption(.autoRead, value: false).get() } catch {
                 logger.debug("dns: \(error)")
             }
         }
-        await resolver.withLock { $0 }?.finish()
-        for channel in open {
+        await resolver.withLock { $0 }?.drain()
+        for channel in openChannels {
             do { try await channel.close() } catch { logger.debug("dns: closing: \(error)") }
         }
     }
 }
 
 /// Limits the number of TCP connections, and shares that limit fairly among clients.
-private final class SharedPlaces: Sendable {
-    private let places: Mutex<FairPlaces>
-    init(_ most: Int) { places = Mutex(FairPlaces(most)) }
-    func reserve(_ client: String) -> Bool { places.withLock { $0.reserve(client) } }
-    func leave(_ client: String) { places.withLock { $0.leave(client) } }
+private final class ConnectionLimiter: Sendable {
+    private let slots: Mutex<FairPlaces>
+    init(_ limit: Int) { slots = Mutex(FairPlaces(limit)) }
+    func reserve(_ client: String) -> Bool { slots.withLock { $0.reserve(client) } }
+    func leave(_ client: String) { slots.withLock { $0.leave(client) } }
 }
 
 final class DNSDatagramHandler: ChannelInboundHandler {
@@ -164,12 +164,12 @@ final class DNSStreamHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     /// The limit on the unanswered questions of one connection. Above it, nothing more is read from the connection.
-    static let openMax = 64
+    static let pendingQueriesMax = 64
 
     private let resolver: DNSResolver
     private let client: String
     private let isRefused: Bool
-    private var open = 0
+    private var pendingQueries = 0
 
     /// With `isRefused` there are too many connections already, and this one is closed at once.
     init(_ resolver: DNSResolver, _ client: String, isRefused: Bool) {
@@ -185,19 +185,19 @@ final class DNSStreamHandler: ChannelInboundHandler {
         let bytes = Array(unwrapInboundIn(data).readableBytesView)
         let channel = context.channel
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
-        open += 1
-        readWhileRoom(channel)
+        pendingQueries += 1
+        updateAutoRead(channel)
         resolver.resolve(bytes, client: client, overTCP: true) { answer in
             // Count the query until its answer is written, so that a client that does not read runs into the limit.
             channel.writeAndFlush(ByteBuffer(bytes: answer)).whenComplete { _ in
-                bound.value.open -= 1
-                bound.value.readWhileRoom(channel)
+                bound.value.pendingQueries -= 1
+                bound.value.updateAutoRead(channel)
             }
         }
     }
 
-    private func readWhileRoom(_ channel: any Channel) {
-        channel.setOption(.autoRead, value: open < Self.openMax).whenFailure { _ in channel.close(promise: nil) }
+    private func updateAutoRead(_ channel: any Channel) {
+        channel.setOption(.autoRead, value: pendingQueries < Self.pendingQueriesMax).whenFailure { _ in channel.close(promise: nil) }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

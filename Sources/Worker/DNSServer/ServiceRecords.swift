@@ -22,10 +22,10 @@ package struct EndpointRecord: Hashable, Sendable {
     /// The pod's hostname, if it has one and its subdomain is this Service.
     package var hostname: String?
     /// The name for an endpoint without a hostname: its address with dashes, such as `10-244-1-5`.
-    package var assignedName: String
+    package var generatedName: String
     package var isReady: Bool
 
-    package var name: String { hostname ?? assignedName }
+    package var name: String { hostname ?? generatedName }
 }
 
 /// A service port by its name.
@@ -60,8 +60,8 @@ package struct ServiceRecord: Hashable, Sendable {
         guard !service.name.isEmpty, let spec = service["spec"] else { return nil }
         namespace = service.namespace
         name = service.name
-        let texts = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
-        let addresses = texts.isEmpty ? [spec["clusterIP"]?.string ?? ""] : texts
+        let clusterIPs = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
+        let addresses = clusterIPs.isEmpty ? [spec["clusterIP"]?.string ?? ""] : clusterIPs
         isHeadless = addresses[0] == "None"
         // Keep only the first address of each IP family, and none for a headless Service. No others were allocated.
         var families: Set<Bool> = []
@@ -92,7 +92,7 @@ package struct SliceRecord: Hashable, Sendable {
                 HostAddress(text).map {
                     EndpointRecord(
                         address: $0, hostname: endpoint["hostname"]?.string,
-                        assignedName: String(text.map { ".:".contains($0) ? "-" : $0 }),
+                        generatedName: String(text.map { ".:".contains($0) ? "-" : $0 }),
                         isReady: endpoint["conditions", "ready"]?.bool ?? true)
                 }
             }

@@ -9,7 +9,8 @@ package final class SharedZone: Sendable {
 
     private struct State {
         var zone: Zone
-        var turn = 0
+        /// A counter that rotates the records of answers, and also provides the keys of `waiting`.
+        var counter = 0
         var isComplete: Bool
         var waiting: [Int: @Sendable (Bool) -> Void] = [:]
     }
@@ -34,29 +35,32 @@ package final class SharedZone: Sendable {
     /// The answer to a question; nil if it concerns the zone and the watches have not synced yet.
     func answer(_ question: DNSQuestion) -> ZoneAnswer? {
         state.withLock { state in
-            guard state.isComplete || !state.zone.concerns(question) else { return nil }
-            state.turn = (state.turn + 1) & 0xffff
-            return state.zone.answer(question, rotateBy: state.turn)
+            guard state.isComplete || !state.zone.dependsOnRecords(question) else { return nil }
+            state.counter = (state.counter + 1) & 0xffff
+            return state.zone.answer(question, rotateBy: state.counter)
         }
     }
 
     /// Calls `resume` exactly once: with true when the zone has synced, or with false if too many queries are waiting.
     /// Returns a function that cancels the wait, in which case `resume` gets false.
     func wait(_ resume: @escaping @Sendable (Bool) -> Void) -> @Sendable () -> Void {
-        enum Place { case now(Bool), at(Int) }
-        let place: Place = state.withLock { state in
-            if state.isComplete { return .now(true) }
-            guard state.waiting.count < Self.waitingMax else { return .now(false) }
-            state.turn += 1
-            state.waiting[state.turn] = resume
-            return .at(state.turn)
+        enum WaitOutcome { case immediate(Bool), queued(Int) }
+        let outcome: WaitOutcome = state.withLock { state in
+            if state.isComplete { return .immediate(true) }
+            guard state.waiting.count < Self.waitingMax else { return .immediate(false) }
+            state.counter += 1
+            state.waiting[state.counter] = resume
+            return .queued(state.counter)
         }
-        switch place {
-        case .now(let isComplete):
+        switch outcome {
+        case .immediate(let isComplete):
             resume(isComplete)
             return {}
-        case .at(let number):
-            return { [self] in state.withLock { $0.waiting.removeValue(forKey: number) }?(false) }
+        case .queued(let key):
+            return { [self] in
+                let waiter = state.withLock { $0.waiting.removeValue(forKey: key) }
+                waiter?(false)
+            }
         }
     }
 
@@ -66,6 +70,6 @@ package final class SharedZone: Sendable {
     }
 
     package func apply(old: SliceRecord?, new: SliceRecord?, sliceKey key: String) {
-        state.withLock { $0.zone.set(slice: new, instead: old, key: key) }
+        state.withLock { $0.zone.set(slice: new, replacing: old, key: key) }
     }
 }

@@ -3,6 +3,7 @@ import NetDNS
 
 extension Zone {
     /// Returns the records of a name: nil if the name does not exist, and an empty list if it only has names below it.
+    /// `labels` are the name's labels without the cluster domain, such as `["web", "default", "svc"]`.
     /// SRV records are built only if `type` asks for them, because a Service may have thousands of endpoints.
     func lookup(_ labels: [String], for type: UInt16) -> [DNSData]? {
         switch labels.last {
@@ -20,7 +21,7 @@ extension Zone {
     private func lookupServer(_ labels: [String]) -> [DNSData]? {
         guard !servers.isEmpty else { return nil }
         if labels.count == 1 { return [] }
-        return labels == ["ns", "dns"] ? servers.map(Self.data) : nil
+        return labels == ["ns", "dns"] ? servers.map(Self.addressRecord) : nil
     }
 
     private func lookupService(_ labels: [String], _ type: UInt16) -> [DNSData]? {
@@ -32,6 +33,8 @@ extension Zone {
             guard labels.count == 2, HostAddress(external) == nil else { return nil }
             return DNSName(external).map { [.cname($0)] }
         }
+        // The forms are `service.namespace`, `hostname.service.namespace` or `_proto.service.namespace`, and
+        // `_port._proto.service.namespace`.
         switch labels.count {
         case 2: return records(of: service, type) { _ in true }
         case 3: return endpointRecords(labels[0], of: service) ?? (hasPorts(labels[0], service) ? [] : nil)
@@ -46,19 +49,20 @@ extension Zone {
         of service: ServiceRecord, _ type: UInt16, where isWanted: (PortRecord) -> Bool
     ) -> [DNSData]? {
         let base = [service.name, service.namespace, "svc"] + origin.labels
-        var (addresses, targets): ([DNSData], [(labels: [String], port: UInt16)]) = ([], [])
+        var addresses: [DNSData] = []
+        var targets: [(labels: [String], port: UInt16)] = []
         if service.isHeadless {
             for (endpoint, ports) in endpoints(of: service) {
-                let wanted = ports.filter(isWanted)
-                guard !wanted.isEmpty || ports.isEmpty && isWanted(Self.noPort) else { continue }
-                addresses.append(Self.data(endpoint.address))
-                targets += wanted.map { ([endpoint.name] + base, $0.port) }
+                let wantedPorts = ports.filter(isWanted)
+                guard !wantedPorts.isEmpty || (ports.isEmpty && isWanted(Self.noPort)) else { continue }
+                addresses.append(Self.addressRecord(endpoint.address))
+                targets += wantedPorts.map { ([endpoint.name] + base, $0.port) }
             }
         } else {
-            let wanted = service.ports.filter(isWanted)
-            guard !wanted.isEmpty || service.ports.isEmpty && isWanted(Self.noPort) else { return nil }
-            addresses = service.clusterAddresses.map(Self.data)
-            targets = wanted.map { (base, $0.port) }
+            let wantedPorts = service.ports.filter(isWanted)
+            guard !wantedPorts.isEmpty || (service.ports.isEmpty && isWanted(Self.noPort)) else { return nil }
+            addresses = service.clusterAddresses.map(Self.addressRecord)
+            targets = wantedPorts.map { (base, $0.port) }
         }
         guard [DNSType.srv, DNSType.any].contains(type) else { return addresses.isEmpty ? nil : Self.unique(addresses) }
         // Give all targets the same SRV weight, an equal share of 100.
@@ -75,8 +79,8 @@ extension Zone {
     private static let noPort = PortRecord(name: "", proto: "", port: 0)
 
     private func endpointRecords(_ name: String, of service: ServiceRecord) -> [DNSData]? {
-        let found = endpoints(of: service).filter { $0.endpoint.name.lowercased() == name }
-        return found.isEmpty ? nil : Self.unique(found.map { Self.data($0.endpoint.address) })
+        let matching = endpoints(of: service).filter { $0.endpoint.name.lowercased() == name }
+        return matching.isEmpty ? nil : Self.unique(matching.map { Self.addressRecord($0.endpoint.address) })
     }
 
     /// Whether a name such as `_tcp.web.default.svc` exists, that is, whether the Service has a named port of that
@@ -101,10 +105,10 @@ extension Zone {
         let address =
             HostAddress(String(labels[0].map { $0 == "-" ? "." : $0 }))
             ?? HostAddress(String(labels[0].map { $0 == "-" ? ":" : $0 }))
-        return address.map { [Self.data($0)] }
+        return address.map { [Self.addressRecord($0)] }
     }
 
-    private static func data(_ address: HostAddress) -> DNSData {
+    private static func addressRecord(_ address: HostAddress) -> DNSData {
         address.isIPv4 ? .a(address.bytes) : .aaaa(address.bytes)
     }
 

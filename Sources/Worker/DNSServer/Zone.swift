@@ -17,14 +17,17 @@ package struct Zone: Sendable {
     /// The maximum length of a chain of Services that are aliases of each other.
     static let aliasesMax = 8
 
+    /// The cluster domain, such as `cluster.local`.
     let origin: DNSName
     /// The addresses of the zone's own server.
     let servers: [HostAddress]
     var services: [String: ServiceRecord] = [:]
+    /// The EndpointSlices, by Service key and then by slice key.
     private var slices: [String: [String: SliceRecord]] = [:]
     private var serviceOfAddress: [HostAddress: [String]] = [:]
     /// Names of endpoints' addresses, for reverse lookups.
     private var namesOfAddress: [HostAddress: [ReverseName]] = [:]
+    /// The number of Services in each namespace.
     private var namespaces: [String: Int] = [:]
     private var serial: UInt32 = 1
 
@@ -32,7 +35,7 @@ package struct Zone: Sendable {
         var service: String
         var hostname: String
         /// Whether `hostname` is the pod's own, and not derived from its address.
-        var isGiven: Bool
+        var isPodHostname: Bool
         static func < (left: Self, right: Self) -> Bool {
             (left.service, left.hostname) < (right.service, right.hostname)
         }
@@ -68,7 +71,7 @@ package struct Zone: Sendable {
     }
 
     /// Replaces an EndpointSlice. `key` is its `namespace/name`; `slice` is nil if it was deleted.
-    package mutating func set(slice: SliceRecord?, instead old: SliceRecord?, key: String) {
+    package mutating func set(slice: SliceRecord?, replacing old: SliceRecord?, key: String) {
         change(services: Set([old?.service, slice?.service].compactMap(\.self))) { zone in
             if let old { zone.slices[old.service]?[key] = nil }
             if let old, zone.slices[old.service]?.isEmpty == true { zone.slices[old.service] = nil }
@@ -78,17 +81,17 @@ package struct Zone: Sendable {
 
     /// Applies a change to these services, and updates their reverse names and the serial number.
     private mutating func change(services keys: Set<String>, _ apply: (inout Zone) -> Void) {
-        for key in keys { index(key, isAdded: false) }
+        for key in keys { updateReverseNames(key, isAdded: false) }
         apply(&self)
-        for key in keys { index(key, isAdded: true) }
+        for key in keys { updateReverseNames(key, isAdded: true) }
         serial &+= 1
     }
 
     /// Adds a service's endpoints to the reverse names, or removes them.
-    private mutating func index(_ key: String, isAdded: Bool) {
+    private mutating func updateReverseNames(_ key: String, isAdded: Bool) {
         guard let service = services[key] else { return }
         for (endpoint, _) in endpoints(of: service) where service.isHeadless || endpoint.hostname != nil {
-            let name = ReverseName(service: key, hostname: endpoint.name, isGiven: endpoint.hostname != nil)
+            let name = ReverseName(service: key, hostname: endpoint.name, isPodHostname: endpoint.hostname != nil)
             if isAdded {
                 namesOfAddress[endpoint.address, default: []].append(name)
             } else {
@@ -108,21 +111,21 @@ package struct Zone: Sendable {
     // MARK: - Answers
 
     /// Whether the answer depends on services or endpoints.
-    package func concerns(_ question: DNSQuestion) -> Bool {
+    package func dependsOnRecords(_ question: DNSQuestion) -> Bool {
         question.name.labels(below: origin) != nil || Self.reverseAddress(question.name) != nil
     }
 
-    /// Answers a question. The records are rotated by `pick`, for round-robin load balancing.
-    package func answer(_ question: DNSQuestion, rotateBy pick: Int = 0) -> ZoneAnswer {
-        if let address = Self.reverseAddress(question.name) { return reverse(question, address) }
+    /// Answers a question. The records are rotated by `rotation`, for round-robin load balancing.
+    package func answer(_ question: DNSQuestion, rotateBy rotation: Int = 0) -> ZoneAnswer {
+        if let address = Self.reverseAddress(question.name) { return answerReverseLookup(question, address) }
         guard question.name.labels(below: origin) != nil else { return .notInZone }
         var (name, aliases): (DNSName, [DNSRecord]) = (question.name, [])
         while let labels = name.labels(below: origin) {
-            guard let found = lookup(labels, for: question.type) else {
-                return .answer(negative(DNSCode.nameError, after: aliases))
+            guard let records = lookup(labels, for: question.type) else {
+                return .answer(negativeResponse(DNSCode.nameError, after: aliases))
             }
-            let wanted = found.filter { $0.type == question.type || question.type == DNSType.any }
-            if wanted.isEmpty, case .cname(let target)? = found.first(where: { $0.type == DNSType.cname }) {
+            let matching = records.filter { $0.type == question.type || question.type == DNSType.any }
+            if matching.isEmpty, case .cname(let target)? = records.first(where: { $0.type == DNSType.cname }) {
                 guard aliases.count < Self.aliasesMax else {
                     return .answer(DNSResponse(code: DNSCode.serverFailure, answers: aliases))
                 }
@@ -130,10 +133,10 @@ package struct Zone: Sendable {
                 name = target
                 continue
             }
-            if wanted.isEmpty { return .answer(negative(DNSCode.noError, after: aliases)) }
-            let start = pick % wanted.count
-            let rotated = (wanted[start...] + wanted[..<start]).map { record(name, $0) }
-            return .answer(DNSResponse(answers: aliases + rotated, additional: targets(of: wanted)))
+            if matching.isEmpty { return .answer(negativeResponse(DNSCode.noError, after: aliases)) }
+            let start = rotation % matching.count
+            let rotated = (matching[start...] + matching[..<start]).map { record(name, $0) }
+            return .answer(DNSResponse(answers: aliases + rotated, additional: targets(of: matching)))
         }
         return .alias(aliases, to: name)
     }
@@ -168,29 +171,31 @@ package struct Zone: Sendable {
         }
         let digits = labels.reversed().compactMap { $0.utf8.count == 1 ? UInt8($0, radix: 16) : nil }
         guard digits.count == 32 else { return nil }
-        return HostAddress(bytes: (0..<16).map { digits[2 * $0] << 4 | digits[2 * $0 + 1] })
+        // Each label is one hexadecimal digit, so two of them make a byte.
+        return HostAddress(bytes: (0..<16).map { (digits[2 * $0] << 4) | digits[2 * $0 + 1] })
     }
 
     /// Answers a reverse lookup. A cluster IP maps to its Service's name. An endpoint's address maps to its hostname
     /// or, if it has none, to its generated names in headless Services.
-    private func reverse(_ question: DNSQuestion, _ address: HostAddress) -> ZoneAnswer {
+    private func answerReverseLookup(_ question: DNSQuestion, _ address: HostAddress) -> ZoneAnswer {
         let names: [[String]]
         if let key = serviceOfAddress[address]?.min(), let service = services[key] {
             names = [[service.name, service.namespace]]
         } else {
             let all = Set(namesOfAddress[address] ?? []).sorted()
-            let given = all.filter(\.isGiven)
-            names = (given.isEmpty ? all : given).compactMap { name in
+            let podHostnames = all.filter(\.isPodHostname)
+            names = (podHostnames.isEmpty ? all : podHostnames).compactMap { name in
                 services[name.service].map { [name.hostname, $0.name, $0.namespace] }
             }
         }
         let targets = names.compactMap { DNSName(labels: $0 + ["svc"] + origin.labels) }
         guard !targets.isEmpty else { return .notInZone }
-        guard [DNSType.ptr, DNSType.any].contains(question.type) else { return .answer(negative(DNSCode.noError)) }
+        guard [DNSType.ptr, DNSType.any].contains(question.type) else { return .answer(negativeResponse(DNSCode.noError)) }
         return .answer(DNSResponse(answers: targets.map { record(question.name, .ptr($0)) }))
     }
 
-    private func negative(_ code: UInt8, after aliases: [DNSRecord] = []) -> DNSResponse {
+    /// A response without the requested records (NXDOMAIN or NODATA). Its SOA record lets clients cache it.
+    private func negativeResponse(_ code: UInt8, after aliases: [DNSRecord] = []) -> DNSResponse {
         DNSResponse(code: code, answers: aliases, authority: [record(origin, soa)])
     }
 

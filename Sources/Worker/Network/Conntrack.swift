@@ -14,6 +14,7 @@ package struct UDPFlow: Hashable, Sendable {
     package var serverPort: UInt16
     /// The encoded tuple of the original direction (`CTA_TUPLE_ORIG`), which identifies the entry for deletion.
     var original: [UInt8]
+    /// The encoded conntrack zone (`CTA_ZONE`), if the entry has one.
     var zone: [UInt8]?
 
     package init(
@@ -38,12 +39,12 @@ package struct Conntrack {
     package func flows(
         _ family: IPFamily = .v4, where isWanted: (UDPFlow) -> Bool
     ) throws(NetlinkError) -> [UDPFlow] {
-        var found: [UDPFlow] = []
+        var matching: [UDPFlow] = []
         let request = Self.request(IPCTNL_MSG_CT_GET, family, flags: Int(NLM_F_DUMP))
         try socket.dump(request, "list connections") { reply in
-            if let flow = Self.flow(reply), isWanted(flow) { found.append(flow) }
+            if let flow = Self.flow(reply), isWanted(flow) { matching.append(flow) }
         }
-        return found
+        return matching
     }
 
     /// Deletes a conntrack entry, so that the client's next packet goes through the Service rules again.
@@ -51,7 +52,7 @@ package struct Conntrack {
         var request = Self.request(IPCTNL_MSG_CT_DELETE, flow.destination.family, flags: 0)
         request.attribute(Int(CTA_TUPLE_ORIG.rawValue) | Int(NLA_F_NESTED), flow.original)
         if let zone = flow.zone { request.attribute(Int(CTA_ZONE.rawValue), zone) }
-        try socket.execute(request, "forget a connection", ignoring: [ENOENT])
+        try socket.execute(request, "delete a conntrack entry", ignoring: [ENOENT])
     }
 
     private static func request(_ type: cntl_msg_types, _ family: IPFamily, flags: Int) -> NetlinkRequest {
@@ -66,14 +67,14 @@ package struct Conntrack {
             let server = attributes[UInt16(CTA_TUPLE_REPLY.rawValue)].flatMap(tuple)
         else { return nil }
         return UDPFlow(
-            destination: client.to.0, destinationPort: client.to.1, server: server.from.0, serverPort: server.from.1,
+            destination: client.to.address, destinationPort: client.to.port, server: server.from.address, serverPort: server.from.port,
             original: original, zone: attributes[UInt16(CTA_ZONE.rawValue)])
     }
 
     /// The addresses and ports of one direction; nil unless the flow is UDP.
     private static func tuple(
         _ bytes: [UInt8]
-    ) -> (from: (IPAddress, UInt16), to: (IPAddress, UInt16))? {
+    ) -> (from: (address: IPAddress, port: UInt16), to: (address: IPAddress, port: UInt16))? {
         let parts = NetlinkReply(type: 0, payload: bytes).attributes(after: 0)
         guard let ports = parts[UInt16(CTA_TUPLE_PROTO.rawValue)], let addresses = parts[UInt16(CTA_TUPLE_IP.rawValue)]
         else { return nil }
@@ -83,8 +84,8 @@ package struct Conntrack {
             let targetPort = port(proto[UInt16(CTA_PROTO_DST_PORT.rawValue)])
         else { return nil }
         let ip = NetlinkReply(type: 0, payload: addresses).attributes(after: 0)
-        let ends = [(CTA_IP_V4_SRC, CTA_IP_V4_DST), (CTA_IP_V6_SRC, CTA_IP_V6_DST)]
-        for (from, to) in ends {
+        let addressAttributes = [(CTA_IP_V4_SRC, CTA_IP_V4_DST), (CTA_IP_V6_SRC, CTA_IP_V6_DST)]
+        for (from, to) in addressAttributes {
             guard let source = ip[UInt16(from.rawValue)].flatMap({ IPAddress(bytes: $0) }),
                 let target = ip[UInt16(to.rawValue)].flatMap({ IPAddress(bytes: $0) })
             else { continue }

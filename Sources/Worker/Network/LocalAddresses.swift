@@ -10,10 +10,10 @@ package enum LocalAddresses {
     package static func add(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
-        let wide = Set(try links.places(.v4).filter { $0.device == loopback && $0.isWide }.map(\.address))
+        let widelyScoped = Set(try links.interfaceAddresses(.v4).filter { $0.device == loopback && $0.hasWideScope }.map(\.address))
         for address in addresses.compactMap({ IPAddress($0) }) {
             // Remove an address with a wider scope first, because the kernel cannot change an address's scope.
-            if wide.contains(address) { try links.removeAddress(address, from: loopback) }
+            if widelyScoped.contains(address) { try links.removeAddress(address, from: loopback) }
             try links.addAddress(address, to: loopback, isLocal: true)
         }
     }
@@ -29,22 +29,22 @@ package enum LocalAddresses {
 
     /// Every address of the node.
     package static func all() throws(NetlinkError) -> Set<IPAddress> {
-        Set(try Links().places().map(\.address))
+        Set(try Links().interfaceAddresses().map(\.address))
     }
 
-    /// Completes `given` with one address for each of `families` that it lacks, taken from the same devices. A family
-    /// is left out if those devices have no stable, routable address in it.
+    /// Completes `addresses` with one address for each of `families` that it lacks, taken from the same devices. A
+    /// family is left out if those devices have no stable, routable address in it.
     package static func complete(
-        _ given: [IPAddress], families: [IPFamily]
+        _ addresses: [IPAddress], families: [IPFamily]
     ) throws(NetlinkError) -> [IPAddress] {
-        let lacking = families.filter { family in !given.contains { $0.family == family } }
-        if lacking.isEmpty { return given }
-        let places = try Links().places()
-        let devices = Set(places.filter { given.contains($0.address) }.map(\.device))
-        return given
-            + lacking.compactMap { family in
-                places.filter {
-                    $0.address.family == family && devices.contains($0.device) && $0.isWide && $0.isLasting
+        let missingFamilies = families.filter { family in !addresses.contains { $0.family == family } }
+        if missingFamilies.isEmpty { return addresses }
+        let localAddresses = try Links().interfaceAddresses()
+        let devices = Set(localAddresses.filter { addresses.contains($0.address) }.map(\.device))
+        return addresses
+            + missingFamilies.compactMap { family in
+                localAddresses.filter {
+                    $0.address.family == family && devices.contains($0.device) && $0.hasWideScope && $0.isStable
                         && !$0.address.isSpecial
                 }.map(\.address).min()
             }
@@ -58,7 +58,7 @@ package enum LocalAddresses {
     /// Returns the names of the devices that have routes from IPv6 router advertisements, or one of `addresses`.
     package static func devicesWithRouters(_ addresses: [IPAddress]) throws(NetlinkError) -> [String] {
         let links = try Links()
-        let own = try links.places().filter { addresses.contains($0.address) }.map(\.device)
+        let own = try links.interfaceAddresses().filter { addresses.contains($0.address) }.map(\.device)
         return try links.advertisedRouteDevices().union(own).compactMap(name).sorted()
     }
 

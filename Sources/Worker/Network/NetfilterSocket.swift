@@ -18,27 +18,28 @@ package final class NetfilterSocket {
     /// requests an acknowledgement.
     package func commit(_ batch: [UInt8], last: UInt32) throws(NetlinkError) {
         // Make the send buffer larger than the batch, because the kernel counts its own overhead against it.
-        var room = Int32(clamping: batch.count + batch.count / 4 + (1 << 16))
-        setsockopt(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
+        var bufferSize = Int32(clamping: batch.count + batch.count / 4 + (1 << 16))
+        setsockopt(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, &bufferSize, socklen_t(MemoryLayout<Int32>.size))
         guard send(descriptor, batch, batch.count, 0) == batch.count else {
             throw NetlinkError(request: "send \(batch.count) bytes of rules", errno: errno)
         }
         // The kernel processes the batch during `send`, so all replies are already queued.
-        var (refusal, isCommitted): (NetlinkError?, Bool) = (nil, false)
+        var firstError: NetlinkError?
+        var isCommitted = false
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         while true {
             let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))
             if count < 0 && (errno == EINTR || errno == ENOBUFS) { continue }
             guard count > 0 else { break }
-            for answer in Self.answers(buffer[..<count]) {
-                if answer.code != 0 {
-                    refusal = refusal ?? NetlinkError(request: "rules, message \(answer.sequence)", errno: answer.code)
-                } else if answer.sequence == last {
+            for acknowledgement in Self.acknowledgements(buffer[..<count]) {
+                if acknowledgement.code != 0 {
+                    firstError = firstError ?? NetlinkError(request: "rules, message \(acknowledgement.sequence)", errno: acknowledgement.code)
+                } else if acknowledgement.sequence == last {
                     isCommitted = true
                 }
             }
         }
-        if let refusal { throw refusal }
+        if let firstError { throw firstError }
         guard isCommitted else { throw NetlinkError(request: "rules: no acknowledgement", errno: EIO) }
     }
 
@@ -48,36 +49,36 @@ package final class NetfilterSocket {
         var request = NetlinkRequest(type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(NFT_MSG_GETTABLE.rawValue), flags: 0)
         request.append(structure: nfgenmsg(nfgen_family: UInt8(family.number), version: UInt8(NFNETLINK_V0), res_id: 0))
         request.attribute(Int(NFTA_TABLE_NAME.rawValue), text: name)
-        var isThere = false
-        try socket.dump(request, "look for the table \(name)", ignoring: [ENOENT]) { _ in isThere = true }
-        return isThere
+        var exists = false
+        try socket.dump(request, "look for the table \(name)", ignoring: [ENOENT]) { _ in exists = true }
+        return exists
     }
 
     /// A base chain, that is, a chain attached to a netfilter hook. It may belong to any program.
     package struct BaseChain: Hashable, Sendable {
-        package var place: ChainPlace
+        package var place: ChainID
         /// The netfilter hook: 0 for prerouting, 1 for input, 2 for forward.
         package var hook: UInt8
         /// Whether the chain's policy is `drop`.
         package var drops: Bool
 
-        package init(_ place: ChainPlace, hook: UInt8, drops: Bool = false) {
+        package init(_ place: ChainID, hook: UInt8, drops: Bool = false) {
             (self.place, self.hook, self.drops) = (place, hook, drops)
         }
     }
 
     /// Lists the chains of all tables that see this family's packets. `base` has only the filter chains on the
     /// prerouting, input and forward hooks.
-    package func chains(_ family: IPFamily) throws(NetlinkError) -> (all: [ChainPlace], base: [BaseChain]) {
+    package func chains(_ family: IPFamily) throws(NetlinkError) -> (all: [ChainID], base: [BaseChain]) {
         let replies = try NetlinkSocket(family: NETLINK_NETFILTER).dump(
-            Self.list(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
-        var (all, base): ([ChainPlace], [BaseChain]) = ([], [])
+            Self.dumpRequest(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
+        var (all, base): ([ChainID], [BaseChain]) = ([], [])
         for reply in replies {
-            guard let owner = reply.payload.first.flatMap(ChainPlace.family), ["inet", family.keyword].contains(owner)
+            guard let tableFamily = reply.payload.first.flatMap(ChainID.family), ["inet", family.keyword].contains(tableFamily)
             else { continue }
             let chain = reply.attributes(after: MemoryLayout<nfgenmsg>.size)
-            let place = ChainPlace(
-                owner, Self.text(chain[UInt16(NFTA_CHAIN_TABLE.rawValue)]),
+            let place = ChainID(
+                tableFamily, Self.text(chain[UInt16(NFTA_CHAIN_TABLE.rawValue)]),
                 Self.text(chain[UInt16(NFTA_CHAIN_NAME.rawValue)]))
             all.append(place)
             // Skip NAT and route chains, which are not used for filtering.
@@ -85,7 +86,9 @@ package final class NetfilterSocket {
                 Self.text(chain[UInt16(NFTA_CHAIN_TYPE.rawValue)]) == "filter"
             else { continue }
             let number = NetlinkReply(type: 0, payload: hook).attributes(after: 0)[UInt16(NFTA_HOOK_HOOKNUM.rawValue)]
+            // The hook number is big-endian. Hooks 0 to 2 are prerouting, input and forward.
             guard let number = number?.last, number <= 2 else { continue }
+            // The policy `NF_DROP` is 0.
             let drops = chain[UInt16(NFTA_CHAIN_POLICY.rawValue)] == [0, 0, 0, 0]
             base.append(BaseChain(place, hook: number, drops: drops))
         }
@@ -94,15 +97,15 @@ package final class NetfilterSocket {
 
     /// Returns the handles of a table's rules. A rewritten rule gets a new handle, so they reveal changes.
     package func rules(_ family: String, _ table: String) throws(NetlinkError) -> [[UInt8]] {
-        guard let number = (0...UInt8.max).first(where: { ChainPlace.family($0) == family }) else { return [] }
-        var request = Self.list(NFT_MSG_GETRULE, number)
+        guard let number = (0...UInt8.max).first(where: { ChainID.family($0) == family }) else { return [] }
+        var request = Self.dumpRequest(NFT_MSG_GETRULE, number)
         request.attribute(Int(NFTA_RULE_TABLE.rawValue), text: table)
         return try NetlinkSocket(family: NETLINK_NETFILTER).dump(request, "list rules").compactMap {
             $0.attributes(after: MemoryLayout<nfgenmsg>.size)[UInt16(NFTA_RULE_HANDLE.rawValue)]
         }
     }
 
-    private static func list(_ message: nf_tables_msg_types, _ family: UInt8) -> NetlinkRequest {
+    private static func dumpRequest(_ message: nf_tables_msg_types, _ family: UInt8) -> NetlinkRequest {
         var request = NetlinkRequest(
             type: Int(NFNL_SUBSYS_NFTABLES) << 8 | Int(message.rawValue), flags: Int(NLM_F_DUMP))
         request.append(structure: nfgenmsg(nfgen_family: family, version: UInt8(NFNETLINK_V0), res_id: 0))
@@ -113,19 +116,21 @@ package final class NetfilterSocket {
         String(decoding: (bytes ?? []).prefix { $0 != 0 }, as: UTF8.self)
     }
 
-    private static func answers(_ bytes: ArraySlice<UInt8>) -> [(sequence: UInt32, code: Int32)] {
-        var found: [(UInt32, Int32)] = []
+    /// Parses acknowledgements. Each has the sequence number of its message and an errno, which is 0 for success.
+    private static func acknowledgements(_ bytes: ArraySlice<UInt8>) -> [(sequence: UInt32, code: Int32)] {
+        var parsed: [(UInt32, Int32)] = []
         let headerBytes = MemoryLayout<nlmsghdr>.size
-        var at = bytes.startIndex
-        while at + headerBytes + 4 <= bytes.endIndex {
-            let header = bytes[at...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
+        var offset = bytes.startIndex
+        while offset + headerBytes + 4 <= bytes.endIndex {
+            let header = bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
             guard Int(header.nlmsg_len) >= headerBytes + 4 else { break }
             if header.nlmsg_type == UInt16(NLMSG_ERROR) {
-                let code = bytes[(at + headerBytes)...].withUnsafeBytes { $0.loadUnaligned(as: Int32.self) }
-                found.append((header.nlmsg_seq, -code))
+                let code = bytes[(offset + headerBytes)...].withUnsafeBytes { $0.loadUnaligned(as: Int32.self) }
+                parsed.append((header.nlmsg_seq, -code))
             }
-            at += (Int(header.nlmsg_len) + 3) & ~3
+            // Messages are aligned to 4 bytes.
+            offset += (Int(header.nlmsg_len) + 3) & ~3
         }
-        return found
+        return parsed
     }
 }

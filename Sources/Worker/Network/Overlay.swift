@@ -21,19 +21,19 @@ package final class Overlay {
     package static let device = "tern.1"
     package static let vxlanPort: UInt16 = 8472
     /// The VNIs to choose from if another program's device already uses the default VNI.
-    static let otherNumbers: ClosedRange<UInt32> = 84...183
+    static let alternativeVNIs: ClosedRange<UInt32> = 84...183
 
     /// The VXLAN overhead per packet: the outer IP, UDP and VXLAN headers, and the inner Ethernet header.
     static func overheadBytes(_ family: IPFamily) -> UInt32 { family == .v4 ? 50 : 70 }
     /// The lowest MTU that these families allow. The kernel switches IPv6 off below its minimum.
-    static func leastMTU(_ families: [IPFamily]) -> UInt32 { families.contains(.v6) ? 1280 : 68 }
+    static func minimumMTU(_ families: [IPFamily]) -> UInt32 { families.contains(.v6) ? 1280 : 68 }
 
     /// The protocol number of `host-gw` routes. They are on a shared device, so a restarted worker needs it to find
     /// them.
-    package static let routeOrigin: UInt8 = 84
+    package static let routeProtocol: UInt8 = 84
 
     private let links: Links
-    private let me: OverlayPeer
+    private let localNode: OverlayPeer
     private let backend: OverlayBackend
     /// For each IP family, the index of the device through which other nodes' pods are reached.
     package private(set) var devices: [IPFamily: UInt32] = [:]
@@ -50,34 +50,35 @@ package final class Overlay {
     package let mtu: UInt32
 
     /// The IP family of the tunnel's outer packets.
-    private var outer: IPFamily { me.addresses[0].family }
+    private var outerFamily: IPFamily { localNode.addresses[0].family }
 
     /// Creates the VXLAN device, or keeps an existing one with the same settings. A kept device keeps its routes, so
     /// other nodes stay reachable until `reconcile` runs. `number` is the VNI, if the operator has chosen one.
-    package init(me: OverlayPeer, backend: OverlayBackend, number: UInt32? = nil) throws(NetlinkError) {
-        self.me = me
+    package init(me localNode: OverlayPeer, backend: OverlayBackend, number: UInt32? = nil) throws(NetlinkError) {
+        self.localNode = localNode
         self.backend = backend
         links = try Links()
         var uplinks: [(index: UInt32, mtu: UInt32)] = []
-        let families = me.podNetworks.map(\.family)
-        for address in backend == .vxlan ? Array(me.addresses.prefix(1)) : me.addresses {
+        let families = localNode.podNetworks.map(\.family)
+        for address in backend == .vxlan ? Array(localNode.addresses.prefix(1)) : localNode.addresses {
             guard let uplink = try links.device(carrying: address) else {
                 throw NetlinkError(request: "find the device with the node's address \(address)", errno: ENODEV)
             }
             uplinks.append(uplink)
             devices[address.family] = uplink.index
         }
-        let least = uplinks.map(\.mtu).min() ?? 1500
+        let uplinkMTU = uplinks.map(\.mtu).min() ?? 1500
         guard backend == .vxlan else {
-            mtu = least
+            mtu = uplinkMTU
             return
         }
-        let (overhead, local) = (Self.overheadBytes(me.addresses[0].family), me.addresses[0])
-        mtu = max(least, Self.leastMTU(families) + overhead) - overhead
-        let (free, rival) = try Self.freeNumber(number, links)
-        (tunnelNumber, self.rival) = (free, rival)
+        let local = localNode.addresses[0]
+        let overhead = Self.overheadBytes(local.family)
+        mtu = max(uplinkMTU, Self.minimumMTU(families) + overhead) - overhead
+        let (vni, rival) = try Self.chooseVNI(number, links)
+        (tunnelNumber, self.rival) = (vni, rival)
         let wanted = VXLANDevice(
-            id: free, uplink: uplinks[0].index, local: local, port: Self.vxlanPort, mac: me.mac, mtu: mtu)
+            id: vni, uplink: uplinks[0].index, local: local, port: Self.vxlanPort, mac: localNode.mac, mtu: mtu)
         let index = try Self.makeDevice(wanted, links)
         devices = Dictionary(uniqueKeysWithValues: families.map { ($0, index) })
         try activate(index)
@@ -85,21 +86,22 @@ package final class Overlay {
 
     /// Chooses a VNI that no other device uses on the same port, as the kernel requires. It prefers the default VNI,
     /// because nodes of earlier releases support no other. Throws if the operator's choice, `configured`, is taken.
-    private static func freeNumber(
+    private static func chooseVNI(
         _ configured: UInt32?, _ links: Links
-    ) throws(NetlinkError) -> (number: UInt32, rival: String?) {
+    ) throws(NetlinkError) -> (vni: UInt32, rival: String?) {
         let others = try links.tunnels().filter { $0.name != device && $0.port == vxlanPort }
-        let wanted = configured ?? OverlayPeer.usualTunnelNumber
-        guard let rival = others.first(where: { $0.number == wanted })?.name else { return (wanted, nil) }
-        let taken = Set(others.map(\.number))
-        guard configured == nil, let free = otherNumbers.first(where: { !taken.contains($0) }) else {
-            throw NetlinkError(request: "make \(device): \(rival) has the tunnel number \(wanted)", errno: EEXIST)
+        let wanted = configured ?? OverlayPeer.defaultTunnelNumber
+        guard let rival = others.first(where: { $0.vni == wanted })?.name else { return (wanted, nil) }
+        let taken = Set(others.map(\.vni))
+        guard configured == nil, let vni = alternativeVNIs.first(where: { !taken.contains($0) }) else {
+            throw NetlinkError(request: "create \(device): \(rival) has the tunnel number \(wanted)", errno: EEXIST)
         }
-        return (free, rival)
+        return (vni, rival)
     }
 
+    /// Gives the device the first address of each pod CIDR of this node, and brings it up.
     private func activate(_ index: UInt32) throws(NetlinkError) {
-        for network in me.podNetworks { try links.addAddress(network.address, to: index) }
+        for network in localNode.podNetworks { try links.addAddress(network.address, to: index) }
         do throws(NetlinkError) { try links.setUp(index) } catch {
             guard error.errno == EADDRINUSE else { throw error }
             throw NetlinkError(
@@ -108,11 +110,12 @@ package final class Overlay {
         }
     }
 
+    /// Creates the VXLAN device, replacing one with other settings, and returns its index.
     private static func makeDevice(_ wanted: VXLANDevice, _ links: Links) throws(NetlinkError) -> UInt32 {
         if let old = links.index(of: device), try links.vxlan(device) != wanted { try links.delete(link: old) }
         if links.index(of: device) == nil { try links.addVXLAN(device, wanted) }
-        guard let made = links.index(of: device) else { throw NetlinkError(request: "find \(device)", errno: ENODEV) }
-        return made
+        guard let index = links.index(of: device) else { throw NetlinkError(request: "find \(device)", errno: ENODEV) }
+        return index
     }
 
     /// Updates the kernel's entries to match `nodes`, which must be the complete list. Only entries that differ are
@@ -120,16 +123,17 @@ package final class Overlay {
     package func reconcile(_ nodes: [OverlayPeer]) throws(NetlinkError) {
         let before = current
         let change = OverlayChange.plan(
-            current: before ?? [], desired: nodes.compactMap(reachable), except: me.node, own: me.podNetworks)
+            current: before ?? [], desired: nodes.compactMap(reachable), except: localNode.node, own: localNode.podNetworks)
         let wanted = (before ?? []).subtracting(change.remove).union(change.add)
-        if backend == .vxlan { tunnelPeers = Set(wanted.compactMap { $0.address(outer) }) }
+        if backend == .vxlan { tunnelPeers = Set(wanted.compactMap { $0.address(outerFamily) }) }
         let (old, new) = (entries(change.remove), entries(change.add))
         // Clear `current` until the update has succeeded, so that the call after an error reinstalls everything.
         current = nil
         // One node's invalid data must not block the entries of the others.
-        var problems: [NetlinkError] = []
-        remove(old, except: new, &problems)
-        add(new, except: old, &problems)
+        var errors: [NetlinkError] = []
+        remove(old, except: new, &errors)
+        add(new, except: old, &errors)
+        // Remove the routes of an earlier run that are no longer wanted.
         if before == nil {
             for (family, device) in devices {
                 for route in try links.routes(family, origin: origin) where route.device == device {
@@ -137,7 +141,7 @@ package final class Overlay {
                 }
             }
         }
-        if let problem = problems.first { throw problem }
+        if let firstError = errors.first { throw firstError }
         current = wanted
     }
 
@@ -157,22 +161,22 @@ package final class Overlay {
             guard let index = links.index(of: Self.device), devices.values.first == index else { return .gone }
             try activate(index)
         } else {
-            for address in me.addresses where devices[address.family] != nil {
+            for address in localNode.addresses where devices[address.family] != nil {
                 guard try links.device(carrying: address)?.index == devices[address.family] else { return .gone }
             }
         }
         // Without `current`, the next `reconcile` reinstalls everything anyway.
         guard let current else { return .restored }
         var wanted = entries(Array(current))
-        for family in devices.keys { wanted.routes.subtract(try presentWays(wanted.routes, family)) }
-        var problems: [NetlinkError] = []
-        add(wanted, except: Entries(), &problems)
-        if let problem = problems.first { throw problem }
+        for family in devices.keys { wanted.routes.subtract(try routesAlreadyPresent(wanted.routes, family)) }
+        var errors: [NetlinkError] = []
+        add(wanted, except: Entries(), &errors)
+        if let firstError = errors.first { throw firstError }
         return wanted.routes.isEmpty ? .whole : .restored
     }
 
     /// Returns those of `routes` in this family whose destination already has a route in the main table.
-    private func presentWays(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
+    private func routesAlreadyPresent(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
         let present = try links.destinations(family)
         return routes.filter { $0.destination.family == family && present.contains($0.destination) }
     }
@@ -182,14 +186,14 @@ package final class Overlay {
         let links = try Links()
         if try links.vxlan(device) != nil, let index = links.index(of: device) { try links.delete(link: index) }
         for family in [IPFamily.v4, .v6] {
-            for route in try links.routes(family, origin: routeOrigin) where route.destination.family == family {
+            for route in try links.routes(family, origin: routeProtocol) where route.destination.family == family {
                 try links.removeRoute(route)
             }
         }
     }
 
     /// Returns the other nodes' pod CIDRs that are routed through the tunnel, each with its gateway address.
-    package static func tunnelEnds() throws(NetlinkError) -> [(pods: CIDR, gateway: IPAddress)] {
+    package static func tunnelRoutes() throws(NetlinkError) -> [(pods: CIDR, gateway: IPAddress)] {
         let links = try Links()
         guard let index = links.index(of: device) else { return [] }
         let origin = UInt8(RTPROT_STATIC)
@@ -199,15 +203,15 @@ package final class Overlay {
         return routes.map { ($0.destination, $0.gateway) }
     }
 
-    private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeOrigin }
+    private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeProtocol }
 
     /// Returns the peer with only the addresses that this node's backend can use, or nil if none remains.
     private func reachable(_ peer: OverlayPeer) -> OverlayPeer? {
-        let families = backend == .vxlan ? [outer] : me.podNetworks.map(\.family)
-        var near = peer
-        near.addresses = peer.addresses.filter { families.contains($0.family) }
-        if backend != .vxlan { near.tunnelNumber = OverlayPeer.usualTunnelNumber }
-        return near.addresses.isEmpty ? nil : near
+        let families = backend == .vxlan ? [outerFamily] : localNode.podNetworks.map(\.family)
+        var usable = peer
+        usable.addresses = peer.addresses.filter { families.contains($0.family) }
+        if backend != .vxlan { usable.tunnelNumber = OverlayPeer.defaultTunnelNumber }
+        return usable.addresses.isEmpty ? nil : usable
     }
 
     private struct Neighbour: Hashable {
@@ -215,7 +219,7 @@ package final class Overlay {
         var mac: [UInt8]
         var device: UInt32
         /// The VNI of a forwarding entry; 0 for a neighbour entry.
-        var number: UInt32 = 0
+        var vni: UInt32 = 0
     }
 
     /// The kernel's entries for some peers.
@@ -227,51 +231,51 @@ package final class Overlay {
     }
 
     private func entries(_ peers: [OverlayPeer]) -> Entries {
-        var found = Entries()
+        var result = Entries()
         for peer in peers {
             // Skip pod CIDRs of an IP family that this node does not have.
             for network in peer.podNetworks {
                 guard let device = devices[network.family],
                     let gateway = backend == .vxlan ? network.address : peer.address(network.family)
                 else { continue }
-                found.routes.insert(LinkRoute(destination: network, gateway: gateway, device: device))
-                guard backend == .vxlan, let address = peer.address(outer) else { continue }
-                found.neighbours.insert(Neighbour(address: gateway, mac: peer.mac, device: device))
-                found.forwarding.insert(
-                    Neighbour(address: address, mac: peer.mac, device: device, number: peer.tunnelNumber))
+                result.routes.insert(LinkRoute(destination: network, gateway: gateway, device: device))
+                guard backend == .vxlan, let address = peer.address(outerFamily) else { continue }
+                result.neighbours.insert(Neighbour(address: gateway, mac: peer.mac, device: device))
+                result.forwarding.insert(
+                    Neighbour(address: address, mac: peer.mac, device: device, vni: peer.tunnelNumber))
             }
         }
-        return found
+        return result
     }
 
-    private func remove(_ old: Entries, except new: Entries, _ problems: inout [NetlinkError]) {
-        Self.each(old.routes.subtracting(new.routes), &problems) { route throws(NetlinkError) in
+    private func remove(_ old: Entries, except new: Entries, _ errors: inout [NetlinkError]) {
+        Self.collectingErrors(old.routes.subtracting(new.routes), &errors) { route throws(NetlinkError) in
             try links.removeRoute(route)
         }
-        Self.each(old.neighbours.subtracting(new.neighbours), &problems) { one throws(NetlinkError) in
-            try links.removeNeighbour(one.address, mac: one.mac, on: one.device)
+        Self.collectingErrors(old.neighbours.subtracting(new.neighbours), &errors) { entry throws(NetlinkError) in
+            try links.removeNeighbour(entry.address, mac: entry.mac, on: entry.device)
         }
-        Self.each(old.forwarding.subtracting(new.forwarding), &problems) { one throws(NetlinkError) in
-            try links.removeForwarding(mac: one.mac, to: one.address, number: one.number, on: one.device)
+        Self.collectingErrors(old.forwarding.subtracting(new.forwarding), &errors) { entry throws(NetlinkError) in
+            try links.removeForwarding(mac: entry.mac, to: entry.address, vni: entry.vni, on: entry.device)
         }
     }
 
-    private func add(_ new: Entries, except old: Entries, _ problems: inout [NetlinkError]) {
-        Self.each(new.forwarding.subtracting(old.forwarding), &problems) { one throws(NetlinkError) in
-            try links.setForwarding(mac: one.mac, to: one.address, number: one.number, on: one.device)
+    private func add(_ new: Entries, except old: Entries, _ errors: inout [NetlinkError]) {
+        Self.collectingErrors(new.forwarding.subtracting(old.forwarding), &errors) { entry throws(NetlinkError) in
+            try links.setForwarding(mac: entry.mac, to: entry.address, vni: entry.vni, on: entry.device)
         }
-        Self.each(new.neighbours.subtracting(old.neighbours), &problems) { one throws(NetlinkError) in
-            try links.setNeighbour(one.address, mac: one.mac, on: one.device)
+        Self.collectingErrors(new.neighbours.subtracting(old.neighbours), &errors) { entry throws(NetlinkError) in
+            try links.setNeighbour(entry.address, mac: entry.mac, on: entry.device)
         }
-        Self.each(new.routes.subtracting(old.routes), &problems) { route throws(NetlinkError) in
+        Self.collectingErrors(new.routes.subtracting(old.routes), &errors) { route throws(NetlinkError) in
             try links.setRoute(route, isOnLink: backend == .vxlan, origin: origin)
         }
     }
 
-    /// Calls `body` for every element and collects the errors in `problems` instead of stopping.
-    private static func each<Element>(
-        _ all: Set<Element>, _ problems: inout [NetlinkError], _ body: (Element) throws(NetlinkError) -> Void
+    /// Calls `body` for every element and collects the errors in `errors` instead of stopping.
+    private static func collectingErrors<Element>(
+        _ all: Set<Element>, _ errors: inout [NetlinkError], _ body: (Element) throws(NetlinkError) -> Void
     ) {
-        for one in all { do throws(NetlinkError) { try body(one) } catch { problems.append(error) } }
+        for entry in all { do throws(NetlinkError) { try body(entry) } catch { errors.append(error) } }
     }
 }

@@ -13,25 +13,25 @@ package struct OverlayPeer: Hashable, Sendable {
     /// The peer's own addresses: at most one per family, the primary one first.
     package var addresses: [IPAddress]
     /// The VXLAN network identifier (VNI) on which the node receives.
-    package var tunnelNumber = Self.usualTunnelNumber
+    package var tunnelNumber = Self.defaultTunnelNumber
 
     /// The default VNI. It applies to every Node without the annotation `tunnelAnnotation`.
-    package static let usualTunnelNumber: UInt32 = 1
+    package static let defaultTunnelNumber: UInt32 = 1
     /// The annotation in which a Node publishes a VNI other than the default.
     package static let tunnelAnnotation = "tern.dev/tunnel-number"
 
     /// Reads a Node; nil while it has no pod range or no address.
     package init?(_ node: JSON) {
-        let texts = (node["spec", "podCIDRs"]?.elements.map(\.string) ?? []) + [node["spec", "podCIDR"]?.string]
+        let podCIDRs = (node["spec", "podCIDRs"]?.elements.map(\.string) ?? []) + [node["spec", "podCIDR"]?.string]
         let addresses = (node["status", "addresses"]?.elements ?? []).filter { $0["type"]?.string == "InternalIP" }
         self.init(
-            node: node.name, podNetworks: texts.compactMap { $0.flatMap { CIDR($0) } },
+            node: node.name, podNetworks: podCIDRs.compactMap { $0.flatMap { CIDR($0) } },
             addresses: addresses.compactMap { $0["address"]?.string.flatMap { IPAddress($0) } }.filter {
                 !$0.isSpecial
             })
         since = node["metadata", "creationTimestamp"]?.string ?? ""
         tunnelNumber =
-            node.annotations[Self.tunnelAnnotation].flatMap(Self.tunnelNumber) ?? Self.usualTunnelNumber
+            node.annotations[Self.tunnelAnnotation].flatMap(Self.tunnelNumber) ?? Self.defaultTunnelNumber
     }
 
     package init?(node: String, podNetworks: [CIDR], addresses: [IPAddress]) {
@@ -43,13 +43,14 @@ package struct OverlayPeer: Hashable, Sendable {
 
     /// Parses a VXLAN network identifier; nil if it is 0 or does not fit into 24 bits.
     package static func tunnelNumber(_ text: String) -> UInt32? {
-        UInt32(text).flatMap { (1..<1 << 24).contains($0) ? $0 : nil }
+        UInt32(text).flatMap { (1..<(1 << 24)).contains($0) ? $0 : nil }
     }
 
     /// The tunnel's MAC address: locally administered, and derived from the pod range.
     package var mac: [UInt8] {
-        let main = podNetworks[0]
-        return [0x02, main.family == .v4 ? 0x74 : 0x76] + main.shortName
+        let primary = podNetworks[0]
+        // 0x02 marks a locally administered address. The second byte distinguishes the IP families.
+        return [0x02, primary.family == .v4 ? 0x74 : 0x76] + primary.uniqueBytes
     }
 
     func address(_ family: IPFamily) -> IPAddress? { addresses.first { $0.family == family } }
@@ -68,14 +69,14 @@ package struct OverlayChange: Hashable, Sendable {
     /// Computes the peers to remove and to add. A peer is skipped if its pod CIDR overlaps this node's (`own`) or that
     /// of an older Node, because its route would capture their traffic.
     package static func plan(
-        current: Set<OverlayPeer>, desired: [OverlayPeer], except me: String, own: [CIDR] = []
+        current: Set<OverlayPeer>, desired: [OverlayPeer], except localNode: String, own: [CIDR] = []
     ) -> OverlayChange {
-        var taken = RangeBook(lengths: Set((desired.flatMap(\.podNetworks) + own).map(\.prefix)))
+        var taken = DisjointCIDRSet(prefixLengths: Set((desired.flatMap(\.podNetworks) + own).map(\.prefix)))
         // Reserve this node's own CIDRs first. Adding to an empty set cannot fail.
         _ = taken.add(own)
         let wanted = Set(
             desired.sorted { ($0.since, $0.node) < ($1.since, $1.node) }.filter { peer in
-                peer.node != me && taken.add(peer.podNetworks)
+                peer.node != localNode && taken.add(peer.podNetworks)
             })
         return OverlayChange(
             remove: current.subtracting(wanted).sorted { $0.node < $1.node },

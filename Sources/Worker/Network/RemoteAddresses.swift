@@ -24,12 +24,12 @@ package enum RemoteAddresses {
             guard let address = entry.pointee.ai_addr else { return nil }
             // In `sockaddr_in` the address starts at byte 4, and in `sockaddr_in6` at byte 8.
             let (start, count) = entry.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
-            return plain(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
+            return unmappedAddress(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
         }
     }
 
     /// Creates an address from its bytes, converting an IPv4-mapped or IPv4-compatible IPv6 address to IPv4.
-    private static func plain(_ bytes: [UInt8]) -> IPAddress? {
+    private static func unmappedAddress(_ bytes: [UInt8]) -> IPAddress? {
         let isMapped =
             bytes.count == 16 && bytes[..<10].allSatisfy { $0 == 0 }
             && [[0, 0], [255, 255]].contains(
@@ -38,7 +38,7 @@ package enum RemoteAddresses {
     }
 
     /// Filters out this machine's addresses (`own`) and special ones such as loopback, link-local and multicast.
-    package static func among(_ all: [IPAddress], own: Set<IPAddress>) -> [IPAddress] {
+    package static func excludingLocal(_ all: [IPAddress], own: Set<IPAddress>) -> [IPAddress] {
         all.filter { !$0.isSpecial && !own.contains($0) }
     }
 }

@@ -30,7 +30,7 @@ package struct HostPortRule: Hashable, Sendable {
 
     /// Whether programs on the node can reach the port through 127.0.0.1. IPv6 has no equivalent for ::1.
     package var isOnLoopback: Bool {
-        family == .v4 && hostAddress.map { IPFamily.v4.loopback.contains($0) } ?? true
+        family == .v4 && (hostAddress.map { IPFamily.v4.loopback.contains($0) } ?? true)
     }
 }
 
@@ -45,6 +45,7 @@ package enum HostPortScript {
         ownPorts: [UInt16] = []
     ) -> String {
         let (rules, ip) = (all.filter { $0.family == family }, family.keyword)
+        // Declare the table before deleting it, so that the deletion cannot fail.
         var lines = ["table \(ip) \(table) {}", "delete table \(ip) \(table)"]
         guard !rules.isEmpty else { return lines.joined(separator: "\n") + "\n" }
         let (mark, loopback) = (ServiceRule.masqueradeMark, family.loopback.text)
@@ -72,9 +73,9 @@ package enum HostPortScript {
             (rules[$0].hostAddress == nil ? 1 : 0, $0) < (rules[$1].hostAddress == nil ? 1 : 0, $1)
         }
         for i in order {
-            let place = rules[i].hostAddress.map { "\(ip) daddr \($0)" } ?? "fib daddr type local"
-            lines.append(
-                "    \(place) meta l4proto \(rules[i].transport.rawValue) th dport \(rules[i].hostPort) goto port-\(i)")
+            let addressMatch = rules[i].hostAddress.map { "\(ip) daddr \($0)" } ?? "fib daddr type local"
+            let portMatch = "meta l4proto \(rules[i].transport.rawValue) th dport \(rules[i].hostPort)"
+            lines.append("    \(addressMatch) \(portMatch) goto port-\(i)")
         }
         lines += [
             "  }", "  chain prerouting { type nat hook prerouting priority -110; policy accept; jump find; }",

@@ -6,35 +6,35 @@ package enum MapValue: Hashable, Sendable {
     case member
     case verdict(Verdict)
     /// Each new connection goes to one of these endpoints, chosen by a chain that several Services share.
-    case spread([ServiceTarget], SpreadChain.Front)
+    case spread([ServiceTarget], SpreadChain.Frontend)
 
     /// The shared chain that this value needs.
     var chain: SpreadChain? {
-        if case .spread(let targets, let front) = self { SpreadChain(front: front, count: targets.count) } else { nil }
+        if case .spread(let targets, let frontend) = self { SpreadChain(frontend: frontend, count: targets.count) } else { nil }
     }
 
     /// The kernel elements for the key: first the one in its own map, then the endpoints by index.
-    func elements(_ key: MapKey) -> [PlacedElement] {
-        func own(_ value: SetElement.Value) -> PlacedElement {
-            PlacedElement(map: key.map.rawValue, element: SetElement(key: key.bytes, value: value))
+    func elements(_ key: MapKey) -> [MapElement] {
+        func mainElement(_ value: SetElement.Value) -> MapElement {
+            MapElement(map: key.map.rawValue, element: SetElement(key: key.bytes, value: value))
         }
         switch self {
-        case .member: return [own(.none)]
-        case .verdict(let verdict): return [own(.verdict(verdict))]
-        case .spread(let targets, let front):
+        case .member: return [mainElement(.none)]
+        case .verdict(let verdict): return [mainElement(.verdict(verdict))]
+        case .spread(let targets, let frontend):
             let map = EndpointMap(key.map).rawValue
-            return [own(.verdict(.goto(SpreadChain(front: front, count: targets.count).name)))]
-                + targets.enumerated().map { at, target in
-                    let number = RuleExpression.ofHost(UInt32(at))
-                    return PlacedElement(
-                        map: map, element: SetElement(key: key.bytes + number, value: .bytes(target.bytes)))
+            return [mainElement(.verdict(.goto(SpreadChain(frontend: frontend, count: targets.count).name)))]
+                + targets.enumerated().map { index, target in
+                    let indexBytes = RuleExpression.hostOrderBytes(UInt32(index))
+                    return MapElement(
+                        map: map, element: SetElement(key: key.bytes + indexBytes, value: .bytes(target.bytes)))
                 }
         }
     }
 }
 
 /// An element together with its set or map.
-struct PlacedElement: Hashable {
+struct MapElement: Hashable {
     var map: String
     var element: SetElement
 }
@@ -49,11 +49,11 @@ struct ElementChanges {
     mutating func add(_ key: MapKey, _ old: MapValue?, _ new: MapValue?) {
         guard old != new else { return }
         let (old, new) = (old?.elements(key) ?? [], new?.elements(key) ?? [])
-        for at in 0..<max(old.count, new.count) {
-            let (gone, wanted) = (at < old.count ? old[at] : nil, at < new.count ? new[at] : nil)
-            guard gone != wanted else { continue }
-            if let gone { removed[gone.map, default: []].append(SetElement(key: gone.element.key)) }
-            if let wanted { added[wanted.map, default: []].append(wanted.element) }
+        for index in 0..<max(old.count, new.count) {
+            let (oldElement, newElement) = (index < old.count ? old[index] : nil, index < new.count ? new[index] : nil)
+            guard oldElement != newElement else { continue }
+            if let oldElement { removed[oldElement.map, default: []].append(SetElement(key: oldElement.element.key)) }
+            if let newElement { added[newElement.map, default: []].append(newElement.element) }
         }
     }
 }

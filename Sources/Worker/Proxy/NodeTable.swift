@@ -22,7 +22,7 @@ package struct LocalService: Hashable, Sendable {
 
 package enum NodeTable {
     package static let name = "tern-node"
-    package static let originName = "tern-origin"
+    package static let antiSpoofingName = "tern-origin"
 
     /// Returns the script for the tables of all IP families that `services` use.
     package static func text(_ services: [LocalService]) -> String {
@@ -36,16 +36,16 @@ package enum NodeTable {
     /// Returns the script for the anti-spoofing tables. They are separate because they need `nft_fib`, which some
     /// kernels lack; such a node still works, but its pods can send from any address. The check runs after DNAT,
     /// because a machine may have different routes for its additional addresses.
-    package static func origins(_ services: [LocalService]) -> String {
+    package static func antiSpoofingScript(_ services: [LocalService]) -> String {
         families(services).map { family in
-            let (ip, others) = (family.keyword, family == .v4 ? "" : " ip6 saddr != { ::, fe80::/10 }")
+            let (ip, exemptSources) = (family.keyword, family == .v4 ? "" : " ip6 saddr != { ::, fe80::/10 }")
             return """
-                table \(ip) \(originName) {}
-                delete table \(ip) \(originName)
-                table \(ip) \(originName) {
+                table \(ip) \(antiSpoofingName) {}
+                delete table \(ip) \(antiSpoofingName)
+                table \(ip) \(antiSpoofingName) {
                   chain origin {
                     type filter hook prerouting priority -90; policy accept;
-                    iifname "\(podLinks)"\(others) fib saddr . iif oif missing drop
+                    iifname "\(podInterfacePattern)"\(exemptSources) fib saddr . iif oif missing drop
                   }
                 }
 
@@ -56,7 +56,7 @@ package enum NodeTable {
     /// Matches the node's ends of the pods' links, as the `ptp` plugin names them. A packet from such a link is
     /// accepted only if the route to its source leads back to that link, so giving a pod a second address takes only a
     /// route. Links of other plugins are not checked, because they have other names or belong to a bridge.
-    private static let podLinks = "veth*"
+    private static let podInterfacePattern = "veth*"
 
     /// Returns the script for one family's table. Its chains run before those for host ports and Services, so its
     /// redirects take precedence.

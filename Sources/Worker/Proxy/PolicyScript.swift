@@ -26,9 +26,9 @@ private struct PolicyTable {
     func text(_ firewall: PodFirewall) -> String {
         let table = PolicyScript.table
         var lines = ["table \(ip) \(table) {}", "delete table \(ip) \(table)"]
-        let pods = firewall.pods.compactMap { text, pod in IPAddress(text).map { ($0, pod) } }
-            .filter { $0.0.family == family }.sorted { $0.0 < $1.0 }
-        guard pods.contains(where: { $0.1.ingress != nil || $0.1.egress != nil }) else {
+        let pods = firewall.pods.compactMap { text, pod in IPAddress(text).map { (address: $0, policy: pod) } }
+            .filter { $0.address.family == family }.sorted { $0.address < $1.address }
+        guard pods.contains(where: { $0.policy.ingress != nil || $0.policy.egress != nil }) else {
             return lines.joined(separator: "\n") + "\n"
         }
         lines.append("table \(ip) \(table) {")
@@ -37,17 +37,17 @@ private struct PolicyTable {
             if let numbers = pod.ingress {
                 lines.append("  chain to-\(Self.name(address)) {")
                 lines.append("    \(ip) saddr \(address) return")
-                lines += numbers.flatMap { conditions($0, firewall.rules[$0], "saddr") } + ["    drop", "  }"]
+                lines += numbers.flatMap { allowRules($0, firewall.rules[$0], "saddr") } + ["    drop", "  }"]
             }
             if let numbers = pod.egress {
                 lines.append("  chain from-\(Self.name(address)) {")
                 lines.append("    \(ip) daddr \(address) return")
-                lines += numbers.flatMap { conditions($0, firewall.rules[$0], "daddr") } + ["    drop", "  }"]
+                lines += numbers.flatMap { allowRules($0, firewall.rules[$0], "daddr") } + ["    drop", "  }"]
             }
         }
-        let (senders, receivers) = (pods.filter { $0.1.egress != nil }, pods.filter { $0.1.ingress != nil })
-        lines += verdicts("egress", "saddr", senders.map { "\($0.0) : goto from-\(Self.name($0.0))" })
-        lines += verdicts("ingress", "daddr", receivers.map { "\($0.0) : goto to-\(Self.name($0.0))" })
+        let (senders, receivers) = (pods.filter { $0.policy.egress != nil }, pods.filter { $0.policy.ingress != nil })
+        lines += dispatchChain("egress", "saddr", senders.map { "\($0.address) : goto from-\(Self.name($0.address))" })
+        lines += dispatchChain("ingress", "daddr", receivers.map { "\($0.address) : goto to-\(Self.name($0.address))" })
         lines += [
             "  chain forward {", "    type filter hook forward priority filter; policy accept;",
             "    ct state established,related accept"
@@ -72,9 +72,10 @@ private struct PolicyTable {
         String(address.description.map { $0 == ":" ? "." : $0 })
     }
 
-    private func verdicts(_ chain: String, _ end: String, _ entries: [String]) -> [String] {
+    /// Returns a chain that dispatches to each pod's chain by the address field `peerField` (`saddr` or `daddr`).
+    private func dispatchChain(_ chain: String, _ peerField: String, _ entries: [String]) -> [String] {
         if entries.isEmpty { return ["  chain \(chain) {}"] }
-        return ["  chain \(chain) {", "    \(ip) \(end) vmap { \(entries.joined(separator: ", ")) }", "  }"]
+        return ["  chain \(chain) {", "    \(ip) \(peerField) vmap { \(entries.joined(separator: ", ")) }", "  }"]
     }
 
     /// The addresses of a rule as sets, which several pods share.
@@ -102,29 +103,29 @@ private struct PolicyTable {
         }
     }
 
-    /// Returns the nftables rules that allow the connections of one policy rule. `end` is the field that holds the
-    /// peer: `saddr` for ingress, `daddr` for egress. Egress rules also allow the listening ports of `services`.
-    private func conditions(_ number: Int, _ rule: PodFirewall.Rule, _ end: String) -> [String] {
-        var place = ""
+    /// Returns the nftables rules that allow the connections of one policy rule. `peerField` is the field that holds
+    /// the peer: `saddr` for ingress, `daddr` for egress. Egress rules also allow the listening ports of `services`.
+    private func allowRules(_ number: Int, _ rule: PodFirewall.Rule, _ peerField: String) -> [String] {
+        var peerMatch = ""
         if let peers = rule.peers {
             if ranges(peers).isEmpty { return [] }
-            place = "\(ip) \(end) @peers-\(number) "
+            peerMatch = "\(ip) \(peerField) @peers-\(number) "
         }
-        if !ranges(rule.except).isEmpty { place += "\(ip) \(end) != @except-\(number) " }
-        guard let ports = rule.ports else { return ["    \(place)return"] }
+        if !ranges(rule.except).isEmpty { peerMatch += "\(ip) \(peerField) != @except-\(number) " }
+        guard let ports = rule.ports else { return ["    \(peerMatch)return"] }
         return ports.flatMap { port -> [String] in
             guard let transport = TransportProtocol(rawValue: port.transport.lowercased()) else { return [] }
-            guard let range = port.range else { return ["    \(place)meta l4proto \(transport.rawValue) return"] }
+            guard let range = port.range else { return ["    \(peerMatch)meta l4proto \(transport.rawValue) return"] }
             guard let first = UInt16(exactly: range.lowerBound), let last = UInt16(exactly: range.upperBound) else {
                 return []
             }
-            let moved = (end == "daddr" ? services : []).filter {
+            let redirectedServices = (peerField == "daddr" ? services : []).filter {
                 $0.port != $0.listeningPort && $0.transports.contains(transport) && (first...last).contains($0.port)
             }
             let numbers = first == last ? "\(first)" : "\(first)-\(last)"
-            return ["    \(place)\(transport.rawValue) dport \(numbers) return"]
-                + moved.map {
-                    "    \(place)\(ip) daddr \($0.address) \(transport.rawValue) dport \($0.listeningPort) return"
+            return ["    \(peerMatch)\(transport.rawValue) dport \(numbers) return"]
+                + redirectedServices.map {
+                    "    \(peerMatch)\(ip) daddr \($0.address) \(transport.rawValue) dport \($0.listeningPort) return"
                 }
         }
     }

@@ -44,15 +44,15 @@ package struct ProxyService: Hashable, Sendable {
     package var created: String
     package var clusterAddress: IPAddress
     package var externalAddresses: [IPAddress]
-    package var balancerAddresses: [IPAddress]
+    package var loadBalancerAddresses: [IPAddress]
     /// The load balancer addresses that workers announce.
     package var announcedAddresses: [IPAddress]
     /// The `loadBalancerSourceRanges` of this IP family. If there are none, all clients of this family are allowed.
     package var sourceRanges: [CIDR]
     /// Whether `externalTrafficPolicy` is `Local`.
-    package var keepsExternalLocal: Bool
+    package var isExternalPolicyLocal: Bool
     /// Whether `internalTrafficPolicy` is `Local`.
-    package var keepsInternalLocal: Bool
+    package var isInternalPolicyLocal: Bool
     /// The duration of ClientIP affinity; 0 if there is none.
     package var affinitySeconds: UInt32
     /// The node port for health checks; 0 if there is none.
@@ -60,14 +60,14 @@ package struct ProxyService: Hashable, Sendable {
     package var ports: [ServicePort]
 
     /// The proxy ignores Services that have one of these labels.
-    static let foreignLabels = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]
+    static let ignoreLabels = ["service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless"]
 
     /// Reads a Service. Returns nil if this family's proxy ignores it: it is headless, an ExternalName, another
     /// proxy's, or has no address of the family.
     package init?(_ service: JSON, _ family: IPFamily = .v4) {
         guard let spec = service["spec"], spec["type"]?.string != "ExternalName",
             let address = Self.clusterAddress(spec, family), !address.isSpecial,
-            Self.foreignLabels.allSatisfy({ service.labels[$0] == nil })
+            Self.ignoreLabels.allSatisfy({ service.labels[$0] == nil })
         else { return nil }
         namespace = service.namespace
         name = service.name
@@ -75,19 +75,20 @@ package struct ProxyService: Hashable, Sendable {
         clusterAddress = address
         externalAddresses = Self.addresses(spec["externalIPs"]?.elements.compactMap(\.string), family)
         let ingress = service["status", "loadBalancer", "ingress"]?.elements ?? []
-        balancerAddresses = Self.addresses(
+        loadBalancerAddresses = Self.addresses(
             ingress.filter { $0["ipMode"]?.string != "Proxy" }.compactMap { $0["ip"]?.string }, family)
         announcedAddresses = Self.addresses(AnnouncedAddress.all(of: service), family)
         sourceRanges = (spec["loadBalancerSourceRanges"]?.elements ?? []).compactMap(\.string).compactMap {
             CIDR($0.filter { $0 != " " })
         }.filter { $0.family == family }
-        keepsExternalLocal = spec["externalTrafficPolicy"]?.string == "Local"
-        keepsInternalLocal = spec["internalTrafficPolicy"]?.string == "Local"
+        isExternalPolicyLocal = spec["externalTrafficPolicy"]?.string == "Local"
+        isInternalPolicyLocal = spec["internalTrafficPolicy"]?.string == "Local"
+        // Kubernetes' default timeout is three hours.
         affinitySeconds =
             spec["sessionAffinity"]?.string == "ClientIP"
             ? UInt32(clamping: spec["sessionAffinityConfig", "clientIP", "timeoutSeconds"]?.int ?? 10800) : 0
         healthCheckNodePort =
-            spec["type"]?.string == "LoadBalancer" && keepsExternalLocal
+            spec["type"]?.string == "LoadBalancer" && isExternalPolicyLocal
             ? UInt16(clamping: spec["healthCheckNodePort"]?.int ?? 0) : 0
         ports = (spec["ports"]?.elements ?? []).compactMap { port in
             guard let transport = TransportProtocol(kubernetes: port["protocol"]?.string ?? "TCP"),
@@ -102,16 +103,16 @@ package struct ProxyService: Hashable, Sendable {
     /// Returns the Service's cluster IP in this family, or nil if it has none. The second entry of `clusterIPs` is
     /// considered only if the first belongs to the other family, because a Service gets at most one address per family.
     private static func clusterAddress(_ spec: JSON, _ family: IPFamily) -> IPAddress? {
-        let texts = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
-        guard let first = (texts.first ?? spec["clusterIP"]?.string).flatMap({ IPAddress($0) }) else {
+        let strings = spec["clusterIPs"]?.elements.compactMap(\.string) ?? []
+        guard let first = (strings.first ?? spec["clusterIP"]?.string).flatMap({ IPAddress($0) }) else {
             return nil
         }
-        let address = first.family != family && texts.count > 1 ? IPAddress(texts[1]) : first
+        let address = first.family != family && strings.count > 1 ? IPAddress(strings[1]) : first
         return address?.family == family ? address : nil
     }
 
-    private static func addresses(_ texts: [String]?, _ family: IPFamily) -> [IPAddress] {
-        Set((texts ?? []).compactMap { IPAddress($0) }.filter { $0.family == family && !$0.isSpecial }).sorted()
+    private static func addresses(_ strings: [String]?, _ family: IPFamily) -> [IPAddress] {
+        Set((strings ?? []).compactMap { IPAddress($0) }.filter { $0.family == family && !$0.isSpecial }).sorted()
     }
 
     package var key: String { "\(namespace)/\(name)" }

@@ -18,13 +18,13 @@ package struct RuleBatch {
     /// The table's IP family, which determines the size of addresses.
     let family: IPFamily
     private var sequence: UInt32 = 0
-    private var sets: UInt32 = 0
-    private var lastMessageAt = 0
+    private var lastSetID: UInt32 = 0
+    private var lastMessageOffset = 0
 
     package init(table: String, family: IPFamily = .v4) {
         self.table = table
         self.family = family
-        control(Self.begin)
+        appendBatchMarker(Self.begin)
     }
 
     /// Whether the batch has no messages apart from the begin marker.
@@ -34,8 +34,8 @@ package struct RuleBatch {
     package mutating func finish() -> (bytes: [UInt8], last: UInt32) {
         let last = sequence - 1
         // Flags are in bytes 6 and 7 of a message's header.
-        bytes[lastMessageAt + 6] |= UInt8(NLM_F_ACK)
-        control(Self.end)
+        bytes[lastMessageOffset + 6] |= UInt8(NLM_F_ACK)
+        appendBatchMarker(Self.end)
         return (bytes, last)
     }
 
@@ -56,7 +56,7 @@ package struct RuleBatch {
             guard let hook else { return }
             batch.text(NFTA_CHAIN_TYPE.rawValue, hook.type)
             batch.nest(NFTA_CHAIN_HOOK.rawValue) {
-                $0.number(NFTA_HOOK_HOOKNUM.rawValue, hook.place.rawValue)
+                $0.number(NFTA_HOOK_HOOKNUM.rawValue, hook.point.rawValue)
                 $0.number(NFTA_HOOK_PRIORITY.rawValue, UInt32(bitPattern: hook.priority))
             }
         }
@@ -104,17 +104,17 @@ package struct RuleBatch {
     }
 
     /// Adds or deletes elements of a named set.
-    mutating func elements(_ set: String, _ elements: [SetElement], areAdded: Bool, id: UInt32? = nil) {
-        var rest = elements[...]
-        while !rest.isEmpty {
-            let part = rest.prefix(Self.elementsPerMessage)
-            rest = rest.dropFirst(part.count)
+    mutating func changeElements(_ set: String, _ elements: [SetElement], areAdded: Bool, id: UInt32? = nil) {
+        var remaining = elements[...]
+        while !remaining.isEmpty {
+            let chunk = remaining.prefix(Self.elementsPerMessage)
+            remaining = remaining.dropFirst(chunk.count)
             message(areAdded ? NFT_MSG_NEWSETELEM : NFT_MSG_DELSETELEM, flags: areAdded ? NLM_F_CREATE : 0) { batch in
                 batch.text(NFTA_SET_ELEM_LIST_TABLE.rawValue, batch.table)
                 batch.text(NFTA_SET_ELEM_LIST_SET.rawValue, set)
                 if let id { batch.number(NFTA_SET_ELEM_LIST_SET_ID.rawValue, id) }
                 batch.nest(NFTA_SET_ELEM_LIST_ELEMENTS.rawValue) { list in
-                    for element in part { element.encode(into: &list) }
+                    for element in chunk { element.encode(into: &list) }
                 }
             }
         }
@@ -122,8 +122,8 @@ package struct RuleBatch {
 
     /// Adds an anonymous map with its elements, and returns the ID by which one later rule can refer to it.
     mutating func addAnonymousMap(_ declaration: SetDeclaration, _ elements: [SetElement]) -> UInt32 {
-        sets += 1
-        let id = sets
+        lastSetID += 1
+        let id = lastSetID
         message(NFT_MSG_NEWSET, flags: NLM_F_CREATE) {
             $0.text(NFTA_SET_TABLE.rawValue, $0.table)
             $0.text(NFTA_SET_NAME.rawValue, declaration.name)
@@ -132,7 +132,7 @@ package struct RuleBatch {
                 $0.number(NFTA_SET_DESC_SIZE.rawValue, UInt32(clamping: elements.count))
             }
         }
-        self.elements(declaration.name, elements, areAdded: true, id: id)
+        changeElements(declaration.name, elements, areAdded: true, id: id)
         return id
     }
 
@@ -143,35 +143,37 @@ package struct RuleBatch {
         attribute(type, (0..<4).map { UInt8(truncatingIfNeeded: value >> (24 - 8 * $0)) })
     }
 
-    mutating func long(_ type: UInt32, _ value: UInt64) {
+    /// Appends an attribute with a 64-bit number in network byte order.
+    mutating func number64(_ type: UInt32, _ value: UInt64) {
         attribute(type, (0..<8).map { UInt8(truncatingIfNeeded: value >> (56 - 8 * $0)) })
     }
 
     mutating func text(_ type: UInt32, _ value: String) {
-        let start = open(type)
+        let start = beginAttribute(type)
         bytes += value.utf8
         bytes.append(0)
-        close(start)
+        endAttribute(start)
     }
 
     mutating func attribute(_ type: UInt32, _ value: [UInt8]) {
-        let start = open(type)
+        let start = beginAttribute(type)
         bytes += value
-        close(start)
+        endAttribute(start)
     }
 
     mutating func nest(_ type: UInt32, _ body: (inout Self) -> Void) {
-        let start = open(type | UInt32(NLA_F_NESTED))
+        let start = beginAttribute(type | UInt32(NLA_F_NESTED))
         body(&self)
-        close(start)
+        endAttribute(start)
     }
 
-    private mutating func open(_ type: UInt32) -> Int {
+    /// Begins an attribute and returns its offset, which `endAttribute` needs to fill in the length.
+    private mutating func beginAttribute(_ type: UInt32) -> Int {
         bytes += [0, 0, UInt8(type & 0xff), UInt8(type >> 8 & 0xff)]
         return bytes.count - 4
     }
 
-    private mutating func close(_ start: Int) {
+    private mutating func endAttribute(_ start: Int) {
         let length = bytes.count - start
         precondition(length <= 0xffff, "an attribute of \(length) bytes")
         bytes[start] = UInt8(length & 0xff)
@@ -185,7 +187,7 @@ package struct RuleBatch {
         message(UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(type.rawValue), flags, family.number, resource: 0, body)
     }
 
-    private mutating func control(_ type: UInt16) {
+    private mutating func appendBatchMarker(_ type: UInt16) {
         message(type, 0, AF_UNSPEC, resource: UInt8(NFNL_SUBSYS_NFTABLES)) { _ in }
     }
 
@@ -193,14 +195,16 @@ package struct RuleBatch {
         _ type: UInt16, _ flags: Int32, _ family: Int32, resource: UInt8, _ body: (inout Self) -> Void
     ) {
         let start = bytes.count
-        lastMessageAt = start
+        lastMessageOffset = start
         var header = nlmsghdr()
         header.nlmsg_type = type
         header.nlmsg_flags = UInt16(NLM_F_REQUEST) | UInt16(flags)
         header.nlmsg_seq = sequence
         withUnsafeBytes(of: header) { bytes += $0 }
+        // The `nfgenmsg` header: family, version and a 16-bit resource ID.
         bytes += [UInt8(family), UInt8(NFNETLINK_V0), 0, resource]
         body(&self)
+        // Fill in the header's length field, in little-endian order.
         let length = UInt32(bytes.count - start)
         for at in 0..<4 { bytes[start + at] = UInt8(truncatingIfNeeded: length >> (8 * at)) }
         sequence += 1

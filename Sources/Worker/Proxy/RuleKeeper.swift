@@ -6,67 +6,67 @@ import Network
 
 package final class RuleKeeper {
     /// How long a chain that nothing refers to stays before it is deleted.
-    static let chainsStay: Duration = .seconds(1)
+    static let chainDeletionDelay: Duration = .seconds(1)
 
     private let socket: NetfilterSocket
-    private let place: ProxyPlace
+    private let settings: ProxySettings
     private let logger: Logger
     private var ledger = RuleLedger()
     /// Whether the kernel's table matches `ledger`, so that incremental updates are possible.
-    private var isInPlace = false
+    private var isInstalled = false
     /// The unreferenced chains that await deletion, each with the time at which it was emptied.
-    private var stale: [String: ContinuousClock.Instant] = [:]
+    private var staleChains: [String: ContinuousClock.Instant] = [:]
 
-    package init(place: ProxyPlace, logger: Logger) throws(NetlinkError) {
+    package init(place settings: ProxySettings, logger: Logger) throws(NetlinkError) {
         socket = try NetfilterSocket()
-        self.place = place
+        self.settings = settings
         self.logger = logger
     }
 
     /// Whether `apply` must be called again soon even without changes, because the table is not installed or chains
     /// await deletion.
-    package var hasWork: Bool { !isInPlace || !stale.isEmpty }
+    package var hasWork: Bool { !isInstalled || !staleChains.isEmpty }
 
     /// Updates the kernel's table to match `state`. `changed` has the keys of the Services that changed since the last
     /// call.
     package func apply(_ state: ServiceState, changed: Set<String>) throws(NetlinkError) {
-        guard isInPlace else { return try makeAfresh(state) }
+        guard isInstalled else { return try rebuildTable(state) }
         do {
-            try deleteStale()
-            var batch = RuleBatch(table: ServiceTable.name, family: place.family)
+            try deleteStaleChains()
+            var batch = RuleBatch(table: ServiceTable.name, family: settings.family)
             let chains = ledger.update(changes(changed, state), &batch)
             try commit(&batch)
-            for chain in chains.written { stale[chain] = nil }
-            for chain in chains.gone { stale[chain] = .now }
+            for chain in chains.written { staleChains[chain] = nil }
+            for chain in chains.gone { staleChains[chain] = .now }
         } catch {
-            logger.warning("proxy: the change was refused, making the table afresh: \(error)")
-            try makeAfresh(state)
+            logger.warning("proxy: the kernel rejected an incremental update, rebuilding the table: \(error)")
+            try rebuildTable(state)
         }
     }
 
     /// Recreates the table if another program has removed it. Returns whether it did.
     package func repair(_ state: ServiceState) throws(NetlinkError) -> Bool {
-        guard isInPlace, try !socket.hasTable(ServiceTable.name, place.family) else { return false }
-        try makeAfresh(state)
+        guard isInstalled, try !socket.hasTable(ServiceTable.name, settings.family) else { return false }
+        try rebuildTable(state)
         return true
     }
 
-    private func makeAfresh(_ state: ServiceState) throws(NetlinkError) {
-        isInPlace = false
-        stale = [:]
+    private func rebuildTable(_ state: ServiceState) throws(NetlinkError) {
+        isInstalled = false
+        staleChains = [:]
         ledger = RuleLedger()
-        var batch = RuleBatch(table: ServiceTable.name, family: place.family)
-        ServiceTable(podNetwork: place.podNetwork, localAddresses: Array(place.reserved.addresses)).write(&batch)
+        var batch = RuleBatch(table: ServiceTable.name, family: settings.family)
+        ServiceTable(podNetwork: settings.podNetwork, localAddresses: Array(settings.reserved.addresses)).write(&batch)
         // Ignore the returned chains: a new table has no stale ones.
         _ = ledger.update(changes(state.keys, state), &batch)
         try commit(&batch)
-        isInPlace = true
+        isInstalled = true
     }
 
     private func changes(_ keys: Set<String>, _ state: ServiceState) -> [ServiceChange] {
         keys.sorted().map { key in
             let service = state.service(key)
-            let rules = service.map { ServiceRules($0, state, place) } ?? ServiceRules()
+            let rules = service.map { ServiceRules($0, state, settings) } ?? ServiceRules()
             return ServiceChange(key: key, service: service, rules: rules)
         }
     }
@@ -77,12 +77,12 @@ package final class RuleKeeper {
         try socket.commit(bytes, last: last)
     }
 
-    private func deleteStale() throws(NetlinkError) {
-        let due = stale.filter { ContinuousClock.now - $0.value >= Self.chainsStay }.keys.sorted()
+    private func deleteStaleChains() throws(NetlinkError) {
+        let due = staleChains.filter { ContinuousClock.now - $0.value >= Self.chainDeletionDelay }.keys.sorted()
         guard !due.isEmpty else { return }
-        var batch = RuleBatch(table: ServiceTable.name, family: place.family)
+        var batch = RuleBatch(table: ServiceTable.name, family: settings.family)
         for chain in due { batch.deleteChain(chain) }
         try commit(&batch)
-        for chain in due { stale[chain] = nil }
+        for chain in due { staleChains[chain] = nil }
     }
 }

@@ -38,7 +38,7 @@ package struct RuleLedger: Sendable {
     /// All claims to each map key, sorted so that the winning claim is first.
     private var claims: [MapKey: [MapClaim]] = [:]
     /// The number of map keys that refer to each shared chain.
-    private var spreads: [SpreadChain: Int] = [:]
+    private var sharedChainReferences: [SpreadChain: Int] = [:]
 
     package init() {}
 
@@ -51,26 +51,29 @@ package struct RuleLedger: Sendable {
     package mutating func update(
         _ changes: [ServiceChange], _ batch: inout RuleBatch
     ) -> (written: [String], gone: [String]) {
-        var before: [MapKey: MapValue?] = [:]
-        var (written, gone): ([String: [ServiceRule]], [String]) = ([:], [])
-        var (newSets, oldSets): ([String], [String]) = ([], [])
+        // The value that each affected key had before this update; nil inside if it had none.
+        var oldValues: [MapKey: MapValue?] = [:]
+        var written: [String: [ServiceRule]] = [:]
+        var gone: [String] = []
+        var newSets: [String] = []
+        var oldSets: [String] = []
         for change in changes {
             let old = services[change.key] ?? ServiceRules()
-            let new = change.rules.placed(like: old)
+            let new = change.rules.reordered(like: old)
             guard old != new else { continue }
-            for key in Set(old.elements.keys).union(new.elements.keys) where !before.keys.contains(key) {
-                before[key] = .some(value(key))
+            for key in Set(old.elements.keys).union(new.elements.keys) where !oldValues.keys.contains(key) {
+                oldValues[key] = .some(value(key))
             }
-            claim(new.elements, change, instead: old)
+            replaceClaims(new.elements, change, replacing: old)
             written.merge(new.chains.filter { old.chains[$0.key] != $0.value }) { $1 }
             gone += old.chains.keys.filter { new.chains[$0] == nil }
-            newSets += new.clientSets.subtracting(old.clientSets)
-            oldSets += old.clientSets.subtracting(new.clientSets)
+            newSets += new.affinitySets.subtracting(old.affinitySets)
+            oldSets += old.affinitySets.subtracting(new.affinitySets)
             services[change.key] = new == ServiceRules() ? nil : new
         }
         var elements = ElementChanges()
-        for (key, old) in before.sorted(by: { $0.key < $1.key }) { elements.add(key, old, value(key)) }
-        let shared = countSpreads(before)
+        for (key, old) in oldValues.sorted(by: { $0.key < $1.key }) { elements.add(key, old, value(key)) }
+        let shared = updateSharedChainReferences(oldValues)
         gone += shared.gone.map(\.name)
         // Remove map elements first, so that none refers to a chain that is emptied below.
         write(elements.removed, areAdded: false, &batch)
@@ -86,25 +89,25 @@ package struct RuleLedger: Sendable {
         return (written.keys.sorted() + shared.new.map(\.name), gone.sorted())
     }
 
-    /// Updates the reference counts of the shared chains for the changed keys; `before` has their old values. Returns
-    /// the chains that have become necessary and those that are no longer used.
-    private mutating func countSpreads(_ before: [MapKey: MapValue?]) -> (new: [SpreadChain], gone: [SpreadChain]) {
+    /// Updates the reference counts of the shared chains for the changed keys; `oldValues` has their old values.
+    /// Returns the chains that have become necessary and those that are no longer used.
+    private mutating func updateSharedChainReferences(_ oldValues: [MapKey: MapValue?]) -> (new: [SpreadChain], gone: [SpreadChain]) {
         var changes: [SpreadChain: Int] = [:]
-        for (key, old) in before {
+        for (key, old) in oldValues {
             if let chain = old?.chain { changes[chain, default: 0] -= 1 }
             if let chain = value(key)?.chain { changes[chain, default: 0] += 1 }
         }
         var (new, gone): ([SpreadChain], [SpreadChain]) = ([], [])
         for (chain, change) in changes.sorted(by: { $0.key < $1.key }) where change != 0 {
-            let old = spreads[chain] ?? 0
-            spreads[chain] = old + change == 0 ? nil : old + change
+            let old = sharedChainReferences[chain] ?? 0
+            sharedChainReferences[chain] = old + change == 0 ? nil : old + change
             if old == 0 { new.append(chain) }
             if old + change == 0 { gone.append(chain) }
         }
         return (new, gone)
     }
 
-    private mutating func claim(_ elements: [MapKey: MapValue], _ change: ServiceChange, instead old: ServiceRules) {
+    private mutating func replaceClaims(_ elements: [MapKey: MapValue], _ change: ServiceChange, replacing old: ServiceRules) {
         for key in old.elements.keys {
             claims[key]?.removeAll { $0.service == change.key }
             if claims[key]?.isEmpty == true { claims[key] = nil }
@@ -120,7 +123,7 @@ package struct RuleLedger: Sendable {
 
     private func write(chains: [String: [ServiceRule]], _ sets: [String], _ batch: inout RuleBatch) {
         for set in sets {
-            batch.addSet(SetDeclaration(name: set, key: [.address], timeoutMilliseconds: Self.clientMilliseconds))
+            batch.addSet(SetDeclaration(name: set, key: [.address], timeoutMilliseconds: Self.defaultAffinityMilliseconds))
         }
         let names = chains.keys.sorted()
         for chain in names { batch.addChain(chain) }
@@ -132,11 +135,11 @@ package struct RuleLedger: Sendable {
 
     /// The default timeout of a session affinity set. Each element gets its Service's timeout, but the kernel allows
     /// per-element timeouts only in a set that has a default.
-    private static let clientMilliseconds: UInt64 = 10_800_000
+    private static let defaultAffinityMilliseconds: UInt64 = 10_800_000
 
     private func write(_ elements: [String: [SetElement]], areAdded: Bool, _ batch: inout RuleBatch) {
         for (map, elements) in elements.sorted(by: { $0.key < $1.key }) {
-            batch.elements(map, elements, areAdded: areAdded)
+            batch.changeElements(map, elements, areAdded: areAdded)
         }
     }
 }

@@ -18,7 +18,7 @@ package struct ServiceTarget: Hashable, Comparable, Sendable, CustomStringConver
     package var description: String { "\(address.host):\(port)" }
 
     var portBytes: [UInt8] { [UInt8(port >> 8), UInt8(port & 0xff)] }
-    /// The target, encoded as the value of an nftables map.
+    /// The target, encoded as the value of an nftables map. The port is padded to 4 bytes.
     var bytes: [UInt8] { address.bytes + portBytes + [0, 0] }
 }
 
@@ -37,12 +37,12 @@ package enum ServiceRule: Hashable, Sendable {
     /// Continues in the named chain (`goto`).
     case follow(String, PacketSource)
     /// Returns from this chain.
-    case leave(PacketSource)
+    case returnFromChain(PacketSource)
     case drop
     /// Forwards each new connection to one of these endpoints, chosen at random (DNAT).
     case spread(TransportProtocol, [ServiceTarget])
     /// Implements session affinity: if the client's address is in `set`, continues in `chain`.
-    case returning(set: String, chain: String)
+    case matchAffinity(set: String, chain: String)
     /// Continues in one of these chains, chosen at random.
     case choose([String])
     /// Adds the client's address to a session affinity set for `seconds`.
@@ -57,10 +57,10 @@ package enum ServiceRule: Hashable, Sendable {
             batch.addRule(chain, Self.match(source), Self.mark)
         case .follow(let target, let source):
             batch.addRule(chain, Self.match(source), [.verdict(.goto(target))])
-        case .leave(let source): batch.addRule(chain, Self.match(source), [.verdict(.leave)])
+        case .returnFromChain(let source): batch.addRule(chain, Self.match(source), [.verdict(.returnFromChain)])
         case .drop: batch.addRule(chain, [.verdict(.drop)])
         case .spread(let transport, let targets): Self.writeSpread(transport, targets, chain, &batch)
-        case .returning(let set, let target):
+        case .matchAffinity(let set, let target):
             batch.addRule(chain, [.load(.source), .lookup(set), .verdict(.goto(target))])
         case .choose(let chains): Self.writeChoice(chains, chain, &batch)
         case .remember(let set, let seconds):
@@ -68,17 +68,18 @@ package enum ServiceRule: Hashable, Sendable {
         }
     }
 
+    /// Sets `masqueradeMark` in the packet mark.
     static let mark: [RuleExpression] = [
         .loadMark,
         .bits(
-            mask: RuleExpression.ofHost(~masqueradeMark), toggle: RuleExpression.ofHost(masqueradeMark)),
+            mask: RuleExpression.hostOrderBytes(~masqueradeMark), xor: RuleExpression.hostOrderBytes(masqueradeMark)),
         .storeMark
     ]
 
     private static func match(_ source: PacketSource) -> [RuleExpression] {
         switch source {
         case .anywhere: []
-        case .node: [.loadKind(of: .source), .compare(RuleExpression.isLocal)]
+        case .node: [.loadAddressType(of: .source), .compare(RuleExpression.localAddressType)]
         case .within(let range): match(.source, range, isInside: true)
         case .outside(let range): match(.source, range, isInside: false)
         }
@@ -86,7 +87,7 @@ package enum ServiceRule: Hashable, Sendable {
 
     static func match(_ field: RuleExpression.Field, _ range: CIDR, isInside: Bool) -> [RuleExpression] {
         [
-            .load(field), .bits(mask: range.mask, toggle: range.family.zero.bytes),
+            .load(field), .bits(mask: range.mask, xor: range.family.zero.bytes),
             .compare(range.address.bytes, isEqual: isInside)
         ]
     }
@@ -96,8 +97,9 @@ package enum ServiceRule: Hashable, Sendable {
     /// whenever one is added; adding 10,000 takes 20 s.
     package static let rulesMax = 16
 
-    private static func chance(oneOf left: Int) -> [RuleExpression] {
-        left > 1 ? [.random(below: UInt32(left)), .compare(RuleExpression.ofHost(0))] : []
+    /// A condition that matches with the probability 1/`count`.
+    private static func matchRandomly(oneOf count: Int) -> [RuleExpression] {
+        count > 1 ? [.random(below: UInt32(count)), .compare(RuleExpression.hostOrderBytes(0))] : []
     }
 
     private static func writeSpread(
@@ -105,20 +107,20 @@ package enum ServiceRule: Hashable, Sendable {
     ) {
         let isTransport: [RuleExpression] = [.loadProtocol(), .compare([transport.number])]
         if targets.count <= rulesMax {
-            for (at, target) in targets.enumerated() {
+            for (index, target) in targets.enumerated() {
                 batch.addRule(
-                    chain, isTransport, chance(oneOf: targets.count - at),
+                    chain, isTransport, matchRandomly(oneOf: targets.count - index),
                     [
                         .value(target.address.bytes, .first), .value(target.portBytes, .second),
-                        .translate(port: .second, isRange: true)
+                        .dnat(port: .second, isPortSpecified: true)
                     ])
             }
             return
         }
-        let map = SetDeclaration(name: "__map%d", key: [.count], value: .addressAndPort, isAnonymous: true)
-        let elements = targets.enumerated().map { at, target in
+        let map = SetDeclaration(name: "__map%d", key: [.endpointIndex], value: .addressAndPort, isAnonymous: true)
+        let elements = targets.enumerated().map { index, target in
             SetElement(
-                key: RuleExpression.ofHost(UInt32(at)),
+                key: RuleExpression.hostOrderBytes(UInt32(index)),
                 value: .bytes(target.bytes))
         }
         let id = batch.addAnonymousMap(map, elements)
@@ -126,20 +128,20 @@ package enum ServiceRule: Hashable, Sendable {
             chain, isTransport,
             [
                 .random(below: UInt32(targets.count)), .lookup(map.name, map: .value, id: id),
-                .translate(port: .behind(addresses: 1), isRange: false)
+                .dnat(port: .atOffset(addresses: 1), isPortSpecified: false)
             ])
     }
 
     private static func writeChoice(_ chains: [String], _ chain: String, _ batch: inout RuleBatch) {
         if chains.count <= rulesMax {
-            for (at, target) in chains.enumerated() {
-                batch.addRule(chain, chance(oneOf: chains.count - at), [.verdict(.goto(target))])
+            for (index, target) in chains.enumerated() {
+                batch.addRule(chain, matchRandomly(oneOf: chains.count - index), [.verdict(.goto(target))])
             }
             return
         }
-        let map = SetDeclaration(name: "__map%d", key: [.count], value: .verdict, isAnonymous: true)
-        let elements = chains.enumerated().map { at, target in
-            SetElement(key: RuleExpression.ofHost(UInt32(at)), value: .verdict(.goto(target)))
+        let map = SetDeclaration(name: "__map%d", key: [.endpointIndex], value: .verdict, isAnonymous: true)
+        let elements = chains.enumerated().map { index, target in
+            SetElement(key: RuleExpression.hostOrderBytes(UInt32(index)), value: .verdict(.goto(target)))
         }
         let id = batch.addAnonymousMap(map, elements)
         batch.addRule(

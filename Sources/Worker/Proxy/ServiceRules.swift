@@ -22,19 +22,20 @@ package struct MapKey: Hashable, Comparable, Sendable {
     }
 
     var bytes: [UInt8] {
+        // Each part of a key is padded to 4 bytes.
         let port = [UInt8(port >> 8), UInt8(port & 0xff), 0, 0]
-        let end = [transport.number, 0, 0, 0] + port
+        let protocolAndPort = [transport.number, 0, 0, 0] + port
         switch map {
-        case .services, .silentServices, .guardedServices: return address.bytes + end
-        case .nodePorts, .silentNodePorts: return end
+        case .services, .noEndpointServices, .sourceRestrictedServices: return address.bytes + protocolAndPort
+        case .nodePorts, .noEndpointNodePorts: return protocolAndPort
         case .clusterAddresses, .announcedAddresses: return address.bytes
-        case .hairpins: return address.bytes + address.bytes + end
+        case .hairpins: return address.bytes + address.bytes + protocolAndPort
         }
     }
 }
 
 /// The addresses and ports that no Service may capture on this node, in addition to special addresses such as loopback.
-package struct ReservedPlaces: Sendable {
+package struct ReservedAddresses: Sendable {
     /// Service addresses that the node answers itself.
     package var addresses: Set<IPAddress>
     /// The addresses and ports of the masters and of the node's own listeners.
@@ -48,7 +49,7 @@ package struct ReservedPlaces: Sendable {
     }
 
     /// Whether the address is neither special nor used by a master or by this node.
-    func isFree(_ address: IPAddress) -> Bool {
+    func isUnreserved(_ address: IPAddress) -> Bool {
         !address.isSpecial && !addresses.contains(address) && !places.contains { $0.address == address }
     }
 
@@ -59,17 +60,17 @@ package struct ReservedPlaces: Sendable {
 }
 
 /// This node's settings for the rules of one IP family.
-package struct ProxyPlace: Sendable {
+package struct ProxySettings: Sendable {
     package var node: String
     /// The node's address in this family; nil if it has none.
     package var nodeAddress: IPAddress?
     /// The cluster's pod CIDR, which also determines the IP family of the rules.
     package var podNetwork: CIDR
-    package var reserved: ReservedPlaces
+    package var reserved: ReservedAddresses
 
     package init(
         node: String, nodeAddress: IPAddress?, podNetwork: CIDR,
-        reserved: ReservedPlaces = ReservedPlaces()
+        reserved: ReservedAddresses = ReservedAddresses()
     ) {
         self.node = node
         self.nodeAddress = nodeAddress
@@ -83,60 +84,61 @@ package struct ProxyPlace: Sendable {
 package struct ServiceRules: Hashable, Sendable {
     package private(set) var chains: [String: [ServiceRule]] = [:]
     /// The names of the sets that implement session affinity.
-    package private(set) var clientSets: Set<String> = []
+    package private(set) var affinitySets: Set<String> = []
     package private(set) var elements: [MapKey: MapValue] = [:]
 
     package init() {}
 
-    package init(_ service: ProxyService, _ state: ServiceState, _ place: ProxyPlace) {
-        guard place.reserved.allows(service.clusterAddress, 0) else { return }
+    package init(_ service: ProxyService, _ state: ServiceState, _ settings: ProxySettings) {
+        guard settings.reserved.allows(service.clusterAddress, 0) else { return }
         for port in service.ports {
             let endpoints = state.endpoints(service.key, port.key)
-            add(service, port, EndpointChoice(endpoints, node: place.node, zone: state.zone), place)
+            add(service, port, EndpointChoice(endpoints, node: settings.node, zone: state.zone), settings)
         }
     }
 
     private mutating func add(
-        _ service: ProxyService, _ port: ServicePort, _ choice: EndpointChoice, _ place: ProxyPlace
+        _ service: ProxyService, _ port: ServicePort, _ choice: EndpointChoice, _ settings: ProxySettings
     ) {
         let name = "\(service.namespace)/\(service.name)/\(port.key.transport.rawValue)/\(port.key.name)"
         let transport = port.key.transport
         let (cluster, local) = ("cluster/\(name)", "local/\(name)")
         // Decide which chains the port needs. A plain Service uses only the shared chains; session affinity and the
         // external policy `Local` need chains of its own.
-        let external = externalAddresses(service, port, place)
-        let nodePort = place.reserved.nodePorts.contains(port.nodePort) ? 0 : port.nodePort
-        let isExternal = !external.isEmpty || nodePort != 0
+        let external = externalAddresses(service, port, settings)
+        let nodePort = settings.reserved.nodePorts.contains(port.nodePort) ? 0 : port.nodePort
+        let hasExternalAccess = !external.isEmpty || nodePort != 0
         let hasAffinity = service.affinitySeconds > 0
-        let needsChain = isExternal && (hasAffinity || service.keepsExternalLocal)
-        if needsChain || (hasAffinity && !service.keepsInternalLocal) {
+        let needsChain = hasExternalAccess && (hasAffinity || service.isExternalPolicyLocal)
+        if needsChain || (hasAffinity && !service.isInternalPolicyLocal) {
             addChain(cluster, name, choice.cluster, service, transport)
         }
-        if (needsChain && service.keepsExternalLocal) || (hasAffinity && service.keepsInternalLocal) {
+        if (needsChain && service.isExternalPolicyLocal) || (hasAffinity && service.isInternalPolicyLocal) {
             addChain(local, name, choice.local, service, transport)
         }
         for endpoint in choice.cluster + choice.local where endpoint.isLocal {
             set(.hairpins, endpoint.target.address, transport, endpoint.target.port, .member)
         }
+        // These two sets are keyed by address only, so the protocol and port are placeholders.
         set(.clusterAddresses, service.clusterAddress, .tcp, 0, .member)
-        for address in service.announcedAddresses where place.reserved.isFree(address) {
+        for address in service.announcedAddresses where settings.reserved.isUnreserved(address) {
             set(.announcedAddresses, address, .tcp, 0, .member)
         }
         // Add the element for the cluster IP, then those for external traffic.
-        let inner = service.keepsInternalLocal ? choice.local : choice.cluster
-        if inner.isEmpty {
-            set(.silentServices, service.clusterAddress, transport, port.port, Self.silence(choice))
+        let internalEndpoints = service.isInternalPolicyLocal ? choice.local : choice.cluster
+        if internalEndpoints.isEmpty {
+            set(.noEndpointServices, service.clusterAddress, transport, port.port, Self.noEndpointVerdict(choice))
         } else {
-            let chain = service.keepsInternalLocal ? local : cluster
+            let chain = service.isInternalPolicyLocal ? local : cluster
             set(
                 .services, service.clusterAddress, transport, port.port,
-                hasAffinity ? .verdict(.goto(chain)) : .spread(inner.map(\.target), .cluster))
+                hasAffinity ? .verdict(.goto(chain)) : .spread(internalEndpoints.map(\.target), .cluster))
         }
-        guard isExternal else { return }
-        let outer = needsChain ? "external/\(name)" : nil
-        if let outer { chains[outer] = externalRules(service, choice, cluster, local, place) }
-        addExternal(external, nodePort, port, outer, service, choice)
-        guardBalancer(service, port, "sources/\(name)", place)
+        guard hasExternalAccess else { return }
+        let externalChain = needsChain ? "external/\(name)" : nil
+        if let externalChain { chains[externalChain] = externalRules(service, choice, cluster, local, settings) }
+        addExternal(external, nodePort, port, externalChain, service, choice)
+        addSourceRangeChain(service, port, "sources/\(name)", settings)
     }
 
     private mutating func set(
@@ -147,42 +149,42 @@ package struct ServiceRules: Hashable, Sendable {
     }
 
     /// The verdict when this node has no usable endpoint: drop if other nodes have one, and otherwise reject.
-    private static func silence(_ choice: EndpointChoice) -> MapValue {
-        .verdict(choice.isServedSomewhere ? .drop : .goto(ServiceTable.refuse))
+    private static func noEndpointVerdict(_ choice: EndpointChoice) -> MapValue {
+        .verdict(choice.hasEndpointOnAnyNode ? .drop : .goto(ServiceTable.refuse))
     }
 
     /// Returns the same rules with each endpoint at the index that it has in `old` where possible, which minimizes
     /// updates.
-    func placed(like old: Self) -> Self {
+    func reordered(like old: Self) -> Self {
         var rules = self
         for (key, value) in elements {
-            guard case .spread(let targets, let front) = value, case .spread(let before, _)? = old.elements[key],
+            guard case .spread(let targets, let frontend) = value, case .spread(let before, _)? = old.elements[key],
                 targets != before
             else { continue }
-            rules.elements[key] = .spread(targets.placed(like: before), front)
+            rules.elements[key] = .spread(targets.reordered(like: before), frontend)
         }
         return rules
     }
 
     private func externalAddresses(
-        _ service: ProxyService, _ port: ServicePort, _ place: ProxyPlace
+        _ service: ProxyService, _ port: ServicePort, _ settings: ProxySettings
     ) -> [IPAddress] {
-        Set(service.externalAddresses + service.balancerAddresses).sorted().filter {
-            place.reserved.allows($0, port.port)
+        Set(service.externalAddresses + service.loadBalancerAddresses).sorted().filter {
+            settings.reserved.allows($0, port.port)
         }
     }
 
     /// Returns the rules for external traffic. With the policy `Local`, external clients keep their address and reach
     /// only local endpoints. Pods and the node itself reach any endpoint, as they would through the load balancer.
     private func externalRules(
-        _ service: ProxyService, _ choice: EndpointChoice, _ cluster: String, _ local: String, _ place: ProxyPlace
+        _ service: ProxyService, _ choice: EndpointChoice, _ cluster: String, _ local: String, _ settings: ProxySettings
     ) -> [ServiceRule] {
-        guard service.keepsExternalLocal else {
+        guard service.isExternalPolicyLocal else {
             return choice.cluster.isEmpty ? [] : [.masquerade(.anywhere), .follow(cluster, .anywhere)]
         }
         var rules: [ServiceRule] = []
         if !choice.cluster.isEmpty {
-            rules = [.follow(cluster, .within(place.podNetwork)), .masquerade(.node), .follow(cluster, .node)]
+            rules = [.follow(cluster, .within(settings.podNetwork)), .masquerade(.node), .follow(cluster, .node)]
         }
         if !choice.local.isEmpty { rules.append(.follow(local, .anywhere)) }
         return rules
@@ -195,39 +197,40 @@ package struct ServiceRules: Hashable, Sendable {
         _ service: ProxyService, _ choice: EndpointChoice
     ) {
         let transport = port.key.transport
-        let isServed = !(service.keepsExternalLocal ? choice.local : choice.cluster).isEmpty
-        let hasWay = chain == nil ? isServed : choice.isServedSomewhere
+        let isServed = !(service.isExternalPolicyLocal ? choice.local : choice.cluster).isEmpty
+        // With its own chain, pods and the node can reach remote endpoints even if none is local.
+        let isForwarded = chain == nil ? isServed : choice.hasEndpointOnAnyNode
         let targets = choice.cluster.map(\.target)
-        func way(_ front: SpreadChain.Front) -> MapValue {
-            chain.map { .verdict(.goto($0)) } ?? .spread(targets, front)
+        func forwarding(_ frontend: SpreadChain.Frontend) -> MapValue {
+            chain.map { .verdict(.goto($0)) } ?? .spread(targets, frontend)
         }
         for address in addresses {
-            if hasWay { set(.services, address, transport, port.port, way(.external)) }
-            if !isServed { set(.silentServices, address, transport, port.port, Self.silence(choice)) }
+            if isForwarded { set(.services, address, transport, port.port, forwarding(.external)) }
+            if !isServed { set(.noEndpointServices, address, transport, port.port, Self.noEndpointVerdict(choice)) }
         }
         guard nodePort != 0 else { return }
-        let none = service.clusterAddress.family.zero
-        if hasWay { set(.nodePorts, none, transport, nodePort, way(.nodePort)) }
-        if !isServed { set(.silentNodePorts, none, transport, nodePort, Self.silence(choice)) }
+        let unusedAddress = service.clusterAddress.family.zero
+        if isForwarded { set(.nodePorts, unusedAddress, transport, nodePort, forwarding(.nodePort)) }
+        if !isServed { set(.noEndpointNodePorts, unusedAddress, transport, nodePort, Self.noEndpointVerdict(choice)) }
     }
 
     /// Adds a chain that enforces `loadBalancerSourceRanges` on the load balancer's addresses.
-    private mutating func guardBalancer(
-        _ service: ProxyService, _ port: ServicePort, _ chain: String, _ place: ProxyPlace
+    private mutating func addSourceRangeChain(
+        _ service: ProxyService, _ port: ServicePort, _ chain: String, _ settings: ProxySettings
     ) {
-        let addresses = service.balancerAddresses.filter { place.reserved.allows($0, port.port) }
+        let addresses = service.loadBalancerAddresses.filter { settings.reserved.allows($0, port.port) }
         guard !service.sourceRanges.isEmpty, !addresses.isEmpty else { return }
-        var rules = service.sourceRanges.map { ServiceRule.leave(.within($0)) }
+        var rules = service.sourceRanges.map { ServiceRule.returnFromChain(.within($0)) }
         // If the node is allowed, allow the load balancer's addresses too. A node that holds such an address also uses
         // it as the source when it connects to the load balancer.
-        if let own = place.nodeAddress, service.sourceRanges.contains(where: { $0.contains(own) }) {
+        if let nodeAddress = settings.nodeAddress, service.sourceRanges.contains(where: { $0.contains(nodeAddress) }) {
             rules += addresses.map {
-                .leave(.within(CIDR($0)))
+                .returnFromChain(.within(CIDR($0)))
             }
         }
         chains[chain] = rules + [.drop]
         for address in addresses {
-            set(.guardedServices, address, port.key.transport, port.port, .verdict(.goto(chain)))
+            set(.sourceRestrictedServices, address, port.key.transport, port.port, .verdict(.goto(chain)))
         }
     }
 
@@ -242,17 +245,17 @@ package struct ServiceRules: Hashable, Sendable {
             chains[chain] = [.spread(transport, endpoints.map(\.target))]
             return
         }
-        var (returning, all): ([ServiceRule], [String]) = ([], [])
+        var (affinityRules, endpointChains): ([ServiceRule], [String]) = ([], [])
         for target in endpoints.map(\.target) {
             // Replace the colons of IPv6 addresses, which nftables does not allow in names.
             let address = String(target.address.description.map { $0 == ":" ? "." : $0 })
-            let place = "\(name)/\(address)/\(target.port)"
-            let (set, own) = ("clients/\(place)", "endpoint/\(place)")
-            clientSets.insert(set)
-            chains[own] = [.remember(set: set, seconds: service.affinitySeconds), .spread(transport, [target])]
-            returning.append(.returning(set: set, chain: own))
-            all.append(own)
+            let suffix = "\(name)/\(address)/\(target.port)"
+            let (set, endpointChain) = ("clients/\(suffix)", "endpoint/\(suffix)")
+            affinitySets.insert(set)
+            chains[endpointChain] = [.remember(set: set, seconds: service.affinitySeconds), .spread(transport, [target])]
+            affinityRules.append(.matchAffinity(set: set, chain: endpointChain))
+            endpointChains.append(endpointChain)
         }
-        chains[chain] = returning + [.choose(all)]
+        chains[chain] = affinityRules + [.choose(endpointChains)]
     }
 }

@@ -6,9 +6,9 @@ import Network
 package struct ServiceState: Sendable {
     private var services: [String: ProxyService] = [:]
     private var slices: [String: [String: ProxySlice]] = [:]
-    private var healthChecked: Set<String> = []
+    private var healthCheckedKeys: Set<String> = []
     /// Services with addresses that workers announce.
-    private var announced: Set<String> = []
+    private var announcedKeys: Set<String> = []
     private var changed: Set<String> = []
     /// The node's zone; topology hints are compared with it.
     package private(set) var zone = ""
@@ -20,11 +20,11 @@ package struct ServiceState: Sendable {
         guard services[key] != service else { return }
         services[key] = service
         if let service, service.healthCheckNodePort != 0 {
-            healthChecked.insert(key)
+            healthCheckedKeys.insert(key)
         } else {
-            healthChecked.remove(key)
+            healthCheckedKeys.remove(key)
         }
-        if service?.announcedAddresses.isEmpty == false { announced.insert(key) } else { announced.remove(key) }
+        if service?.announcedAddresses.isEmpty == false { announcedKeys.insert(key) } else { announcedKeys.remove(key) }
         changed.insert(key)
     }
 
@@ -66,7 +66,7 @@ package struct ServiceState: Sendable {
 
     /// The Services that have a `healthCheckNodePort`, each with its number of ready endpoints on this node.
     package var healthChecks: [ServiceHealth] {
-        healthChecked.sorted().compactMap { key in
+        healthCheckedKeys.sorted().compactMap { key in
             guard let service = services[key] else { return nil }
             return ServiceHealth(
                 namespace: service.namespace, name: service.name, port: service.healthCheckNodePort,
@@ -82,16 +82,16 @@ package struct ServiceState: Sendable {
 
     /// Returns the load balancer addresses that workers announce, each with whether this node can serve it. With the
     /// policy `Local`, that requires a ready local endpoint. Addresses in `reserved` are left out.
-    package func announcedAddresses(except reserved: ReservedPlaces) -> [IPAddress: Bool] {
-        var found: [IPAddress: Bool] = [:]
-        for key in announced {
+    package func announcedAddresses(except reserved: ReservedAddresses) -> [IPAddress: Bool] {
+        var isServedByAddress: [IPAddress: Bool] = [:]
+        for key in announcedKeys {
             guard let service = services[key] else { continue }
-            let isServed = !service.keepsExternalLocal || !localAddresses(service).isEmpty
-            for address in service.announcedAddresses where reserved.isFree(address) {
-                found[address] = isServed || found[address] == true
+            let isServed = !service.isExternalPolicyLocal || !localAddresses(service).isEmpty
+            for address in service.announcedAddresses where reserved.isUnreserved(address) {
+                isServedByAddress[address] = isServed || isServedByAddress[address] == true
             }
         }
-        return found
+        return isServedByAddress
     }
 }
 

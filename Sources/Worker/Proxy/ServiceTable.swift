@@ -9,9 +9,9 @@ import Network
 package enum ServiceMap: String, CaseIterable, Sendable {
     case services, nodePorts = "node-ports"
     /// The Service ports without usable endpoints. Packets to them are rejected or dropped.
-    case silentServices = "silent-services", silentNodePorts = "silent-node-ports"
+    case noEndpointServices = "silent-services", noEndpointNodePorts = "silent-node-ports"
     /// The load balancer addresses that have `loadBalancerSourceRanges`.
-    case guardedServices = "guarded-services"
+    case sourceRestrictedServices = "guarded-services"
     case clusterAddresses = "cluster-addresses"
     /// The load balancer addresses that workers announce.
     case announcedAddresses = "announced-addresses"
@@ -20,9 +20,9 @@ package enum ServiceMap: String, CaseIterable, Sendable {
 
     var declaration: SetDeclaration {
         switch self {
-        case .services, .silentServices, .guardedServices:
+        case .services, .noEndpointServices, .sourceRestrictedServices:
             SetDeclaration(name: rawValue, key: [.address, .transport, .port], value: .verdict)
-        case .nodePorts, .silentNodePorts: SetDeclaration(name: rawValue, key: [.transport, .port], value: .verdict)
+        case .nodePorts, .noEndpointNodePorts: SetDeclaration(name: rawValue, key: [.transport, .port], value: .verdict)
         case .clusterAddresses, .announcedAddresses: SetDeclaration(name: rawValue, key: [.address])
         case .hairpins: SetDeclaration(name: rawValue, key: [.address, .address, .transport, .port])
         }
@@ -57,57 +57,60 @@ package struct ServiceTable: Sendable {
         writeHooks(&batch)
     }
 
-    /// Matches the conntrack state `new`. `isInvalid` matches the state `invalid`, and `isTranslated` the status
-    /// `dnat`.
-    private static let isNew: [RuleExpression] = states(8)
-    private static let isInvalid: [RuleExpression] = states(1)
-    private static let isTranslated: [RuleExpression] = [
-        .loadConnectionStatus, .bits(mask: RuleExpression.ofHost(0x20), toggle: RuleExpression.ofHost(0)),
-        .compare(RuleExpression.ofHost(0), isEqual: false)
+    /// Matches the conntrack state `new` (bit value 8).
+    private static let isNew: [RuleExpression] = matchStates(8)
+    /// Matches the conntrack state `invalid` (bit value 1).
+    private static let isInvalid: [RuleExpression] = matchStates(1)
+    /// Matches the conntrack status `dnat` (`IPS_DST_NAT`, 0x20).
+    private static let isDNATed: [RuleExpression] = [
+        .loadConnectionStatus, .bits(mask: RuleExpression.hostOrderBytes(0x20), xor: RuleExpression.hostOrderBytes(0)),
+        .compare(RuleExpression.hostOrderBytes(0), isEqual: false)
     ]
-    private static func states(_ bits: UInt32) -> [RuleExpression] {
+    private static func matchStates(_ bits: UInt32) -> [RuleExpression] {
         [
-            .loadConnectionState, .bits(mask: RuleExpression.ofHost(bits), toggle: RuleExpression.ofHost(0)),
-            .compare(RuleExpression.ofHost(0), isEqual: false)
+            .loadConnectionState, .bits(mask: RuleExpression.hostOrderBytes(bits), xor: RuleExpression.hostOrderBytes(0)),
+            .compare(RuleExpression.hostOrderBytes(0), isEqual: false)
         ]
     }
     /// Loads the destination as the key `address . protocol . port`.
-    static let service: [RuleExpression] = [
-        .load(.destination), .loadProtocol(.behind(addresses: 1)),
-        .load(.destinationPort, .behind(addresses: 1, words: 1))
+    static let loadServiceKey: [RuleExpression] = [
+        .load(.destination), .loadProtocol(.atOffset(addresses: 1)),
+        .load(.destinationPort, .atOffset(addresses: 1, words: 1))
     ]
     /// Loads the destination as the key `protocol . port`.
-    static let port: [RuleExpression] = [.loadProtocol(), .load(.destinationPort, .behind(words: 1))]
+    static let loadNodePortKey: [RuleExpression] = [.loadProtocol(), .load(.destinationPort, .atOffset(words: 1))]
 
     /// Writes the chain that looks up Services. It first returns for loopback and link-local addresses and for those
     /// that the node answers itself, so that no Service can capture them.
     private func writeServices(_ batch: inout RuleBatch) {
         let chain = "find-service"
         for range in [batch.family.loopback, batch.family.linkLocal] {
-            batch.addRule(chain, ServiceRule.match(.destination, range, isInside: true), [.verdict(.leave)])
+            batch.addRule(chain, ServiceRule.match(.destination, range, isInside: true), [.verdict(.returnFromChain)])
         }
         for address in localAddresses {
-            batch.addRule(chain, [.load(.destination), .compare(address.bytes), .verdict(.leave)])
+            batch.addRule(chain, [.load(.destination), .compare(address.bytes), .verdict(.returnFromChain)])
         }
         batch.addRule(
             chain,
             [.load(.destination), .lookup(ServiceMap.clusterAddresses.rawValue)],
             ServiceRule.match(.source, podNetwork, isInside: false), ServiceRule.mark)
-        batch.addRule(chain, Self.service, [.lookup(ServiceMap.services.rawValue, map: .verdict)])
+        batch.addRule(chain, Self.loadServiceKey, [.lookup(ServiceMap.services.rawValue, map: .verdict)])
         batch.addRule(
             chain,
-            [.loadKind(of: .destination), .compare(RuleExpression.isLocal)], Self.port,
+            [.loadAddressType(of: .destination), .compare(RuleExpression.localAddressType)], Self.loadNodePortKey,
             [.lookup(ServiceMap.nodePorts.rawValue, map: .verdict)])
     }
 
+    /// Writes the chains that reject or drop packets to Services without endpoints ("silent" in chain names) and to
+    /// unknown ports.
     private func writeRefusals(_ batch: inout RuleBatch) {
-        batch.addRule(Self.refuse, [.loadProtocol(), .compare([6]), .reject(withReset: true)])
+        batch.addRule(Self.refuse, [.loadProtocol(), .compare([TransportProtocol.tcp.number]), .reject(withReset: true)])
         batch.addRule(Self.refuse, [.reject(withReset: false)])
-        batch.addRule("find-silent", Self.service, [.lookup(ServiceMap.silentServices.rawValue, map: .verdict)])
+        batch.addRule("find-silent", Self.loadServiceKey, [.lookup(ServiceMap.noEndpointServices.rawValue, map: .verdict)])
         batch.addRule(
             "find-silent-node-port",
-            ServiceRule.match(.destination, batch.family.loopback, isInside: false), Self.port,
-            [.lookup(ServiceMap.silentNodePorts.rawValue, map: .verdict)])
+            ServiceRule.match(.destination, batch.family.loopback, isInside: false), Self.loadNodePortKey,
+            [.lookup(ServiceMap.noEndpointNodePorts.rawValue, map: .verdict)])
         // Reject packets that still have a Service's address after DNAT: their port is not one of the Service's.
         for addresses in [ServiceMap.clusterAddresses, .announcedAddresses] {
             batch.addRule(
@@ -117,14 +120,14 @@ package struct ServiceTable: Sendable {
     }
 
     private func writeHooks(_ batch: inout RuleBatch) {
-        func hook(_ name: String, _ type: String, _ place: ChainHook.Place, _ priority: Int32) {
-            batch.addChain(name, hook: ChainHook(type: type, place: place, priority: priority))
+        func hook(_ name: String, _ type: String, _ point: ChainHook.Point, _ priority: Int32) {
+            batch.addChain(name, hook: ChainHook(type: type, point: point, priority: priority))
         }
-        let early: [(String, ChainHook.Place)] = [("check-source", .prerouting), ("check-own-source", .output)]
-        for (chain, place) in early {
-            hook(chain, "filter", place, -110)
+        let sourceCheckHooks: [(String, ChainHook.Point)] = [("check-source", .prerouting), ("check-own-source", .output)]
+        for (chain, point) in sourceCheckHooks {
+            hook(chain, "filter", point, -110)
             batch.addRule(
-                chain, Self.isNew, Self.service, [.lookup(ServiceMap.guardedServices.rawValue, map: .verdict)])
+                chain, Self.isNew, Self.loadServiceKey, [.lookup(ServiceMap.sourceRestrictedServices.rawValue, map: .verdict)])
         }
         hook("nat-prerouting", "nat", .prerouting, -100)
         batch.addRule("nat-prerouting", [.verdict(.jump("find-service"))])
@@ -150,20 +153,20 @@ package struct ServiceTable: Sendable {
 
     /// Masquerades packets that carry the masquerade mark, and connections from a local endpoint to itself (hairpin).
     private func writeMasquerading(_ batch: inout RuleBatch) {
-        let mark = RuleExpression.ofHost(ServiceRule.masqueradeMark)
-        let none = RuleExpression.ofHost(0)
+        let mark = RuleExpression.hostOrderBytes(ServiceRule.masqueradeMark)
+        let zero = RuleExpression.hostOrderBytes(0)
         batch.addRule(
             "nat-postrouting",
             [
-                .loadMark, .bits(mask: mark, toggle: none), .compare(none, isEqual: false), .loadMark,
-                .bits(mask: RuleExpression.ofHost(~0), toggle: mark), .storeMark, .masquerade
+                .loadMark, .bits(mask: mark, xor: zero), .compare(zero, isEqual: false), .loadMark,
+                .bits(mask: RuleExpression.hostOrderBytes(~0), xor: mark), .storeMark, .masquerade
             ])
         batch.addRule(
             "nat-postrouting",
-            Self.isTranslated,
+            Self.isDNATed,
             [
-                .load(.source), .load(.destination, .behind(addresses: 1)), .loadProtocol(.behind(addresses: 2)),
-                .load(.destinationPort, .behind(addresses: 2, words: 1)),
+                .load(.source), .load(.destination, .atOffset(addresses: 1)), .loadProtocol(.atOffset(addresses: 2)),
+                .load(.destinationPort, .atOffset(addresses: 2, words: 1)),
                 .lookup(ServiceMap.hairpins.rawValue), .masquerade
             ])
     }

@@ -13,37 +13,40 @@ struct SetDeclaration {
     var timeoutMilliseconds: UInt64 = 0
 
     func encode(into out: inout RuleBatch, id: UInt32) {
+        // 3 is `NFT_SET_ANONYMOUS | NFT_SET_CONSTANT`.
         var flags: UInt32 = isAnonymous ? 3 : 0
         if value != .none { flags |= NFT_SET_MAP.rawValue }
         if timeoutMilliseconds > 0 { flags |= NFT_SET_TIMEOUT.rawValue | NFT_SET_EVAL.rawValue }
         out.number(NFTA_SET_FLAGS.rawValue, flags)
         // The type of a concatenated key packs the types of its parts, 6 bits each.
-        let parts = key.map { $0.kind(out.family) }
-        out.number(NFTA_SET_KEY_TYPE.rawValue, parts.reduce(0) { $0 << 6 | $1.type })
+        let parts = key.map { $0.dataType(out.family) }
+        out.number(NFTA_SET_KEY_TYPE.rawValue, parts.reduce(0) { ($0 << 6) | $1.type })
         out.number(NFTA_SET_KEY_LEN.rawValue, parts.reduce(0) { $0 + $1.bytes })
         switch value {
         case .none: break
         case .verdict:
+            // The data type `NFT_DATA_VERDICT`.
             out.number(NFTA_SET_DATA_TYPE.rawValue, 0xffff_ff00)
             out.number(NFTA_SET_DATA_LEN.rawValue, 0)
         case .addressAndPort:
-            let (address, port) = (KeyPart.address.kind(out.family), KeyPart.port.kind(out.family))
-            out.number(NFTA_SET_DATA_TYPE.rawValue, address.type << 6 | port.type)
+            let (address, port) = (KeyPart.address.dataType(out.family), KeyPart.port.dataType(out.family))
+            out.number(NFTA_SET_DATA_TYPE.rawValue, (address.type << 6) | port.type)
             out.number(NFTA_SET_DATA_LEN.rawValue, address.bytes + port.bytes)
         }
         out.number(NFTA_SET_ID.rawValue, id)
-        if timeoutMilliseconds > 0 { out.long(NFTA_SET_TIMEOUT.rawValue, timeoutMilliseconds) }
-        out.attribute(NFTA_SET_USERDATA.rawValue, notes(out.family))
+        if timeoutMilliseconds > 0 { out.number64(NFTA_SET_TIMEOUT.rawValue, timeoutMilliseconds) }
+        out.attribute(NFTA_SET_USERDATA.rawValue, userData(out.family))
     }
 
-    /// The set's user data, which `nft` needs to print it. Each note is a type, a length and a value.
-    private func notes(_ family: IPFamily) -> [UInt8] {
-        let order = key.count == 1 ? UInt32(key[0].kind(family).order) : 0
-        let keyOrder = KeyPart.note(0, order)
-        guard key.contains(.count), !isAnonymous else { return keyOrder }
+    /// The set's user data, which `nft` needs to print it. The attribute types are 0 for the key's byte order, 1 for
+    /// the value's byte order, 3 for the key's `typeof` expression and 4 for the value's.
+    private func userData(_ family: IPFamily) -> [UInt8] {
+        let byteOrder = key.count == 1 ? UInt32(key[0].dataType(family).byteOrder) : 0
+        let keyOrder = KeyPart.userDataAttribute(0, byteOrder)
+        guard key.contains(.endpointIndex), !isAnonymous else { return keyOrder }
         // `nft` has no named type for a plain number, so describe the key and the value with `typeof` expressions.
-        return keyOrder + KeyPart.note(1, 0) + KeyPart.note(3, KeyPart.example(key, family))
-            + KeyPart.note(4, KeyPart.example([.address, .port], family))
+        return keyOrder + KeyPart.userDataAttribute(1, 0) + KeyPart.userDataAttribute(3, KeyPart.typeofExpression(key, family))
+            + KeyPart.userDataAttribute(4, KeyPart.typeofExpression([.address, .port], family))
     }
 }
 

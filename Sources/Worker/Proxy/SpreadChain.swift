@@ -8,41 +8,41 @@ import Network
 package struct SpreadChain: Hashable, Comparable, Sendable {
     /// The kind of address at which a connection arrived. Connections to external addresses and node ports are
     /// masqueraded, so that the endpoint's replies return through this node.
-    package enum Front: String, Sendable { case cluster, external, nodePort = "node-port" }
+    package enum Frontend: String, Sendable { case cluster, external, nodePort = "node-port" }
 
-    package var front: Front
+    package var frontend: Frontend
     /// The number of endpoints; at least 1.
     package var count: Int
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.front.rawValue, left.count) < (right.front.rawValue, right.count)
+        (left.frontend.rawValue, left.count) < (right.frontend.rawValue, right.count)
     }
 
-    package var name: String { "\(front.rawValue)-endpoints-\(count)" }
+    package var name: String { "\(frontend.rawValue)-endpoints-\(count)" }
 
     /// Writes the chain's rules. The first picks a random index among the endpoints. The second falls back to index 0,
     /// which always exists: the chain and the endpoint are looked up separately, so a packet can pick an index that an
     /// update has just removed.
     func write(_ batch: inout RuleBatch) {
-        if front != .cluster { batch.addRule(name, ServiceRule.mark) }
+        if frontend != .cluster { batch.addRule(name, ServiceRule.mark) }
         for choices in count > 1 ? [count, 1] : [1] {
-            batch.addRule(name, front == .nodePort ? Self.nodePort(choices) : Self.service(choices))
+            batch.addRule(name, frontend == .nodePort ? Self.nodePortRule(choices) : Self.serviceRule(choices))
         }
     }
 
-    private static func service(_ choices: Int) -> [RuleExpression] {
-        ServiceTable.service + [
-            .random(below: UInt32(choices), .behind(addresses: 1, words: 2)),
+    private static func serviceRule(_ choices: Int) -> [RuleExpression] {
+        ServiceTable.loadServiceKey + [
+            .random(below: UInt32(choices), .atOffset(addresses: 1, words: 2)),
             .lookup(EndpointMap.services.rawValue, map: .value),
-            .translate(port: .behind(addresses: 1), isRange: false)
+            .dnat(port: .atOffset(addresses: 1), isPortSpecified: false)
         ]
     }
 
-    private static func nodePort(_ choices: Int) -> [RuleExpression] {
-        ServiceTable.port + [
-            .random(below: UInt32(choices), .behind(words: 2)),
+    private static func nodePortRule(_ choices: Int) -> [RuleExpression] {
+        ServiceTable.loadNodePortKey + [
+            .random(below: UInt32(choices), .atOffset(words: 2)),
             .lookup(EndpointMap.nodePorts.rawValue, map: .value),
-            .translate(port: .behind(addresses: 1), isRange: false)
+            .dnat(port: .atOffset(addresses: 1), isPortSpecified: false)
         ]
     }
 }
@@ -51,24 +51,26 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
 enum EndpointMap: String, CaseIterable, Sendable {
     case services = "endpoints", nodePorts = "node-port-endpoints"
 
-    /// The endpoint map for keys of the map `front`.
-    init(_ front: ServiceMap) { self = front == .nodePorts ? .nodePorts : .services }
+    /// The endpoint map for keys of the map `frontend`.
+    init(_ frontend: ServiceMap) { self = frontend == .nodePorts ? .nodePorts : .services }
 
     var declaration: SetDeclaration {
         let key: [KeyPart] = self == .services ? [.address, .transport, .port] : [.transport, .port]
-        return SetDeclaration(name: rawValue, key: key + [.count], value: .addressAndPort)
+        return SetDeclaration(name: rawValue, key: key + [.endpointIndex], value: .addressAndPort)
     }
 }
 
 extension [ServiceTarget] {
     /// The endpoints, reordered so that those in `old` keep their index where possible. Only the others then change in
     /// the kernel's map. The list must have no duplicates.
-    package func placed(like old: [ServiceTarget]) -> [ServiceTarget] {
+    package func reordered(like old: [ServiceTarget]) -> [ServiceTarget] {
         let (present, before) = (Set(self), Set(old))
+        // The old list, with a gap where an endpoint was removed. New endpoints, and those beyond the new length, fill
+        // the gaps.
         let kept = old.map { present.contains($0) ? $0 : nil }
-        var moving = filter { !before.contains($0) } + kept.dropFirst(count).compactMap(\.self)
+        var unplaced = filter { !before.contains($0) } + kept.dropFirst(count).compactMap(\.self)
         var placed: [ServiceTarget] = []
-        for target in kept.prefix(count) { placed.append(target ?? moving.removeLast()) }
-        return placed + moving
+        for target in kept.prefix(count) { placed.append(target ?? unplaced.removeLast()) }
+        return placed + unplaced
     }
 }

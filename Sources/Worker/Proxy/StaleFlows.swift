@@ -5,7 +5,7 @@ import Network
 
 package struct StaleFlows: Sendable {
     /// The serving endpoints behind each address and port of a UDP service.
-    private var fronts: [ServiceTarget: Set<ServiceTarget>] = [:]
+    private var frontends: [ServiceTarget: Set<ServiceTarget>] = [:]
     /// The serving endpoints behind each node port, at any address of the node.
     private var nodePorts: [UInt16: Set<ServiceTarget>] = [:]
     private var nodeAddresses: Set<IPAddress> = []
@@ -19,7 +19,7 @@ package struct StaleFlows: Sendable {
         return copy
     }
 
-    package var isEmpty: Bool { fronts.isEmpty && nodePorts.isEmpty }
+    package var isEmpty: Bool { frontends.isEmpty && nodePorts.isEmpty }
 
     /// Adds a Service's UDP ports. Ports without a serving endpoint are skipped, because their flows have no better
     /// destination.
@@ -27,8 +27,8 @@ package struct StaleFlows: Sendable {
         for port in service.ports where port.key.transport == .udp {
             let serving = Set(state.endpoints(service.key, port.key).filter(\.isServing).map(\.target))
             guard !serving.isEmpty else { continue }
-            for address in [service.clusterAddress] + service.externalAddresses + service.balancerAddresses {
-                fronts[ServiceTarget(address: address, port: port.port)] = serving
+            for address in [service.clusterAddress] + service.externalAddresses + service.loadBalancerAddresses {
+                frontends[ServiceTarget(address: address, port: port.port)] = serving
             }
             if port.nodePort != 0 { nodePorts[port.nodePort] = serving }
         }
@@ -38,16 +38,16 @@ package struct StaleFlows: Sendable {
         guard port.transport == .udp else { return }
         let target = ServiceTarget(address: port.podAddress, port: port.podPort)
         if let address = port.hostAddress {
-            fronts[ServiceTarget(address: address, port: port.hostPort)] = [target]
+            frontends[ServiceTarget(address: address, port: port.hostPort)] = [target]
         } else {
             nodePorts[port.hostPort] = [target]
         }
     }
 
     package func isStale(_ flow: UDPFlow) -> Bool {
-        let front = ServiceTarget(address: flow.destination, port: flow.destinationPort)
-        let atNode = nodeAddresses.contains(flow.destination) ? nodePorts[flow.destinationPort] : nil
-        guard let serving = fronts[front] ?? atNode else { return false }
+        let frontend = ServiceTarget(address: flow.destination, port: flow.destinationPort)
+        let nodePortEndpoints = nodeAddresses.contains(flow.destination) ? nodePorts[flow.destinationPort] : nil
+        guard let serving = frontends[frontend] ?? nodePortEndpoints else { return false }
         return !serving.contains(ServiceTarget(address: flow.server, port: flow.serverPort))
     }
 }

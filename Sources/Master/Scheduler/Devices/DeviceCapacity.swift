@@ -7,9 +7,9 @@ import API
 struct DeviceCapacity: Sendable {
     var value: Quantity
     /// The amount for a claim that specifies none; nil for the whole capacity.
-    var fallback: Quantity?
+    var defaultAmount: Quantity?
     /// The allowed amounts in ascending order; empty if the policy has no such list.
-    var values: [Quantity]
+    var validValues: [Quantity]
     var range: Range?
 
     struct Range: Sendable {
@@ -18,19 +18,19 @@ struct DeviceCapacity: Sendable {
         var step: Quantity?
     }
 
-    init(_ tree: JSON) {
-        value = Quantity(tree["value"]) ?? .zero
-        let policy = tree["requestPolicy"]
-        fallback = Quantity(policy?["default"])
-        values = (policy?["validValues"]?.elements ?? []).compactMap { Quantity($0) }
+    init(_ json: JSON) {
+        value = Quantity(json["value"]) ?? .zero
+        let policy = json["requestPolicy"]
+        defaultAmount = Quantity(policy?["default"])
+        validValues = (policy?["validValues"]?.elements ?? []).compactMap { Quantity($0) }
         range = policy?["validRange"].map {
             Range(min: Quantity($0["min"]), max: Quantity($0["max"]), step: Quantity($0["step"]))
         }
     }
 
     /// Parses a map from capacity names to quantities.
-    static func amounts(_ tree: JSON?) -> [String: Quantity] {
-        let pairs = (tree?.object?.members ?? []).compactMap { member in
+    static func amounts(_ json: JSON?) -> [String: Quantity] {
+        let pairs = (json?.object?.members ?? []).compactMap { member in
             Quantity(member.value).map { (member.key, $0) }
         }
         return Dictionary(pairs, uniquingKeysWith: { $1 })
@@ -38,12 +38,12 @@ struct DeviceCapacity: Sendable {
 
     /// Returns the amount that a request consumes, rounded up as the request policy demands. Returns nil if the policy
     /// forbids the amount.
-    func taken(by request: Quantity?) -> Quantity? {
-        let amount = request.map(rounded) ?? fallback ?? value
-        return amount == fallback || isAllowed(amount) ? amount : nil
+    func consumedAmount(by request: Quantity?) -> Quantity? {
+        let amount = request.map(roundedToPolicy) ?? defaultAmount ?? value
+        return amount == defaultAmount || isAllowed(amount) ? amount : nil
     }
 
-    private func rounded(_ request: Quantity) -> Quantity {
+    private func roundedToPolicy(_ request: Quantity) -> Quantity {
         if let range, let min = range.min {
             guard request >= min else { return min }
             guard let step = range.step?.value, step > 0 else { return request }
@@ -53,11 +53,11 @@ struct DeviceCapacity: Sendable {
             let roundedUp = Int128(min.value) + stepCount * Int128(step)
             return Quantity(Int64(clamping: roundedUp), format: .binary)
         }
-        return values.first { request <= $0 } ?? request
+        return validValues.first { request <= $0 } ?? request
     }
 
     private func isAllowed(_ amount: Quantity) -> Bool {
-        guard let range else { return values.isEmpty || values.contains(amount) }
+        guard let range else { return validValues.isEmpty || validValues.contains(amount) }
         if let max = range.max, amount > max { return false }
         guard let step = range.step?.value, step > 0 else { return true }
         return (amount.value &- (range.min?.value ?? 0)) % step == 0

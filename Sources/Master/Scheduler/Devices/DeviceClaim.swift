@@ -16,21 +16,21 @@ package struct PodDeviceClaim: Sendable, Hashable {
     /// The claim's `namespace/name`; nil until the claim has been created from its template.
     package var key: String?
     /// Whether the claim was created for the pod and is deleted with it.
-    package var isOwn: Bool
+    package var isOwnedByPod: Bool
 
-    static func all(of tree: JSON) -> [PodDeviceClaim] {
-        guard let entries = tree["spec", "resourceClaims"]?.elements, !entries.isEmpty else { return [] }
-        let made = tree["status", "resourceClaimStatuses"]?.elements ?? []
+    static func all(of json: JSON) -> [PodDeviceClaim] {
+        guard let entries = json["spec", "resourceClaims"]?.elements, !entries.isEmpty else { return [] }
+        let statuses = json["status", "resourceClaimStatuses"]?.elements ?? []
         return entries.compactMap { entry in
             if let name = entry["resourceClaimName"]?.string {
-                return PodDeviceClaim(key: "\(tree.namespace)/\(name)", isOwn: false)
+                return PodDeviceClaim(key: "\(json.namespace)/\(name)", isOwnedByPod: false)
             }
-            guard let status = made.first(where: { $0["name"] == entry["name"] }) else {
-                return PodDeviceClaim(key: nil, isOwn: true)
+            guard let status = statuses.first(where: { $0["name"] == entry["name"] }) else {
+                return PodDeviceClaim(key: nil, isOwnedByPod: true)
             }
             // A status entry without `resourceClaimName` means that no claim is needed.
             return status["resourceClaimName"]?.string.map {
-                PodDeviceClaim(key: "\(tree.namespace)/\($0)", isOwn: true)
+                PodDeviceClaim(key: "\(json.namespace)/\($0)", isOwnedByPod: true)
             }
         }
     }
@@ -45,22 +45,23 @@ struct DeviceSubRequest: Sendable {
     /// The number of devices; nil for all devices that match.
     var count: Int?
     /// Whether this is admin access, which may use devices that others use and leaves them free for others.
-    var isAdmin: Bool
+    var isAdminAccess: Bool
+    /// The tolerations as JSON, for copying into the allocation.
     var tolerations: [JSON]
-    var tolerated: [Toleration]
+    var parsedTolerations: [Toleration]
     /// The requested amounts of a device's capacity.
     var amounts: [String: Quantity]
 
-    init(_ tree: JSON, name: String) {
+    init(_ json: JSON, name: String) {
         self.name = name
-        className = tree["deviceClassName"]?.string ?? ""
-        selectors = (tree["selectors"]?.elements ?? []).map { $0["cel", "expression"]?.string ?? "" }
+        className = json["deviceClassName"]?.string ?? ""
+        selectors = (json["selectors"]?.elements ?? []).map { $0["cel", "expression"]?.string ?? "" }
         // The API allows any positive 64-bit count. Limit it to 32 bits, so that sums of counts cannot overflow.
-        count = tree["allocationMode"] == "All" ? nil : Int(Int32(clamping: tree["count"]?.int ?? 1))
-        isAdmin = tree["adminAccess"]?.bool ?? false
-        tolerations = tree["tolerations"]?.elements ?? []
-        tolerated = tolerations.map(Toleration.init)
-        amounts = DeviceCapacity.amounts(tree["capacity", "requests"])
+        count = json["allocationMode"] == "All" ? nil : Int(Int32(clamping: json["count"]?.int ?? 1))
+        isAdminAccess = json["adminAccess"]?.bool ?? false
+        tolerations = json["tolerations"]?.elements ?? []
+        parsedTolerations = tolerations.map(Toleration.init)
+        amounts = DeviceCapacity.amounts(json["capacity", "requests"])
     }
 }
 
@@ -69,17 +70,17 @@ struct DeviceRequest: Sendable {
     var name: String
     var alternatives: [DeviceSubRequest]
     /// Whether the request is a list of alternatives, in order of preference.
-    var isList: Bool
+    var hasAlternatives: Bool
 
-    init(_ tree: JSON) {
-        let name = tree["name"]?.string ?? ""
+    init(_ json: JSON) {
+        let name = json["name"]?.string ?? ""
         self.name = name
-        let list = tree["firstAvailable"]?.elements ?? []
-        isList = !list.isEmpty
+        let firstAvailable = json["firstAvailable"]?.elements ?? []
+        hasAlternatives = !firstAvailable.isEmpty
         alternatives =
-            isList
-            ? list.map { DeviceSubRequest($0, name: "\(name)/\($0["name"]?.string ?? "")") }
-            : [DeviceSubRequest(tree["exactly"] ?? .null, name: name)]
+            hasAlternatives
+            ? firstAvailable.map { DeviceSubRequest($0, name: "\(name)/\($0["name"]?.string ?? "")") }
+            : [DeviceSubRequest(json["exactly"] ?? .null, name: name)]
     }
 }
 
@@ -91,14 +92,14 @@ struct DeviceConstraint: Sendable {
     var attribute: String
     var isDistinct: Bool
 
-    init(_ tree: JSON) {
-        requests = Set((tree["requests"]?.elements ?? []).compactMap(\.string))
-        isDistinct = tree["matchAttribute"] == nil
-        attribute = (tree["matchAttribute"] ?? tree["distinctAttribute"])?.string ?? ""
+    init(_ json: JSON) {
+        requests = Set((json["requests"]?.elements ?? []).compactMap(\.string))
+        isDistinct = json["matchAttribute"] == nil
+        attribute = (json["matchAttribute"] ?? json["distinctAttribute"])?.string ?? ""
     }
 
     /// Whether the constraint applies to a request. `name` is `request` or `request/alternative`.
-    func concerns(_ name: String) -> Bool {
+    func applies(_ name: String) -> Bool {
         requests.isEmpty || requests.contains(name)
             || requests.contains(String(name.prefix { $0 != "/" }))
     }
@@ -108,7 +109,7 @@ struct DeviceConstraint: Sendable {
 package struct DeviceAllocation: Sendable {
     struct Device: Sendable {
         var id: DeviceID
-        var isAdmin: Bool
+        var isAdminAccess: Bool
         /// Whether other claims may have a share of the device too.
         var isShared: Bool
         var amounts: [String: Quantity]
@@ -116,26 +117,26 @@ package struct DeviceAllocation: Sendable {
 
     var devices: [Device]
     /// The nodes that can reach the devices; nil for all nodes.
-    var places: [NodeTerm]?
+    var nodeTerms: [NodeTerm]?
     /// Whether drivers must prepare some of the devices before a pod is bound.
-    var needsTime = false
+    var hasBindingConditions = false
 
-    init(_ tree: JSON) {
-        places = tree["nodeSelector", "nodeSelectorTerms"]?.array.map { $0.map(NodeTerm.init) }
-        let results = tree["devices", "results"]?.elements ?? []
-        needsTime = results.contains { !($0["bindingConditions"]?.elements ?? []).isEmpty }
+    init(_ json: JSON) {
+        nodeTerms = json["nodeSelector", "nodeSelectorTerms"]?.array.map { $0.map(NodeTerm.init) }
+        let results = json["devices", "results"]?.elements ?? []
+        hasBindingConditions = results.contains { !($0["bindingConditions"]?.elements ?? []).isEmpty }
         devices = results.map { result in
             Device(
                 id: DeviceID(
                     driver: result["driver"]?.string ?? "", pool: result["pool"]?.string ?? "",
                     device: result["device"]?.string ?? ""),
-                isAdmin: result["adminAccess"]?.bool ?? false, isShared: result["shareID"] != nil,
+                isAdminAccess: result["adminAccess"]?.bool ?? false, isShared: result["shareID"] != nil,
                 amounts: DeviceCapacity.amounts(result["consumedCapacity"]))
         }
     }
 
     func isReachable(from node: SchedulingNode) -> Bool {
-        places?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true
+        nodeTerms?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true
     }
 }
 
@@ -154,18 +155,18 @@ package final class DeviceClaim: Sendable {
     /// The UIDs of the pods that may use the claim.
     let reservedFor: Set<String>
 
-    package init(_ tree: JSON) {
-        key = "\(tree.namespace)/\(tree.name)"
-        uid = tree.uid
-        revision = UInt64(tree.resourceVersion) ?? 0
-        isBeingDeleted = tree.isBeingDeleted
-        ownerUID = tree.controllerReference?["uid"]?.string ?? ""
-        let devices = tree["spec", "devices"]
+    package init(_ json: JSON) {
+        key = "\(json.namespace)/\(json.name)"
+        uid = json.uid
+        revision = UInt64(json.resourceVersion) ?? 0
+        isBeingDeleted = json.isBeingDeleted
+        ownerUID = json.controllerReference?["uid"]?.string ?? ""
+        let devices = json["spec", "devices"]
         requests = (devices?["requests"]?.elements ?? []).map(DeviceRequest.init)
         constraints = (devices?["constraints"]?.elements ?? []).map(DeviceConstraint.init)
         configurations = devices?["config"]?.elements ?? []
-        allocation = tree["status", "allocation"].flatMap { $0.isNull ? nil : DeviceAllocation($0) }
-        reservedFor = Set((tree["status", "reservedFor"]?.elements ?? []).compactMap { $0["uid"]?.string })
+        allocation = json["status", "allocation"].flatMap { $0.isNull ? nil : DeviceAllocation($0) }
+        reservedFor = Set((json["status", "reservedFor"]?.elements ?? []).compactMap { $0["uid"]?.string })
     }
 
     var name: String { String(key.split(separator: "/").last ?? "") }
@@ -176,8 +177,8 @@ package struct SchedulingDeviceClass: Sendable, Hashable {
     var selectors: [String]
     var configurations: [JSON]
 
-    package init(_ tree: JSON) {
-        selectors = (tree["spec", "selectors"]?.elements ?? []).map { $0["cel", "expression"]?.string ?? "" }
-        configurations = tree["spec", "config"]?.elements ?? []
+    package init(_ json: JSON) {
+        selectors = (json["spec", "selectors"]?.elements ?? []).map { $0["cel", "expression"]?.string ?? "" }
+        configurations = json["spec", "config"]?.elements ?? []
     }
 }

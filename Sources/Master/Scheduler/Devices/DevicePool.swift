@@ -2,6 +2,7 @@
 
 import API
 
+/// Identifies a pool, whose name is unique within its driver.
 package struct PoolID: Sendable, Hashable, Comparable {
     package var driver: String
     package var pool: String
@@ -16,7 +17,7 @@ package struct PoolID: Sendable, Hashable, Comparable {
 final class DevicePool: Sendable {
     enum Health: Sendable {
         /// All slices of the newest generation are present and consistent.
-        case whole
+        case healthy
         /// The number of slices differs from `resourceSliceCount`, usually because the driver is still publishing them.
         case incomplete
         /// A device or counter set has a duplicate name, or a device uses an unknown counter.
@@ -30,7 +31,7 @@ final class DevicePool: Sendable {
     /// The shared counters, by counter set and counter name.
     let counters: [String: [String: Quantity]]
     /// Whether any device has binding conditions, which delay the pod's binding. Such pools are tried last.
-    let isSlow: Bool
+    let hasBindingConditions: Bool
 
     /// `slices` are all slices of the pool, of any generation.
     init(_ id: PoolID, _ slices: [DeviceSlice]) {
@@ -45,19 +46,19 @@ final class DevicePool: Sendable {
         }
         counters = sets
         let devices = current.flatMap(\.devices)
-        isSlow = devices.contains { $0.conditions != nil }
+        hasBindingConditions = devices.contains { $0.bindingConditions != nil }
         isValid = isValid && Set(devices.map(\.id.device)).count == devices.count
-        let uses = devices.flatMap(\.uses)
-        isValid = isValid && uses.allSatisfy { use in use.amounts.keys.allSatisfy { sets[use.set]?[$0] != nil } }
-        let isComplete = current.allSatisfy { $0.count == Int64(current.count) }
-        health = !isComplete ? .incomplete : (isValid ? .whole : .invalid)
+        let consumedCounters = devices.flatMap(\.consumedCounters)
+        isValid = isValid && consumedCounters.allSatisfy { use in use.amounts.keys.allSatisfy { sets[use.set]?[$0] != nil } }
+        let isComplete = current.allSatisfy { $0.resourceSliceCount == Int64(current.count) }
+        health = !isComplete ? .incomplete : (isValid ? .healthy : .invalid)
     }
 
     /// The pool's devices that are accessible from a node.
     func devices(from node: SchedulingNode) -> [SchedulingDevice] {
-        slices.filter { $0.place.accepts(node) }.flatMap { slice -> [SchedulingDevice] in
-            guard case .eachDevice = slice.place else { return slice.devices }
-            return slice.devices.filter { $0.place.accepts(node) }
+        slices.filter { $0.nodeSelection.accepts(node) }.flatMap { slice -> [SchedulingDevice] in
+            guard case .perDevice = slice.nodeSelection else { return slice.devices }
+            return slice.devices.filter { $0.nodeSelection.accepts(node) }
         }
     }
 }

@@ -4,30 +4,31 @@ import API
 import CEL
 
 /// The node selection of a slice or device: the nodes from which it is accessible.
-enum DevicePlace: Sendable {
+enum DeviceNodeSelection: Sendable {
     case node(String)
     case everywhere
+    /// A node selector: its parsed terms, and its JSON for copying into an allocation.
     case nodes([NodeTerm], JSON)
     /// Each device of the slice has its own node selection (`perDeviceNodeSelection`).
-    case eachDevice
+    case perDevice
     case nowhere
 
-    init(_ tree: JSON) {
-        if let name = tree["nodeName"]?.string, !name.isEmpty {
+    init(_ json: JSON) {
+        if let name = json["nodeName"]?.string, !name.isEmpty {
             self = .node(name)
-        } else if tree["allNodes"] == true {
+        } else if json["allNodes"] == true {
             self = .everywhere
-        } else if let selector = tree["nodeSelector"], !selector.isNull {
+        } else if let selector = json["nodeSelector"], !selector.isNull {
             self = .nodes((selector["nodeSelectorTerms"]?.elements ?? []).map(NodeTerm.init), selector)
         } else {
-            self = tree["perDeviceNodeSelection"] == true ? .eachDevice : .nowhere
+            self = json["perDeviceNodeSelection"] == true ? .perDevice : .nowhere
         }
     }
 
     func accepts(_ node: SchedulingNode) -> Bool {
         switch self {
         case .node(let name): name == node.name
-        case .everywhere, .eachDevice: true
+        case .everywhere, .perDevice: true
         case .nodes(let terms, _): terms.contains { $0.matches(name: node.name, labels: node.labels) }
         case .nowhere: false
         }
@@ -35,12 +36,12 @@ enum DevicePlace: Sendable {
 }
 
 /// One entry of a device's `consumesCounters`: the amounts that the device consumes from a counter set.
-struct CounterUse: Sendable {
+struct CounterConsumption: Sendable {
     var set: String
     var amounts: [String: Quantity]
 
-    static func counters(_ tree: JSON?) -> [String: Quantity] {
-        let pairs = (tree?.object?.members ?? []).map { ($0.key, Quantity($0.value["value"]) ?? .zero) }
+    static func counters(_ json: JSON?) -> [String: Quantity] {
+        let pairs = (json?.object?.members ?? []).map { ($0.key, Quantity($0.value["value"]) ?? .zero) }
         return Dictionary(pairs, uniquingKeysWith: { $1 })
     }
 }
@@ -48,45 +49,47 @@ struct CounterUse: Sendable {
 /// One device of a ResourceSlice. It is an immutable class, so that searches share it without copying.
 final class SchedulingDevice: Sendable {
     let id: DeviceID
-    let place: DevicePlace
+    let nodeSelection: DeviceNodeSelection
     /// The device as CEL selectors see it. If an attribute cannot be parsed, this is the error that every selector
     /// reports.
-    let selected: Result<CELDevice, CELFailure>
+    let celDevice: Result<CELDevice, CELFailure>
     let attributes: JSON?
     let capacity: [String: DeviceCapacity]
+    /// Whether several claims may share the device (`allowMultipleAllocations`).
     let isShared: Bool
-    let uses: [CounterUse]
+    let consumedCounters: [CounterConsumption]
     let taints: [Taint]
     let bindsToNode: Bool
     /// The device's `bindingConditions`, which the driver must set to true before the pod is bound; nil if there are
     /// none.
-    let conditions: JSON?
+    let bindingConditions: JSON?
     /// The device's `bindingFailureConditions`; nil if there are none.
-    let failures: JSON?
-    let answers = DeviceAnswers()
+    let bindingFailureConditions: JSON?
+    let selectorResults = SelectorResults()
 
-    init(_ tree: JSON, _ driver: String, _ pool: String, _ place: DevicePlace) {
-        id = DeviceID(driver: driver, pool: pool, device: tree["name"]?.string ?? "")
-        if case .eachDevice = place { self.place = DevicePlace(tree) } else { self.place = place }
-        isShared = tree["allowMultipleAllocations"]?.bool ?? false
-        attributes = tree["attributes"]
+    init(_ json: JSON, _ driver: String, _ pool: String, _ nodeSelection: DeviceNodeSelection) {
+        id = DeviceID(driver: driver, pool: pool, device: json["name"]?.string ?? "")
+        if case .perDevice = nodeSelection { self.nodeSelection = DeviceNodeSelection(json) } else { self.nodeSelection = nodeSelection }
+        isShared = json["allowMultipleAllocations"]?.bool ?? false
+        attributes = json["attributes"]
         do throws(CELFailure) {
-            selected = .success(
+            celDevice = .success(
                 try CELDevice(
-                    driver: driver, allowsMultipleAllocations: isShared, attributes: tree["attributes"],
-                    capacity: tree["capacity"]))
-        } catch { selected = .failure(error) }
-        let amounts = (tree["capacity"]?.object?.members ?? []).map { ($0.key, DeviceCapacity($0.value)) }
+                    driver: driver, allowsMultipleAllocations: isShared, attributes: json["attributes"],
+                    capacity: json["capacity"]))
+        } catch { celDevice = .failure(error) }
+        let amounts = (json["capacity"]?.object?.members ?? []).map { ($0.key, DeviceCapacity($0.value)) }
         capacity = Dictionary(amounts, uniquingKeysWith: { $1 })
-        uses = (tree["consumesCounters"]?.elements ?? []).map {
-            CounterUse(set: $0["counterSet"]?.string ?? "", amounts: CounterUse.counters($0["counters"]))
+        consumedCounters = (json["consumesCounters"]?.elements ?? []).map {
+            CounterConsumption(set: $0["counterSet"]?.string ?? "", amounts: CounterConsumption.counters($0["counters"]))
         }
-        taints = (tree["taints"]?.elements ?? []).map(Taint.init).filter {
+        // Keep only the taints that prevent allocation: NoSchedule and NoExecute.
+        taints = (json["taints"]?.elements ?? []).map(Taint.init).filter {
             $0.effect.hasPrefix("No") && $0.effect != "None"
         }
-        bindsToNode = tree["bindsToNode"]?.bool ?? false
-        conditions = tree["bindingConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
-        failures = tree["bindingFailureConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
+        bindsToNode = json["bindsToNode"]?.bool ?? false
+        bindingConditions = json["bindingConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
+        bindingFailureConditions = json["bindingFailureConditions"].flatMap { $0.elements.isEmpty ? nil : $0 }
     }
 
     /// Looks up an attribute by its fully qualified name. A slice may list an attribute of the driver's own domain
@@ -106,26 +109,26 @@ package final class DeviceSlice: Sendable {
     let pool: PoolID
     let generation: Int64
     /// The number of slices in the whole pool.
-    let count: Int64
-    let place: DevicePlace
+    let resourceSliceCount: Int64
+    let nodeSelection: DeviceNodeSelection
     let devices: [SchedulingDevice]
     let counters: [String: [String: Quantity]]
 
-    package init(_ tree: JSON) {
-        let spec = tree["spec"] ?? .null
-        name = tree.name
-        uid = tree.uid
-        revision = tree.resourceVersion
+    package init(_ json: JSON) {
+        let spec = json["spec"] ?? .null
+        name = json.name
+        uid = json.uid
+        revision = json.resourceVersion
         let driver = spec["driver"]?.string ?? ""
         pool = PoolID(driver: driver, pool: spec["pool", "name"]?.string ?? "")
         generation = spec["pool", "generation"]?.int ?? 0
-        count = spec["pool", "resourceSliceCount"]?.int ?? 0
-        let place = DevicePlace(spec)
-        self.place = place
+        resourceSliceCount = spec["pool", "resourceSliceCount"]?.int ?? 0
+        let nodeSelection = DeviceNodeSelection(spec)
+        self.nodeSelection = nodeSelection
         let poolName = pool.pool
-        devices = (spec["devices"]?.elements ?? []).map { SchedulingDevice($0, driver, poolName, place) }
+        devices = (spec["devices"]?.elements ?? []).map { SchedulingDevice($0, driver, poolName, nodeSelection) }
         let sets = (spec["sharedCounters"]?.elements ?? []).map {
-            ($0["name"]?.string ?? "", CounterUse.counters($0["counters"]))
+            ($0["name"]?.string ?? "", CounterConsumption.counters($0["counters"]))
         }
         counters = Dictionary(sets, uniquingKeysWith: { $1 })
     }

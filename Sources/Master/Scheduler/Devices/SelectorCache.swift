@@ -11,36 +11,36 @@ final class DeviceSelector: Sendable {
 
 final class SelectorCache: Sendable {
     static let selectorsMax = 512
-    private let known = Mutex<[String: Result<DeviceSelector, CELDeviceSelector.Flaw>]>([:])
+    private let cache = Mutex<[String: Result<DeviceSelector, CELDeviceSelector.Flaw>]>([:])
 
     func selector(_ text: String) throws(CELDeviceSelector.Flaw) -> DeviceSelector {
-        if let found = known.withLock({ $0[text] }) { return try found.get() }
-        let made: Result<DeviceSelector, CELDeviceSelector.Flaw>
-        do throws(CELDeviceSelector.Flaw) { made = .success(DeviceSelector(try CELDeviceSelector(text))) } catch {
-            made = .failure(error)
+        if let cached = cache.withLock({ $0[text] }) { return try cached.get() }
+        let compiled: Result<DeviceSelector, CELDeviceSelector.Flaw>
+        do throws(CELDeviceSelector.Flaw) { compiled = .success(DeviceSelector(try CELDeviceSelector(text))) } catch {
+            compiled = .failure(error)
         }
-        known.withLock { known in
-            if known.count >= Self.selectorsMax { known = [:] }
-            known[text] = made
+        cache.withLock { cache in
+            if cache.count >= Self.selectorsMax { cache = [:] }
+            cache[text] = compiled
         }
-        return try made.get()
+        return try compiled.get()
     }
 }
 
 /// Caches the results of selectors for one device. The results stay valid because a device is immutable.
-final class DeviceAnswers: Sendable {
-    private static let answersMax = 32
-    private let known = Mutex<[(selector: DeviceSelector, isMatch: Bool)]>([])
+final class SelectorResults: Sendable {
+    private static let resultsMax = 32
+    private let cache = Mutex<[(selector: DeviceSelector, isMatch: Bool)]>([])
 
     /// Returns whether the selector matches, and the CEL cost of evaluating it. A cached result costs 0.
-    func ask(_ selector: DeviceSelector, about device: CELDevice) throws(CELFailure) -> (isMatch: Bool, cost: UInt64) {
-        let old = known.withLock { $0.first { $0.selector === selector }?.isMatch }
-        if let old { return (old, 0) }
+    func evaluate(_ selector: DeviceSelector, on device: CELDevice) throws(CELFailure) -> (isMatch: Bool, cost: UInt64) {
+        let cached = cache.withLock { $0.first { $0.selector === selector }?.isMatch }
+        if let cached { return (cached, 0) }
         let answer = selector.compiled.matches(device)
         let isMatch = try answer.result.get()
-        known.withLock { known in
-            if known.count >= Self.answersMax { known.removeFirst() }
-            known.append((selector, isMatch))
+        cache.withLock { cache in
+            if cache.count >= Self.resultsMax { cache.removeFirst() }
+            cache.append((selector, isMatch))
         }
         return (isMatch, answer.cost)
     }

@@ -10,14 +10,14 @@ package struct Refusal: Sendable, Hashable {
     /// Whether the node would not fit even after other pods were removed from it.
     package var isUnresolvable: Bool
     /// Whether this is an error in the pod's request. No other node is tried then.
-    package var isFault = false
+    package var isError = false
     /// Whether the device search timed out on this node. Other nodes are still tried.
-    package var isOutOfTime = false
+    package var isTimedOut = false
 
-    package init(fault: String) {
-        reasons = [fault]
+    package init(error: String) {
+        reasons = [error]
         isUnresolvable = true
-        isFault = true
+        isError = true
     }
 
     package init(_ reason: String, isUnresolvable: Bool = false) {
@@ -47,24 +47,24 @@ extension Refusal {
 
 /// One scheduling cycle: the state that is computed once for a pod (PreFilter in kube-scheduler), and the filters that
 /// use it.
-package struct Cycle: Sendable {
+package struct SchedulingCycle: Sendable {
     package let pod: SchedulingPod
     private var affinity: AffinityCounts
     private var spread: [SpreadCounts]
     private let namespaceLabels: [String: [String: String]]
     /// Whether the pod has no constraints and no other pod's anti-affinity matches it.
-    private let isIndifferent: Bool
-    let volumes: VolumeNeeds
-    let devices: DeviceNeeds?
+    private let isUnconstrained: Bool
+    let volumes: VolumeFilter
+    let devices: DeviceFilter?
 
     package init(_ pod: SchedulingPod, _ snapshot: Snapshot) {
         self.pod = pod
         affinity = AffinityCounts(pod, snapshot)
         spread = SpreadCounts.all(pod, snapshot)
         namespaceLabels = snapshot.namespaceLabels
-        volumes = VolumeNeeds(pod, snapshot.book)
-        devices = DeviceNeeds(pod, snapshot.devices, nodes: snapshot.order.count)
-        isIndifferent = pod.constraints == nil && affinity.isTrivial
+        volumes = VolumeFilter(pod, snapshot.storage)
+        devices = DeviceFilter(pod, snapshot.devices, nodes: snapshot.sortedSlots.count)
+        isUnconstrained = pod.constraints == nil && affinity.isTrivial
     }
 
     /// The reason why the pod's volume or device claims make it unschedulable on every node; "" if there is none.
@@ -73,14 +73,16 @@ package struct Cycle: Sendable {
     /// Returns the reason why the node in `slot` does not fit the pod, or nil if it fits. As a fast path, most filters
     /// are skipped if a simple pod fits the free resources of an unrestricted node.
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
-        let room = snapshot.rooms[slot]
-        guard pod.isCounted && room.isOpen && room.takes(pod.requests) else { return refusal(of: snapshot.slots[slot]) }
-        return isIndifferent ? nil : unmetConstraint(snapshot.slots[slot])
+        let totals = snapshot.totals[slot]
+        let isFastPath = pod.hasOnlyBasicRequests && totals.isUnrestricted && totals.fits(pod.requests)
+        guard isFastPath else { return refusal(of: snapshot.slots[slot]) }
+        return isUnconstrained ? nil : checkPlacementConstraints(snapshot.slots[slot])
     }
 
-    /// Simulates adding a pod to the node or removing one. The result is valid only for checks of this node.
+    /// Simulates adding a pod to the node (`sign` is 1) or removing one (-1). The result is valid only for checks of
+    /// this node.
     mutating func change(_ other: SchedulingPod, on node: SchedulingNode, by sign: Int) {
-        guard !isIndifferent || other.constraints != nil else { return }
+        guard !isUnconstrained || other.constraints != nil else { return }
         affinity.change(pod, other, on: node, namespaceLabels, by: sign)
         for i in spread.indices { spread[i].change(pod, other, on: node, by: Int64(sign)) }
     }
@@ -88,81 +90,82 @@ package struct Cycle: Sendable {
     /// The first reason why the node cannot run the pod; nil if it can. The node must pass both with and without the
     /// nominated pods of equal or higher priority, because these may end up elsewhere.
     func refusal(of node: NodeState) -> Refusal? {
-        let rivals = node.nominees.filter { $0.priority >= pod.priority && $0.key != pod.key }
-        if !rivals.isEmpty {
-            var crowded = node
+        let competingPods = node.nominatedPods.filter { $0.priority >= pod.priority && $0.key != pod.key }
+        if !competingPods.isEmpty {
+            var nodeWithNominated = node
             var cycle = self
-            for rival in rivals {
-                crowded.add(rival)
-                cycle.change(rival, on: node.view, by: 1)
+            for competitor in competingPods {
+                nodeWithNominated.add(competitor)
+                cycle.change(competitor, on: node.view, by: 1)
             }
-            if let refusal = cycle.check(crowded) { return refusal }
+            if let refusal = cycle.runFilters(nodeWithNominated) { return refusal }
         }
-        return check(node)
+        return runFilters(node)
     }
 
-    private func check(_ node: NodeState) -> Refusal? {
-        unschedulable(node) ?? taints(node) ?? selector(node) ?? ports(node) ?? fit(node)
-            ?? volumes.refusal(of: node) ?? spreading(node) ?? neighbours(node) ?? devices?.refusal(of: node.view)
+    private func runFilters(_ node: NodeState) -> Refusal? {
+        checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node) ?? checkResources(node)
+            ?? volumes.refusal(of: node) ?? checkTopologySpread(node) ?? checkPodAffinity(node) ?? devices?.refusal(of: node.view)
     }
 
     /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.
-    private func unmetConstraint(_ node: NodeState) -> Refusal? {
-        selector(node) ?? spreading(node) ?? neighbours(node)
+    private func checkPlacementConstraints(_ node: NodeState) -> Refusal? {
+        checkNodeAffinity(node) ?? checkTopologySpread(node) ?? checkPodAffinity(node)
     }
 
-    private func unschedulable(_ node: NodeState) -> Refusal? {
-        guard node.view.unschedulable && !pod.tolerates(Self.cordon) else { return nil }
+    private func checkUnschedulable(_ node: NodeState) -> Refusal? {
+        guard node.view.unschedulable && !pod.tolerates(Self.cordonTaint) else { return nil }
         return .unschedulable
     }
 
-    static let cordon = Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")
+    /// The taint that a pod must tolerate to be scheduled on a cordoned node.
+    static let cordonTaint = Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")
 
-    private func taints(_ node: NodeState) -> Refusal? {
+    private func checkTaints(_ node: NodeState) -> Refusal? {
         guard node.view.taints.contains(where: { $0.effect != "PreferNoSchedule" && !pod.tolerates($0) }) else {
             return nil
         }
         return .untolerated
     }
 
-    private func selector(_ node: NodeState) -> Refusal? {
+    private func checkNodeAffinity(_ node: NodeState) -> Refusal? {
         guard let constraints = pod.constraints, !constraints.accepts(node.view) else { return nil }
         return .selector
     }
 
-    private func ports(_ node: NodeState) -> Refusal? {
+    private func checkHostPorts(_ node: NodeState) -> Refusal? {
         guard !pod.ports.isEmpty, pod.ports.contains(where: { node.ports.contains(where: $0.collides) }) else {
             return nil
         }
         return .ports
     }
 
-    private func fit(_ node: NodeState) -> Refusal? {
-        let room = node.view.allocatable
-        let need = pod.requests
+    private func checkResources(_ node: NodeState) -> Refusal? {
+        let allocatable = node.view.allocatable
+        let requests = pod.requests
         var reasons: [String] = []
-        var hopeless = false
-        func check(_ need: Int64, _ used: Int64, _ room: Int64, _ reason: @autoclosure () -> String) {
-            guard need > 0, need > room &- used else { return }
+        var exceedsAllocatable = false
+        func check(_ needed: Int64, _ used: Int64, _ limit: Int64, _ reason: @autoclosure () -> String) {
+            guard needed > 0, needed > limit &- used else { return }
             reasons.append(reason())
-            if need > room { hopeless = true }
+            if needed > limit { exceedsAllocatable = true }
         }
-        check(1, Int64(node.pods.count), room.pods, "Too many pods")
-        check(need.milliCPU, node.requested.milliCPU, room.milliCPU, "Insufficient cpu")
-        check(need.memory, node.requested.memory, room.memory, "Insufficient memory")
+        check(1, Int64(node.pods.count), allocatable.pods, "Too many pods")
+        check(requests.milliCPU, node.requested.milliCPU, allocatable.milliCPU, "Insufficient cpu")
+        check(requests.memory, node.requested.memory, allocatable.memory, "Insufficient memory")
         check(
-            need.ephemeralStorage, node.requested.ephemeralStorage, room.ephemeralStorage,
+            requests.ephemeralStorage, node.requested.ephemeralStorage, allocatable.ephemeralStorage,
             "Insufficient ephemeral-storage")
-        if !need.extended.isEmpty {
-            for (name, amount) in need.extended.sorted(by: { $0.key < $1.key }) {
+        if !requests.extended.isEmpty {
+            for (name, amount) in requests.extended.sorted(by: { $0.key < $1.key }) {
                 check(
-                    amount, node.requested.extended[name] ?? 0, room.extended[name] ?? 0, "Insufficient \(name)")
+                    amount, node.requested.extended[name] ?? 0, allocatable.extended[name] ?? 0, "Insufficient \(name)")
             }
         }
-        return reasons.isEmpty ? nil : Refusal(reasons: reasons, isUnresolvable: hopeless)
+        return reasons.isEmpty ? nil : Refusal(reasons: reasons, isUnresolvable: exceedsAllocatable)
     }
 
-    private func spreading(_ node: NodeState) -> Refusal? {
+    private func checkTopologySpread(_ node: NodeState) -> Refusal? {
         for counts in spread {
             guard let value = node.view.labels[counts.constraint.topologyKey] else { return .spreadLabel }
             if counts.skew(with: value) > counts.constraint.maxSkew { return .spread }
@@ -171,9 +174,9 @@ package struct Cycle: Sendable {
     }
 
     /// Checks required pod affinity and anti-affinity (InterPodAffinity in kube-scheduler).
-    private func neighbours(_ node: NodeState) -> Refusal? {
+    private func checkPodAffinity(_ node: NodeState) -> Refusal? {
         if !affinity.isSatisfied(by: node.view) { return .affinity }
-        if affinity.isRepelled(by: node.view) { return .antiAffinity }
-        return affinity.offends(node.view) ? .othersAntiAffinity : nil
+        if affinity.isAntiAffinityViolated(by: node.view) { return .antiAffinity }
+        return affinity.violatesExistingAntiAffinity(node.view) ? .othersAntiAffinity : nil
     }
 }

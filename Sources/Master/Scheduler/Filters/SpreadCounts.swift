@@ -5,12 +5,12 @@ import API
 
 /// Matching pods by domain, for one constraint.
 package struct SpreadCounts: Sendable {
-    package let constraint: Spread
+    package let constraint: SpreadConstraint
     private var counts: [String: Int64] = [:]
-    /// The domain with the fewest matching pods; `second` is the lowest count of the other domains. Two minimums are
-    /// enough, because a preemption simulation changes only one node and thus one domain.
-    private var least: (value: String, count: Int64) = ("", Int64.max)
-    private var second = Int64.max
+    /// The domain with the fewest matching pods; `secondMinimum` is the lowest count of the other domains. Two minimums
+    /// are enough, because a preemption simulation changes only one node and thus one domain.
+    private var minimum: (value: String, count: Int64) = ("", Int64.max)
+    private var secondMinimum = Int64.max
     /// 1 if the constraint's selector matches the pod being scheduled, and otherwise 0.
     private let matchesItself: Int64
 
@@ -20,49 +20,50 @@ package struct SpreadCounts: Sendable {
         let constraints = (pod.constraints?.spread ?? []).filter(\.isHard)
         guard !constraints.isEmpty else { return [] }
         var all = constraints.map { SpreadCounts($0, pod) }
-        for slot in snapshot.order {
+        for slot in snapshot.sortedSlots {
             let node = snapshot.slots[slot].view
             guard Self.hasLabels(node, constraints) else { continue }
             for i in all.indices where constraints[i].includes(node, for: pod) {
+                // Create an entry for the domain, so that a domain without matching pods counts too.
                 all[i].counts[node.labels[constraints[i].topologyKey] ?? "", default: 0] += 0
             }
         }
-        snapshot.groups.each(in: [pod.namespace]) { group in
-            for i in all.indices where constraints[i].counts(group.sample) {
-                for (slot, count) in group.places {
+        snapshot.groups.forEach(in: [pod.namespace]) { group in
+            for i in all.indices where constraints[i].selects(group.sample) {
+                for (slot, count) in group.podCountBySlot {
                     let node = snapshot.slots[slot].view
                     guard Self.hasLabels(node, constraints), constraints[i].includes(node, for: pod) else { continue }
                     all[i].counts[node.labels[constraints[i].topologyKey] ?? "", default: 0] += Int64(count)
                 }
             }
         }
-        for i in all.indices { all[i].findLeast() }
+        for i in all.indices { all[i].findMinimums() }
         return all
     }
 
-    static func hasLabels(_ node: SchedulingNode, _ constraints: [Spread]) -> Bool {
+    static func hasLabels(_ node: SchedulingNode, _ constraints: [SpreadConstraint]) -> Bool {
         constraints.allSatisfy { node.labels[$0.topologyKey] != nil }
     }
 
-    private init(_ constraint: Spread, _ pod: SchedulingPod) {
+    private init(_ constraint: SpreadConstraint, _ pod: SchedulingPod) {
         self.constraint = constraint
         matchesItself = constraint.selector.matches(pod.labels) ? 1 : 0
     }
 
-    private mutating func findLeast() {
+    private mutating func findMinimums() {
         for (value, count) in counts {
-            if count < least.count {
-                second = least.count
-                least = (value, count)
-            } else if count < second {
-                second = count
+            if count < minimum.count {
+                secondMinimum = minimum.count
+                minimum = (value, count)
+            } else if count < secondMinimum {
+                secondMinimum = count
             }
         }
     }
 
     /// Updates the counts when `other` is added to a node that may take `pod`, or removed from it.
     mutating func change(_ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode, by sign: Int64) {
-        guard other.namespace == pod.namespace, constraint.counts(other), constraint.includes(node, for: pod),
+        guard other.namespace == pod.namespace, constraint.selects(other), constraint.includes(node, for: pod),
             let value = node.labels[constraint.topologyKey]
         else { return }
         counts[value, default: 0] += sign
@@ -70,14 +71,16 @@ package struct SpreadCounts: Sendable {
 
     /// The skew if the pod went into the domain `value`.
     func skew(with value: String) -> Int64 {
-        let here = counts[value] ?? 0
-        let others = value == least.value ? second : least.count
-        let fewest = counts.count < constraint.minDomains ? 0 : counts[value] == nil ? others : min(here, others)
-        return here + matchesItself - (fewest == Int64.max ? 0 : fewest)
+        let inDomain = counts[value] ?? 0
+        let minimumElsewhere = value == minimum.value ? secondMinimum : minimum.count
+        let lowest = counts[value] == nil ? minimumElsewhere : min(inDomain, minimumElsewhere)
+        // With fewer domains than `minDomains`, the global minimum is 0. `Int64.max` means that there is no domain.
+        let globalMinimum = counts.count < constraint.minDomains ? 0 : lowest
+        return inDomain + matchesItself - (globalMinimum == Int64.max ? 0 : globalMinimum)
     }
 }
 
-extension Spread {
+extension SpreadConstraint {
     /// Whether the constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include the node in the counts for `pod`.
     func includes(_ node: SchedulingNode, for pod: SchedulingPod) -> Bool {
         if honoursAffinity, let constraints = pod.constraints, !constraints.accepts(node) { return false }
@@ -86,7 +89,7 @@ extension Spread {
     }
 
     /// Whether the constraint counts the pod `other`. An empty selector matches no pod, as in Kubernetes.
-    func counts(_ other: SchedulingPod) -> Bool {
+    func selects(_ other: SchedulingPod) -> Bool {
         !other.isBeingDeleted && selector.requirements?.isEmpty == false && selector.matches(other.labels)
     }
 }

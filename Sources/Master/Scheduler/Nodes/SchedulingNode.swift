@@ -23,14 +23,14 @@ package struct SchedulingNode: Sendable, Hashable {
         images = [:]
     }
 
-    package init(_ tree: JSON) {
-        name = tree.name
-        labels = tree.labels
-        taints = (tree["spec", "taints"]?.elements ?? []).map(Taint.init)
-        unschedulable = tree["spec", "unschedulable"]?.bool ?? false
-        allocatable = Resources(tree["status", "allocatable"] ?? tree["status", "capacity"])
+    package init(_ json: JSON) {
+        name = json.name
+        labels = json.labels
+        taints = (json["spec", "taints"]?.elements ?? []).map(Taint.init)
+        unschedulable = json["spec", "unschedulable"]?.bool ?? false
+        allocatable = Resources(json["status", "allocatable"] ?? json["status", "capacity"])
         images = [:]
-        for image in tree["status", "images"]?.elements ?? [] {
+        for image in json["status", "images"]?.elements ?? [] {
             let bytes = image["sizeBytes"]?.int ?? 0
             for name in image["names"]?.elements ?? [] { images[name.string ?? ""] = bytes }
         }

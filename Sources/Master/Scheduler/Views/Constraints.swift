@@ -4,29 +4,29 @@
 import API
 
 /// A term of pod affinity or anti-affinity.
-package struct PodTerm: Sendable, Hashable {
+package struct PodAffinityTerm: Sendable, Hashable {
     package var selector: MatchSelector
     package var namespaces: Set<String>
     /// Selects namespaces in addition to `namespaces`; nil selects none.
     package var namespaceSelector: MatchSelector?
     package var topologyKey: String
 
-    init(_ tree: JSON, namespace: String, labels: [String: String]) {
-        selector = MatchSelector(tree["labelSelector"])
-            .narrowed(by: tree["matchLabelKeys"], of: labels)
-            .narrowed(by: tree["mismatchLabelKeys"], of: labels, .notIn)
-        namespaces = Set((tree["namespaces"]?.elements ?? []).compactMap(\.string))
-        namespaceSelector = tree["namespaceSelector"]?.object.map { .init(.object($0)) }
+    init(_ json: JSON, namespace: String, labels: [String: String]) {
+        selector = MatchSelector(json["labelSelector"])
+            .narrowed(by: json["matchLabelKeys"], of: labels)
+            .narrowed(by: json["mismatchLabelKeys"], of: labels, .notIn)
+        namespaces = Set((json["namespaces"]?.elements ?? []).compactMap(\.string))
+        namespaceSelector = json["namespaceSelector"]?.object.map { .init(.object($0)) }
         if namespaces.isEmpty && namespaceSelector == nil { namespaces = [namespace] }
-        topologyKey = tree["topologyKey"]?.string ?? ""
+        topologyKey = json["topologyKey"]?.string ?? ""
     }
 
     /// Whether the term's selectors match `pod`.
     func matches(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {
-        let inside =
+        let matchesNamespace =
             namespaces.contains(pod.namespace)
             || (namespaceSelector?.matches(namespaceLabels[pod.namespace] ?? [:]) ?? false)
-        return inside && selector.matches(pod.labels)
+        return matchesNamespace && selector.matches(pod.labels)
     }
 }
 
@@ -37,23 +37,26 @@ package struct Weighted<Term: Sendable>: Sendable {
 }
 
 /// A topology spread constraint.
-package struct Spread: Sendable {
+package struct SpreadConstraint: Sendable {
     package var maxSkew: Int64
     package var topologyKey: String
+    /// Whether `whenUnsatisfiable` is `DoNotSchedule`.
     package var isHard: Bool
     package var selector: MatchSelector
     package var minDomains: Int
+    /// Whether `nodeAffinityPolicy` is `Honor`.
     package var honoursAffinity: Bool
+    /// Whether `nodeTaintsPolicy` is `Honor`.
     package var honoursTaints: Bool
 
-    init(_ tree: JSON, labels: [String: String]) {
-        maxSkew = max(1, tree["maxSkew"]?.int ?? 1)
-        topologyKey = tree["topologyKey"]?.string ?? ""
-        isHard = tree["whenUnsatisfiable"]?.string != "ScheduleAnyway"
-        selector = MatchSelector(tree["labelSelector"]).narrowed(by: tree["matchLabelKeys"], of: labels)
-        minDomains = Int(clamping: tree["minDomains"]?.int ?? 1)
-        honoursAffinity = tree["nodeAffinityPolicy"]?.string != "Ignore"
-        honoursTaints = tree["nodeTaintsPolicy"]?.string == "Honor"
+    init(_ json: JSON, labels: [String: String]) {
+        maxSkew = max(1, json["maxSkew"]?.int ?? 1)
+        topologyKey = json["topologyKey"]?.string ?? ""
+        isHard = json["whenUnsatisfiable"]?.string != "ScheduleAnyway"
+        selector = MatchSelector(json["labelSelector"]).narrowed(by: json["matchLabelKeys"], of: labels)
+        minDomains = Int(clamping: json["minDomains"]?.int ?? 1)
+        honoursAffinity = json["nodeAffinityPolicy"]?.string != "Ignore"
+        honoursTaints = json["nodeTaintsPolicy"]?.string == "Honor"
     }
 }
 
@@ -63,30 +66,30 @@ package struct Constraints: Sendable {
     /// The required node affinity, of which one term must match; nil allows any node.
     package var nodeTerms: [NodeTerm]?
     package var preferredNodes: [Weighted<NodeTerm>]
-    package var affinity: [PodTerm]
-    package var antiAffinity: [PodTerm]
-    package var preferredAffinity: [Weighted<PodTerm>]
-    package var preferredAntiAffinity: [Weighted<PodTerm>]
-    package var spread: [Spread]
+    package var affinity: [PodAffinityTerm]
+    package var antiAffinity: [PodAffinityTerm]
+    package var preferredAffinity: [Weighted<PodAffinityTerm>]
+    package var preferredAntiAffinity: [Weighted<PodAffinityTerm>]
+    package var spread: [SpreadConstraint]
 
     /// Reads a pod's node selector, affinities and spread constraints; nil if it has none.
     init?(_ spec: JSON, namespace: String, labels: [String: String]) {
-        let affinityTree = spec["affinity"] ?? .null
+        let affinityJSON = spec["affinity"] ?? .null
         nodeSelector = spec["nodeSelector"]?.stringMap ?? [:]
-        spread = (spec["topologySpreadConstraints"]?.elements ?? []).map { Spread($0, labels: labels) }
-        guard affinityTree.object?.isEmpty == false || !nodeSelector.isEmpty || !spread.isEmpty else { return nil }
-        nodeTerms = affinityTree["nodeAffinity", Self.required]?["nodeSelectorTerms"]?.array?.map(NodeTerm.init)
-        preferredNodes = (affinityTree["nodeAffinity", Self.preferred]?.elements ?? []).map {
+        spread = (spec["topologySpreadConstraints"]?.elements ?? []).map { SpreadConstraint($0, labels: labels) }
+        guard affinityJSON.object?.isEmpty == false || !nodeSelector.isEmpty || !spread.isEmpty else { return nil }
+        nodeTerms = affinityJSON["nodeAffinity", Self.required]?["nodeSelectorTerms"]?.array?.map(NodeTerm.init)
+        preferredNodes = (affinityJSON["nodeAffinity", Self.preferred]?.elements ?? []).map {
             Weighted(weight: $0["weight"]?.int ?? 0, term: NodeTerm($0["preference"] ?? .null))
         }
-        func terms(_ kind: String) -> [PodTerm] {
-            (affinityTree[kind, Self.required]?.elements ?? []).map {
-                PodTerm($0, namespace: namespace, labels: labels)
+        func terms(_ kind: String) -> [PodAffinityTerm] {
+            (affinityJSON[kind, Self.required]?.elements ?? []).map {
+                PodAffinityTerm($0, namespace: namespace, labels: labels)
             }
         }
-        func preferences(_ kind: String) -> [Weighted<PodTerm>] {
-            (affinityTree[kind, Self.preferred]?.elements ?? []).map {
-                let term = PodTerm($0["podAffinityTerm"] ?? .null, namespace: namespace, labels: labels)
+        func preferences(_ kind: String) -> [Weighted<PodAffinityTerm>] {
+            (affinityJSON[kind, Self.preferred]?.elements ?? []).map {
+                let term = PodAffinityTerm($0["podAffinityTerm"] ?? .null, namespace: namespace, labels: labels)
                 return Weighted(weight: $0["weight"]?.int ?? 0, term: term)
             }
         }
@@ -106,7 +109,7 @@ package struct Constraints: Sendable {
     }
 
     /// Whether the pod has any pod affinity or anti-affinity, required or preferred.
-    package var concernsPods: Bool {
+    package var hasPodAffinity: Bool {
         !(affinity.isEmpty && antiAffinity.isEmpty && preferredAffinity.isEmpty && preferredAntiAffinity.isEmpty)
     }
 }

@@ -1,18 +1,19 @@
-// The scheduler's state of one node. `NodeState` has the details. `NodeRoom` has only the resource totals as plain
+// The scheduler's state of one node. `NodeState` has the details. `NodeTotals` has only the resource totals as plain
 // numbers, which is all that most decisions read.
 
 import API
 
 /// A node and the pods on it.
 package struct NodeState: Sendable {
+    /// The fields of the Node object that scheduling reads.
     package internal(set) var view: SchedulingNode
     /// Whether the Node object exists. Pods can be bound to a node that does not exist.
-    var isKnown = false
+    var exists = false
     package private(set) var pods: [String: SchedulingPod] = [:]
     private(set) var requested = Resources()
     private(set) var ports: [HostPort] = []
     /// Nominated pods, which wait for a preemption on this node.
-    var nominees: [SchedulingPod] = []
+    var nominatedPods: [SchedulingPod] = []
 
     init(view: SchedulingNode) { self.view = view }
 
@@ -35,7 +36,7 @@ package struct NodeState: Sendable {
 
 /// A node's allocatable and requested resources. The struct holds no references, so that a scan of thousands of nodes
 /// takes microseconds.
-struct NodeRoom: Sendable {
+struct NodeTotals: Sendable {
     private(set) var cpu: Int64 = 0
     private(set) var memory: Int64 = 0
     private(set) var storage: Int64 = 0
@@ -50,24 +51,25 @@ struct NodeRoom: Sendable {
     /// The number of the node's zone; -1 if it has none.
     private(set) var zone = -1
     /// Whether the node exists and has no hard taint, cordon or nominated pod.
-    private(set) var isOpen = false
+    private(set) var isUnrestricted = false
     /// Whether the node has a taint with the effect PreferNoSchedule.
-    private(set) var isAvoided = false
+    private(set) var hasPreferNoScheduleTaint = false
 
     /// Updates the allocatable resources, the zone and the flags. The requested totals stay unchanged.
-    mutating func offer(_ node: NodeState, zone: Int) {
+    mutating func updateAllocatable(_ node: NodeState, zone: Int) {
         let view = node.view
         cpu = view.allocatable.milliCPU
         memory = view.allocatable.memory
         storage = view.allocatable.ephemeralStorage
         pods = view.allocatable.pods
         self.zone = zone
-        isOpen =
-            node.isKnown && !view.unschedulable && node.nominees.isEmpty
+        isUnrestricted =
+            node.exists && !view.unschedulable && node.nominatedPods.isEmpty
             && view.taints.allSatisfy { $0.effect == "PreferNoSchedule" }
-        isAvoided = view.taints.contains { $0.effect == "PreferNoSchedule" }
+        hasPreferNoScheduleTaint = view.taints.contains { $0.effect == "PreferNoSchedule" }
     }
 
+    /// Adds the pod's requests to the totals (`sign` is 1) or subtracts them (-1).
     mutating func account(_ pod: SchedulingPod, times sign: Int64) {
         usedCPU &+= sign &* pod.requests.milliCPU
         usedMemory &+= sign &* pod.requests.memory
@@ -79,10 +81,10 @@ struct NodeRoom: Sendable {
 
     /// Whether a pod with these requests fits. A resource that the pod does not request is not checked.
     @inline(__always)
-    func takes(_ need: Resources) -> Bool {
-        usedPods < pods && (need.milliCPU == 0 || need.milliCPU <= cpu &- usedCPU)
-            && (need.memory == 0 || need.memory <= memory &- usedMemory)
-            && (need.ephemeralStorage == 0 || need.ephemeralStorage <= storage &- usedStorage)
+    func fits(_ requests: Resources) -> Bool {
+        usedPods < pods && (requests.milliCPU == 0 || requests.milliCPU <= cpu &- usedCPU)
+            && (requests.memory == 0 || requests.memory <= memory &- usedMemory)
+            && (requests.ephemeralStorage == 0 || requests.ephemeralStorage <= storage &- usedStorage)
     }
 }
 

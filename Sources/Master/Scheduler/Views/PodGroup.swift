@@ -39,53 +39,53 @@ struct PodGroup: Sendable {
     /// Any one of the group's pods.
     var sample: SchedulingPod
     /// The number of the group's pods, by node slot.
-    var places: [Int: Int] = [:]
+    var podCountBySlot: [Int: Int] = [:]
 }
 
 /// All pod groups, indexed by profile, by namespace and by whether they have pod affinity.
 struct PodGroups: Sendable {
-    private var index: [PodProfile: Int] = [:]
+    private var indexByProfile: [PodProfile: Int] = [:]
     private var groups: [PodGroup?] = []
-    private var free: [Int] = []
+    private var freeIndexes: [Int] = []
     private var byNamespace: [String: Set<Int>] = [:]
     /// The indexes of the groups whose pods have pod affinity or anti-affinity.
-    private var concerned: Set<Int> = []
+    private var groupsWithAffinity: Set<Int> = []
 
-    var hasConcerned: Bool { !concerned.isEmpty }
+    var hasAnyWithAffinity: Bool { !groupsWithAffinity.isEmpty }
 
     mutating func add(_ pod: SchedulingPod, in slot: Int) {
-        let i = index[pod.profile] ?? allocate(pod)
-        groups[i]?.places[slot, default: 0] += 1
+        let i = indexByProfile[pod.profile] ?? allocate(pod)
+        groups[i]?.podCountBySlot[slot, default: 0] += 1
     }
 
     mutating func remove(_ pod: SchedulingPod, from slot: Int) {
-        guard let i = index[pod.profile], let count = groups[i]?.places[slot] else { return }
-        groups[i]?.places[slot] = count > 1 ? count - 1 : nil
-        guard groups[i]?.places.isEmpty == true else { return }
+        guard let i = indexByProfile[pod.profile], let count = groups[i]?.podCountBySlot[slot] else { return }
+        groups[i]?.podCountBySlot[slot] = count > 1 ? count - 1 : nil
+        guard groups[i]?.podCountBySlot.isEmpty == true else { return }
         groups[i] = nil
-        free.append(i)
-        index[pod.profile] = nil
-        concerned.remove(i)
+        freeIndexes.append(i)
+        indexByProfile[pod.profile] = nil
+        groupsWithAffinity.remove(i)
         byNamespace[pod.namespace]?.remove(i)
         if byNamespace[pod.namespace]?.isEmpty == true { byNamespace[pod.namespace] = nil }
     }
 
     private mutating func allocate(_ pod: SchedulingPod) -> Int {
-        let i = free.popLast() ?? groups.count
+        let i = freeIndexes.popLast() ?? groups.count
         if i == groups.count { groups.append(nil) }
         groups[i] = PodGroup(sample: pod)
-        index[pod.profile] = i
+        indexByProfile[pod.profile] = i
         byNamespace[pod.namespace, default: []].insert(i)
-        if pod.constraints?.concernsPods == true { concerned.insert(i) }
+        if pod.constraints?.hasPodAffinity == true { groupsWithAffinity.insert(i) }
         return i
     }
 
-    func eachConcerned(_ body: (PodGroup) -> Void) {
-        for i in concerned { if let group = groups[i] { body(group) } }
+    func forEachWithAffinity(_ body: (PodGroup) -> Void) {
+        for i in groupsWithAffinity { if let group = groups[i] { body(group) } }
     }
 
     /// Calls `body` for the groups in the given namespaces, or in all if that is nil.
-    func each(in namespaces: Set<String>?, _ body: (PodGroup) -> Void) {
+    func forEach(in namespaces: Set<String>?, _ body: (PodGroup) -> Void) {
         guard let namespaces else {
             for case let group? in groups { body(group) }
             return

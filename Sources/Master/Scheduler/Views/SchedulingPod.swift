@@ -46,71 +46,71 @@ package final class SchedulingPod: Sendable {
     package let isPreempted: Bool
     /// Whether the pod needs only CPU, memory and ephemeral storage: no host ports, extended resources, volume claims
     /// or device claims. The filters have a fast path for such pods.
-    let isCounted: Bool
+    let hasOnlyBasicRequests: Bool
     /// The key by which the snapshot groups pods with the same namespace, labels and affinity.
     let profile: PodProfile
     package let claims: [PodClaim]
     package let deviceClaims: [PodDeviceClaim]
     /// The message of the pod's `PodScheduled=False` condition; "" if the pod has no such condition.
-    package let lastMessage: String
+    package let unscheduledMessage: String
     /// The pod's `metadata.generation`, which the scheduler reports as its condition's `observedGeneration`.
     let generation: Int64
 
-    package init(_ tree: JSON) {
-        let spec = tree["spec"] ?? .null
-        namespace = tree.namespace
-        name = tree.name
-        key = "\(tree.namespace)/\(tree.name)"
-        uid = tree.uid
-        labels = tree.labels
+    package init(_ json: JSON) {
+        let spec = json["spec"] ?? .null
+        namespace = json.namespace
+        name = json.name
+        key = "\(json.namespace)/\(json.name)"
+        uid = json.uid
+        labels = json.labels
         nodeName = spec["nodeName"]?.string ?? ""
-        nominatedNodeName = tree["status", "nominatedNodeName"]?.string ?? ""
+        nominatedNodeName = json["status", "nominatedNodeName"]?.string ?? ""
         schedulerName = spec["schedulerName"]?.string ?? "default-scheduler"
         priority = spec["priority"]?.int ?? 0
         mayPreempt = spec["preemptionPolicy"]?.string != "Never"
-        requests = Resources(PodResources.held(tree), pods: 1)
+        requests = Resources(PodResources.held(json), pods: 1)
         ports = Self.ports(of: spec)
         tolerations = (spec["tolerations"]?.elements ?? []).map(Toleration.init)
-        constraints = Constraints(spec, namespace: tree.namespace, labels: tree.labels)
-        controllerUID = tree.controllerReference?["uid"]?.string ?? ""
+        constraints = Constraints(spec, namespace: json.namespace, labels: json.labels)
+        controllerUID = json.controllerReference?["uid"]?.string ?? ""
         images = ["initContainers", "containers"].flatMap { spec[$0]?.elements ?? [] }
-            .compactMap { $0["image"]?.string }.map(Self.tagged)
-        createdAt = tree["metadata", "creationTimestamp"]?.string ?? ""
-        let phase = tree["status", "phase"]?.string
+            .compactMap { $0["image"]?.string }.map(Self.withDefaultTag)
+        createdAt = json["metadata", "creationTimestamp"]?.string ?? ""
+        let phase = json["status", "phase"]?.string
         isFinished = phase == "Succeeded" || phase == "Failed"
-        isBeingDeleted = tree.isBeingDeleted
+        isBeingDeleted = json.isBeingDeleted
         isGated = !(spec["schedulingGates"]?.elements.isEmpty ?? true)
-        claims = PodClaim.all(of: tree)
-        deviceClaims = PodDeviceClaim.all(of: tree)
-        isCounted = ports.isEmpty && requests.extended.isEmpty && claims.isEmpty && deviceClaims.isEmpty
+        claims = PodClaim.all(of: json)
+        deviceClaims = PodDeviceClaim.all(of: json)
+        hasOnlyBasicRequests = ports.isEmpty && requests.extended.isEmpty && claims.isEmpty && deviceClaims.isEmpty
         profile = PodProfile(
-            tree.namespace, labels, isBeingDeleted: isBeingDeleted,
-            affinity: constraints?.concernsPods == true ? spec["affinity"] : nil)
-        let conditions = tree["status", "conditions"]?.elements ?? []
+            json.namespace, labels, isBeingDeleted: isBeingDeleted,
+            affinity: constraints?.hasPodAffinity == true ? spec["affinity"] : nil)
+        let conditions = json["status", "conditions"]?.elements ?? []
         isPreempted = isBeingDeleted && conditions.contains { $0["reason"]?.string == "PreemptionByScheduler" }
         let condition = conditions.first { $0["type"]?.string == "PodScheduled" }
-        generation = tree["metadata", "generation"]?.int ?? 0
-        lastMessage = condition?["status"]?.string == "False" ? condition?["message"]?.string ?? "" : ""
+        generation = json["metadata", "generation"]?.int ?? 0
+        unscheduledMessage = condition?["status"]?.string == "False" ? condition?["message"]?.string ?? "" : ""
     }
 
     /// Compares two versions of one pod, and returns true if no field that scheduling reads was updated. Ports and
     /// placement constraints are not compared, because they are immutable once a pod can be scheduled.
-    func isScheduledLike(_ other: SchedulingPod) -> Bool {
+    func hasSameSchedulingInputs(_ other: SchedulingPod) -> Bool {
         uid == other.uid && labels == other.labels && tolerations == other.tolerations && requests == other.requests
             && priority == other.priority && isGated == other.isGated && deviceClaims == other.deviceClaims
     }
 
     /// Appends `:latest` to an image name without a tag, because a node's status lists images with their tags.
-    private static func tagged(_ image: String) -> String {
+    private static func withDefaultTag(_ image: String) -> String {
         let last = image.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
         return last.contains(":") ? image : "\(image):latest"
     }
 
     /// Whether the pod uses resources on a node: it is bound and has not finished.
-    package var occupies: Bool { !nodeName.isEmpty && !isFinished }
+    package var usesNodeResources: Bool { !nodeName.isEmpty && !isFinished }
 
     /// Whether the pod waits to be scheduled by the scheduler with the given name.
-    package func waits(for scheduler: String) -> Bool {
+    package func isPending(for scheduler: String) -> Bool {
         nodeName.isEmpty && !isFinished && !isBeingDeleted && !isGated && schedulerName == scheduler
     }
 

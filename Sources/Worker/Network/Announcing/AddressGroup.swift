@@ -8,18 +8,20 @@ import API
 package struct AddressGroup: Sendable {
     package static let beaconMilliseconds: Int64 = 150
     /// A peer is considered dead after this long without a beacon.
-    package static let silenceMilliseconds: Int64 = 600
+    package static let peerTimeoutMilliseconds: Int64 = 600
     /// If a lower-ranked worker keeps announcing an address for this long, it evidently cannot hear this worker. This
     /// worker then yields the address, so that only one of them answers for it.
-    package static let deafMilliseconds: Int64 = 1000
+    package static let contestTimeoutMilliseconds: Int64 = 1000
     /// The number of times that a new address is announced, since a frame may be lost.
     static let announcementsMax = 5
     /// Beyond these limits beacons are ignored.
-    static let (peersMax, addressesMax) = (2048, 4096)
+    static let peersMax = 2048
+    static let addressesMax = 4096
 
     /// The addresses that a worker can serve.
     package struct Offer: Hashable, Sendable {
         package var addresses: Set<IPAddress>
+        /// False if other workers should take the addresses where they can.
         package var isPreferred: Bool
         package init(addresses: Set<IPAddress> = [], isPreferred: Bool = true) {
             (self.addresses, self.isPreferred) = (addresses, isPreferred)
@@ -39,9 +41,10 @@ package struct AddressGroup: Sendable {
         var isPreferred = true
         /// The addresses that the peer can serve, each with whether it currently announces the address.
         var entries: [IPAddress: Bool] = [:]
-        var heard: Int64 = 0
+        var lastHeard: Int64 = 0
     }
 
+    /// This worker's MAC address, which identifies it among its peers.
     package let link: LinkAddress
     private var offer = Offer()
     private var peers: [LinkAddress: Peer] = [:]
@@ -51,16 +54,16 @@ package struct AddressGroup: Sendable {
     private var contested: [IPAddress: Int64] = [:]
     private let listensUntil: Int64
     private var nextBeacon: Int64
-    private var mustDecide = true
-    private var mustSend = false
+    private var needsElection = true
+    private var needsBeacon = false
     /// The IP families for which the last beacons listed addresses. When a family's last address goes, one empty beacon
     /// is still sent for it.
-    private var told: Set<IPFamily> = []
+    private var advertisedFamilies: Set<IPFamily> = []
 
     /// The group starts by only listening, because a worker that knows no others would take every address.
     package init(link: LinkAddress, now: Int64) {
         self.link = link
-        listensUntil = now + Self.silenceMilliseconds
+        listensUntil = now + Self.peerTimeoutMilliseconds
         nextBeacon = listensUntil
     }
 
@@ -69,9 +72,10 @@ package struct AddressGroup: Sendable {
     package mutating func set(_ offer: Offer) {
         guard offer != self.offer else { return }
         self.offer = offer
-        (mustDecide, mustSend) = (true, true)
+        (needsElection, needsBeacon) = (true, true)
     }
 
+    /// Records a peer's beacon. It replaces the peer's entries within the beacon's address range.
     package mutating func hear(_ beacon: Beacon, from source: LinkAddress, now: Int64) {
         guard source != link, peers[source] != nil || peers.count < Self.peersMax else { return }
         let before = peers[source]
@@ -81,8 +85,8 @@ package struct AddressGroup: Sendable {
         guard peer.entries.count <= Self.addressesMax else { return }
         for entry in beacon.entries where before?.entries[entry.address] == nil { announceAgain(entry.address) }
         peer.isPreferred = beacon.isPreferred
-        mustDecide = mustDecide || before?.entries != peer.entries || before?.isPreferred != peer.isPreferred
-        peer.heard = now
+        needsElection = needsElection || before?.entries != peer.entries || before?.isPreferred != peer.isPreferred
+        peer.lastHeard = now
         peers[source] = peer.entries.isEmpty ? nil : peer
     }
 
@@ -91,85 +95,85 @@ package struct AddressGroup: Sendable {
     private mutating func announceAgain(_ address: IPAddress) {
         guard held[address] != nil else { return }
         held[address] = Self.announcementsMax
-        mustSend = true
+        needsBeacon = true
     }
 
     /// The time at which `advance` next has work; nil if it has none until something changes.
     package var due: Int64? {
-        let expiry = peers.values.map { $0.heard + Self.silenceMilliseconds }.min()
-        return [offer.addresses.isEmpty && told.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
+        let expiry = peers.values.map { $0.lastHeard + Self.peerTimeoutMilliseconds }.min()
+        return [offer.addresses.isEmpty && advertisedFamilies.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
     }
 
     /// Expires silent peers, repeats the election if needed, and returns the frames to send. Pass all received beacons
     /// to `hear` first; otherwise a stalled worker would declare peers dead whose beacons are still queued.
     package mutating func advance(now: Int64) -> Ready {
         var ready = Ready()
-        for (source, peer) in peers where now - peer.heard >= Self.silenceMilliseconds {
+        for (source, peer) in peers where now - peer.lastHeard >= Self.peerTimeoutMilliseconds {
             peers[source] = nil
-            mustDecide = true
+            needsElection = true
         }
         guard now >= listensUntil else { return ready }
         let isDue = now >= nextBeacon
-        if mustDecide || (isDue && !contested.isEmpty) { decide(now, &ready) }
-        guard isDue || mustSend || !ready.taken.isEmpty || !ready.released.isEmpty else { return ready }
+        if needsElection || (isDue && !contested.isEmpty) { runElection(now, &ready) }
+        guard isDue || needsBeacon || !ready.taken.isEmpty || !ready.released.isEmpty else { return ready }
         nextBeacon = now + Self.beaconMilliseconds
-        mustSend = false
-        for (address, left) in held where left > 0 || contested[address] != nil {
+        needsBeacon = false
+        for (address, announcementsLeft) in held where announcementsLeft > 0 || contested[address] != nil {
             ready.announced.append(address)
-            held[address] = max(0, left - 1)
+            held[address] = max(0, announcementsLeft - 1)
         }
         ready.announced.sort()
         let entries = offer.addresses.sorted().map { Beacon.Entry($0, isHeld: held[$0] != nil) }
         let families = Set(entries.map(\.address.family))
-        for family in told.union(families).sorted() {
+        for family in advertisedFamilies.union(families).sorted() {
             ready.beacons += Beacon.all(entries, of: family, isPreferred: offer.isPreferred)
         }
-        told = families
+        advertisedFamilies = families
         return ready
     }
 
     /// Returns empty beacons to send at shutdown, so that peers take over without waiting for the timeout.
-    package func farewell() -> [Beacon] {
-        told.union([.v4]).sorted().flatMap { Beacon.all([], of: $0, isPreferred: false) }
+    package func shutdownBeacons() -> [Beacon] {
+        advertisedFamilies.union([.v4]).sorted().flatMap { Beacon.all([], of: $0, isPreferred: false) }
     }
 }
 
 /// The election.
 extension AddressGroup {
     /// Runs the election for each address, and records in `ready` which ones this worker takes or releases.
-    private mutating func decide(_ now: Int64, _ ready: inout Ready) {
-        mustDecide = false
+    private mutating func runElection(_ now: Int64, _ ready: inout Ready) {
+        needsElection = false
         contested = contested.filter { offer.addresses.contains($0.key) }
         for address in offer.addresses.union(held.keys).sorted() {
             let isHeld = held[address] != nil
-            let shallHold = offer.addresses.contains(address) && isMine(address, now)
-            if shallHold == isHeld { continue }
-            held[address] = shallHold ? Self.announcementsMax : nil
-            if shallHold { ready.taken.append(address) } else { ready.released.append(address) }
+            let isWinner = offer.addresses.contains(address) && shouldHold(address, now)
+            if isWinner == isHeld { continue }
+            held[address] = isWinner ? Self.announcementsMax : nil
+            if isWinner { ready.taken.append(address) } else { ready.released.append(address) }
         }
     }
 
     /// Whether this worker should announce the address. It must have the highest rank among the workers that can serve
-    /// it, and no lower-ranked worker may have kept announcing it for `deafMilliseconds`.
-    private mutating func isMine(_ address: IPAddress, _ now: Int64) -> Bool {
-        let own = Self.rank(address, link, isPreferred: offer.isPreferred)
-        var isHeldBelow = false
+    /// it, and no lower-ranked worker may have kept announcing it for `contestTimeoutMilliseconds`.
+    private mutating func shouldHold(_ address: IPAddress, _ now: Int64) -> Bool {
+        let ownRank = Self.rank(address, link, isPreferred: offer.isPreferred)
+        var isHeldByLowerRank = false
         for (source, peer) in peers {
             guard let isHeld = peer.entries[address] else { continue }
-            if Self.rank(address, source, isPreferred: peer.isPreferred) > own {
+            if Self.rank(address, source, isPreferred: peer.isPreferred) > ownRank {
                 contested[address] = nil
                 return false
             }
-            isHeldBelow = isHeldBelow || isHeld
+            isHeldByLowerRank = isHeldByLowerRank || isHeld
         }
-        guard isHeldBelow else {
+        guard isHeldByLowerRank else {
             contested[address] = nil
             return true
         }
         let since = contested[address] ?? now
         if contested[address] == nil { announceAgain(address) }
         contested[address] = since
-        return now - since < Self.deafMilliseconds
+        return now - since < Self.contestTimeoutMilliseconds
     }
 
     /// Ranks a worker for an address (rendezvous hashing). When a worker joins or leaves, only its own addresses move.

@@ -10,11 +10,11 @@ package struct Beacon: Hashable, Sendable {
     package static let entriesMax = 200
     /// The limit per family, chosen so that a frame fits into 1280 bytes, the minimum MTU of IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
-    private static let mark: [UInt8] = Array("Tern".utf8)
-    /// The format byte that follows `mark`: 1 for IPv4 addresses and 2 for IPv6 addresses.
-    private static let forms: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
+    private static let magic: [UInt8] = Array("Tern".utf8)
+    /// The format byte that follows `magic`: 1 for IPv4 addresses and 2 for IPv6 addresses.
+    private static let formatBytes: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
     /// The size of the header: mark, format byte, preference, the two ends of the range, and the entry count.
-    private static func headBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
+    private static func headerBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
 
     package struct Entry: Hashable, Sendable {
         package var address: IPAddress
@@ -47,7 +47,7 @@ package struct Beacon: Hashable, Sendable {
     }
 
     package func frame(from source: LinkAddress) -> [UInt8] {
-        var payload = Self.mark + [Self.forms[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
+        var payload = Self.magic + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
         payload += range.lowerBound.bytes + range.upperBound.bytes
         payload += [UInt8(entries.count >> 8), UInt8(entries.count & 0xff)]
         for entry in entries { payload += entry.address.bytes + [entry.isHeld ? 1 : 0] }
@@ -57,20 +57,22 @@ package struct Beacon: Hashable, Sendable {
     package init?(frame: [UInt8]) {
         guard let header = LinkHeader(frame), header.type == Self.etherType else { return nil }
         let payload = Array(frame[LinkHeader.bytesCount...])
-        guard payload.count > Self.mark.count, Array(payload.prefix(Self.mark.count)) == Self.mark,
-            let family = Self.forms.first(where: { $0.value == payload[Self.mark.count] })?.key
+        guard payload.count > Self.magic.count, Array(payload.prefix(Self.magic.count)) == Self.magic,
+            let family = Self.formatBytes.first(where: { $0.value == payload[Self.magic.count] })?.key
         else { return nil }
-        let (size, head) = (family.addressBytes, Self.headBytes(family))
-        guard payload.count >= head, let lower = IPAddress(bytes: payload[6..<6 + size]),
-            let upper = IPAddress(bytes: payload[6 + size..<6 + 2 * size])
+        // The payload is: magic (4 bytes), format (1), preference (1), the two ends of the range, the entry count (2),
+        // and the entries, each an address and one flag byte.
+        let (addressSize, headerSize) = (family.addressBytes, Self.headerBytes(family))
+        guard payload.count >= headerSize, let lower = IPAddress(bytes: payload[6..<6 + addressSize]),
+            let upper = IPAddress(bytes: payload[6 + addressSize..<6 + 2 * addressSize])
         else { return nil }
-        let count = Int(payload[head - 2]) << 8 | Int(payload[head - 1])
-        guard lower <= upper, count <= Self.entriesMax, payload.count >= head + count * (size + 1) else { return nil }
+        let count = Int(payload[headerSize - 2]) << 8 | Int(payload[headerSize - 1])
+        guard lower <= upper, count <= Self.entriesMax, payload.count >= headerSize + count * (addressSize + 1) else { return nil }
         isPreferred = payload[5] == 1
         range = lower...upper
-        entries = (0..<count).compactMap { number in
-            let at = head + number * (size + 1)
-            return IPAddress(bytes: payload[at..<at + size]).map { Entry($0, isHeld: payload[at + size] == 1) }
+        entries = (0..<count).compactMap { index in
+            let offset = headerSize + index * (addressSize + 1)
+            return IPAddress(bytes: payload[offset..<offset + addressSize]).map { Entry($0, isHeld: payload[offset + addressSize] == 1) }
         }
         guard entries.allSatisfy({ lower <= $0.address && $0.address <= upper }) else { return nil }
     }

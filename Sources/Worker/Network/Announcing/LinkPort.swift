@@ -45,8 +45,10 @@ package final class LinkPort {
         guard address.family == .v6 else { return }
         let sockets = if let discovery { discovery } else { try openDiscovery() }
         let group = NeighbourDiscovery.group(of: address)
-        let (before, after) = (groups[group] ?? 0, max(0, (groups[group] ?? 0) + (isHeld ? 1 : -1)))
+        let before = groups[group] ?? 0
+        let after = max(0, before + (isHeld ? 1 : -1))
         groups[group] = after > 0 ? after : nil
+        // Join the group for its first address, and leave it after its last.
         guard (before > 0) != (after > 0) else { return }
         var request = ipv6_mreq()
         request.ipv6mr_interface = device.index
@@ -54,7 +56,7 @@ package final class LinkPort {
         let option = isHeld ? IPV6_JOIN_GROUP : IPV6_LEAVE_GROUP
         let size = socklen_t(MemoryLayout<ipv6_mreq>.size)
         guard setsockopt(sockets.groups, Int32(IPPROTO_IPV6), option, &request, size) == 0 else {
-            throw NetlinkError(request: "listen to questions for \(address)", errno: errno)
+            throw NetlinkError(request: "join the multicast group of \(address)", errno: errno)
         }
     }
 
@@ -65,7 +67,7 @@ package final class LinkPort {
         guard groups >= 0 else {
             let code = errno
             close(frames)
-            throw NetlinkError(request: "open a socket for groups", errno: code)
+            throw NetlinkError(request: "open a socket for multicast groups", errno: code)
         }
         discovery = (frames, groups)
         return (frames, groups)
@@ -95,34 +97,34 @@ package enum NetworkDevices {
     /// Groups addresses by the device that announces them. That is the device on the address's subnet or, failing that,
     /// the device with `nodeAddress`, where a router may deliver it. The node's own addresses are left out, because the
     /// kernel answers for them.
-    package static func carrying(
+    package static func groupByDevice(
         _ addresses: Set<IPAddress>, nodeAddress: IPAddress
     ) throws(NetlinkError) -> [NetworkDevice: Set<IPAddress>] {
         let links = try Links()
-        let places = try links.places()
-        let own = Set(places.map(\.address))
-        let home = places.first { $0.address == nodeAddress }?.device
+        let localAddresses = try links.interfaceAddresses()
+        let own = Set(localAddresses.map(\.address))
+        let nodeDevice = localAddresses.first { $0.address == nodeAddress }?.device
         var byIndex: [UInt32: Set<IPAddress>] = [:]
         for address in addresses.subtracting(own) {
             // Skip /32 and /128 networks, which are point-to-point links to pods.
-            let near = places.filter { !$0.range.isOneAddress && $0.range.contains(address) }
-            let best = near.max { $0.range.prefix < $1.range.prefix }
-            if let index = best?.device ?? home { byIndex[index, default: []].insert(address) }
+            let subnets = localAddresses.filter { !$0.range.isOneAddress && $0.range.contains(address) }
+            let best = subnets.max { $0.range.prefix < $1.range.prefix }
+            if let index = best?.device ?? nodeDevice { byIndex[index, default: []].insert(address) }
         }
-        var found: [NetworkDevice: Set<IPAddress>] = [:]
+        var addressesByDevice: [NetworkDevice: Set<IPAddress>] = [:]
         for (index, addresses) in byIndex {
             if let link = try links.linkAddress(of: index) {
-                found[NetworkDevice(index: index, link: link)] = addresses
+                addressesByDevice[NetworkDevice(index: index, link: link)] = addresses
             }
         }
-        return found
+        return addressesByDevice
     }
 }
 
 extension Links {
     /// The Ethernet address of a device; nil if it has none, or for the loopback device, whose address is 0.
     func linkAddress(of index: UInt32) throws(NetlinkError) -> LinkAddress? {
-        let replies = try socket.dump(Self.link(Int(RTM_GETLINK), index), "read link \(index)")
+        let replies = try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read link \(index)")
         let address = replies.lazy.compactMap {
             $0.attributes(after: MemoryLayout<ifinfomsg>.size)[UInt16(IFLA_ADDRESS)].flatMap { LinkAddress($0) }
         }.first

@@ -12,11 +12,13 @@ enum NeighbourDiscovery {
     /// The size of a message's fixed part: type, code, checksum, flags and target address.
     private static let messageBytes = 24
 
+    /// Builds an IPv6 address from its first and last bytes, with zeros between them.
     private static func address(_ first: [UInt8], _ last: [UInt8]) -> IPAddress {
         IPAddress(bytes: first + [UInt8](repeating: 0, count: 16 - first.count - last.count) + last)
             ?? IPFamily.v6.zero
     }
 
+    /// The all-nodes multicast address, ff02::1.
     static let allNodes = address([0xff, 2], [1])
 
     /// Returns the solicited-node multicast address, to which solicitations for `address` are sent.
@@ -34,14 +36,16 @@ enum NeighbourDiscovery {
         var source: IPAddress
         var destination: IPAddress
         /// The target address, which is being resolved or advertised.
-        var subject: IPAddress
+        var targetIP: IPAddress
 
-        init(isReply: Bool, source: IPAddress, destination: IPAddress, subject: IPAddress) {
-            (self.isReply, self.source, self.destination, self.subject) = (isReply, source, destination, subject)
+        init(isReply: Bool, source: IPAddress, destination: IPAddress, targetIP: IPAddress) {
+            (self.isReply, self.source, self.destination, self.targetIP) = (isReply, source, destination, targetIP)
         }
 
         init?(_ frame: [UInt8]) {
             let packet = Array(frame.dropFirst(LinkHeader.bytesCount))
+            // The IPv6 header has the version in byte 0, the payload length in bytes 4 and 5, the next header in byte
+            // 6, the hop limit in byte 7, and the two addresses from byte 8. The target is at byte 8 of the message.
             guard packet.count >= headerBytes + messageBytes, packet[0] >> 4 == 6, packet[6] == protocolNumber,
                 packet[7] == hopLimit
             else { return nil }
@@ -50,28 +54,30 @@ enum NeighbourDiscovery {
             let body = packet[headerBytes..<headerBytes + length]
             guard [solicitation, advertisement].contains(packet[headerBytes]), packet[headerBytes + 1] == 0,
                 let source = IPAddress(bytes: packet[8..<24]), let destination = IPAddress(bytes: packet[24..<40]),
-                let subject = IPAddress(bytes: packet[headerBytes + 8..<headerBytes + 24]),
+                let targetIP = IPAddress(bytes: packet[headerBytes + 8..<headerBytes + 24]),
                 NeighbourDiscovery.checksum(source, destination, body) == 0
             else { return nil }
             self.init(
                 isReply: packet[headerBytes] == advertisement, source: source, destination: destination,
-                subject: subject)
+                targetIP: targetIP)
         }
 
         func frame(from link: LinkAddress, to receiver: LinkAddress) -> [UInt8] {
             // Advertisements set the Override flag (0x20). Replies to a solicitation also set Solicited (0x40).
-            let isAnswer = destination != allNodes
-            let flags: UInt8 = isReply ? (isAnswer ? 0x60 : 0x20) : 0
+            let isSolicited = destination != allNodes
+            let flags: UInt8 = isReply ? (isSolicited ? 0x60 : 0x20) : 0
             // The option is the source link-layer address (type 1) or the target link-layer address (type 2).
             let option: [UInt8] = [isReply ? 2 : 1, 1] + link.bytes
+            // Type, code, a placeholder for the checksum, and the flags with three reserved bytes.
             let start: [UInt8] = [isReply ? advertisement : solicitation, 0, 0, 0, flags, 0, 0, 0]
-            var body = start + subject.bytes + option
+            var body = start + targetIP.bytes + option
             let sum = NeighbourDiscovery.checksum(source, destination, body[...])
             (body[2], body[3]) = (UInt8(sum >> 8), UInt8(sum & 0xff))
+            // The IPv6 header up to the addresses: version 6, no flow label, payload length, next header, hop limit.
             let header: [UInt8] = [0x60, 0, 0, 0, 0, UInt8(body.count), protocolNumber, hopLimit]
-            let isGroup = IPFamily.v6.multicast.contains(destination)
-            let place = isGroup ? NeighbourDiscovery.link(of: destination) : receiver
-            return LinkHeader(to: place, from: link, type: etherType)
+            let isMulticast = IPFamily.v6.multicast.contains(destination)
+            let destinationMAC = isMulticast ? NeighbourDiscovery.link(of: destination) : receiver
+            return LinkHeader(to: destinationMAC, from: link, type: etherType)
                 .frame(header + source.bytes + destination.bytes + body)
         }
     }
@@ -90,22 +96,22 @@ extension NeighbourPacket {
     init?(discovery frame: [UInt8], from link: LinkAddress) {
         guard let message = NeighbourDiscovery.Message(frame) else { return nil }
         self.init(
-            message.isReply ? .reply : .request, sender: link, message.isReply ? message.subject : message.source,
-            target: .broadcast, message.isReply ? message.destination : message.subject)
+            message.isReply ? .reply : .request, sender: link, message.isReply ? message.targetIP : message.source,
+            target: .broadcast, message.isReply ? message.destination : message.targetIP)
     }
 
     func discoveryFrame(to destination: LinkAddress) -> [UInt8] {
         guard operation == .reply else {
             return NeighbourDiscovery.Message(
                 isReply: false, source: senderAddress, destination: NeighbourDiscovery.group(of: targetAddress),
-                subject: targetAddress
+                targetIP: targetAddress
             ).frame(from: sender, to: destination)
         }
         // Duplicate address detection solicits from the unspecified address, so the reply must go to all nodes.
-        let isKnown = targetAddress != IPFamily.v6.zero
+        let hasTargetAddress = targetAddress != IPFamily.v6.zero
         return NeighbourDiscovery.Message(
-            isReply: true, source: senderAddress, destination: isKnown ? targetAddress : NeighbourDiscovery.allNodes,
-            subject: senderAddress
+            isReply: true, source: senderAddress, destination: hasTargetAddress ? targetAddress : NeighbourDiscovery.allNodes,
+            targetIP: senderAddress
         ).frame(from: sender, to: destination)
     }
 }

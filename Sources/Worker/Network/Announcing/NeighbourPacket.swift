@@ -55,8 +55,9 @@ package struct NeighbourPacket: Hashable, Sendable {
 
 enum ARP {
     static let etherType: UInt16 = 0x0806
-    /// The fixed start of an ARP packet: Ethernet, IPv4, and the lengths of their addresses.
-    static let form: [UInt8] = [0, 1, 8, 0, 6, 4, 0]
+    /// The fixed start of an ARP packet: Ethernet, IPv4, and the lengths of their addresses, followed by the high
+    /// byte of the operation.
+    static let fixedPrefix: [UInt8] = [0, 1, 8, 0, 6, 4, 0]
     static let bytesCount = 28
 }
 
@@ -64,7 +65,8 @@ extension NeighbourPacket {
     fileprivate init?(arp frame: [UInt8]) {
         guard frame.count >= LinkHeader.bytesCount + ARP.bytesCount else { return nil }
         let packet = Array(frame[LinkHeader.bytesCount...])
-        guard Array(packet[0..<7]) == ARP.form, let operation = Operation(rawValue: packet[7]),
+        // After the operation come the sender's MAC and IP address, and then the target's.
+        guard Array(packet[0..<7]) == ARP.fixedPrefix, let operation = Operation(rawValue: packet[7]),
             let sender = LinkAddress(packet[8..<14]), let target = LinkAddress(packet[18..<24]),
             let senderAddress = IPAddress(bytes: packet[14..<18]), let targetAddress = IPAddress(bytes: packet[24..<28])
         else { return nil }
@@ -73,7 +75,7 @@ extension NeighbourPacket {
 
     fileprivate func arpFrame(to destination: LinkAddress) -> [UInt8] {
         let packet =
-            ARP.form + [operation.rawValue] + sender.bytes + senderAddress.bytes + target.bytes + targetAddress.bytes
+            ARP.fixedPrefix + [operation.rawValue] + sender.bytes + senderAddress.bytes + target.bytes + targetAddress.bytes
         return LinkHeader(to: destination, from: sender, type: ARP.etherType).frame(packet)
     }
 }

@@ -22,7 +22,10 @@ extension IPAddress {
     /// Whether the address is unspecified, loopback, link-local, multicast or reserved IPv4 (240.0.0.0/4). No Service
     /// or endpoint may have such an address, because it does not identify one machine across the network.
     package var isSpecial: Bool {
-        if let v4 { return v4 >> 24 == 0 || v4 >> 28 >= 14 || isLoopback || isLinkLocal }
+        if let v4 {
+            let firstByte = v4 >> 24
+            return firstByte == 0 || firstByte >= 224 || isLoopback || isLinkLocal
+        }
         return isUnspecified || isLoopback || isLinkLocal || isMulticast
     }
 
@@ -33,8 +36,8 @@ extension IPAddress {
 extension CIDR {
     /// The netmask as bytes.
     package var mask: [UInt8] {
-        (0..<family.addressBytes).map { at in
-            let bits = min(8, max(0, prefix - at * 8))
+        (0..<family.addressBytes).map { index in
+            let bits = min(8, max(0, prefix - index * 8))
             return bits == 0 ? 0 : 0xff << UInt8(8 - bits)
         }
     }
@@ -44,10 +47,10 @@ extension CIDR {
 
     /// Four bytes that identify a node's pod CIDR: the address for IPv4, and the last 32 bits of the prefix for IPv6.
     /// They are unique, because the nodes' CIDRs differ in at most 16 bits.
-    var shortName: [UInt8] {
+    var uniqueBytes: [UInt8] {
         if isV4 { return address.bytes }
-        let end = UInt32(truncatingIfNeeded: address.number >> UInt128(128 - prefix))
-        return (0..<4).map { UInt8(truncatingIfNeeded: end >> (24 - 8 * $0)) }
+        let prefixEnd = UInt32(truncatingIfNeeded: address.number >> UInt128(128 - prefix))
+        return (0..<4).map { UInt8(truncatingIfNeeded: prefixEnd >> (24 - 8 * $0)) }
     }
 }
 

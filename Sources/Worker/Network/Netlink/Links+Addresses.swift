@@ -5,26 +5,26 @@ import Glibc
 
 extension Links {
     /// An address of the node, its network, and the device that has it.
-    struct Place {
+    struct InterfaceAddress {
         var address: IPAddress
         var range: CIDR
         var device: UInt32
         /// Whether the address has a scope beyond the node itself.
-        var isWide: Bool
+        var hasWideScope: Bool
         /// Whether the address is suitable to publish: it is not temporary, secondary, deprecated or a duplicate.
-        var isLasting: Bool
+        var isStable: Bool
     }
 
     /// Every address of the node, or those of one family.
-    func places(_ family: IPFamily? = nil) throws(NetlinkError) -> [Place] {
+    func interfaceAddresses(_ family: IPFamily? = nil) throws(NetlinkError) -> [InterfaceAddress] {
         var request = NetlinkRequest(type: Int(RTM_GETADDR), flags: Int(NLM_F_DUMP))
         var header = ifaddrmsg()
         header.ifa_family = UInt8(family?.number ?? AF_UNSPEC)
         request.append(structure: header)
-        return try socket.dump(request, "list addresses").compactMap(Self.place)
+        return try socket.dump(request, "list addresses").compactMap(Self.parseAddress)
     }
 
-    private static func place(_ reply: NetlinkReply) -> Place? {
+    private static func parseAddress(_ reply: NetlinkReply) -> InterfaceAddress? {
         let size = MemoryLayout<ifaddrmsg>.size
         guard reply.payload.count >= size else { return nil }
         let message = reply.payload.withUnsafeBytes { $0.loadUnaligned(as: ifaddrmsg.self) }
@@ -34,17 +34,17 @@ extension Links {
         guard let bytes = attributes[UInt16(IFA_LOCAL)] ?? attributes[UInt16(IFA_ADDRESS)],
             let address = IPAddress(bytes: bytes)
         else { return nil }
-        let passing = UInt8(IFA_F_SECONDARY) | UInt8(IFA_F_DADFAILED) | UInt8(IFA_F_DEPRECATED)
-        return Place(
+        let unstableFlags = UInt8(IFA_F_SECONDARY) | UInt8(IFA_F_DADFAILED) | UInt8(IFA_F_DEPRECATED)
+        return InterfaceAddress(
             address: address, range: CIDR(address, clamping: Int(message.ifa_prefixlen)),
-            device: message.ifa_index, isWide: message.ifa_scope < UInt8(RT_SCOPE_HOST.rawValue),
-            isLasting: message.ifa_flags & passing == 0)
+            device: message.ifa_index, hasWideScope: message.ifa_scope < UInt8(RT_SCOPE_HOST.rawValue),
+            isStable: message.ifa_flags & unstableFlags == 0)
     }
 
     /// The device that carries an address, and its MTU.
     func device(carrying address: IPAddress) throws(NetlinkError) -> (index: UInt32, mtu: UInt32)? {
-        guard let place = try places(address.family).first(where: { $0.address == address }) else { return nil }
-        return (place.device, try mtu(of: place.device))
+        guard let entry = try interfaceAddresses(address.family).first(where: { $0.address == address }) else { return nil }
+        return (entry.device, try mtu(of: entry.device))
     }
 
     /// The device through which an address is reached.
@@ -55,16 +55,16 @@ extension Links {
         header.rtm_dst_len = address.family.addressBits
         request.append(structure: header)
         request.attribute(Int(RTA_DST.rawValue), address.bytes)
-        return try socket.dump(request, "find the way to \(address)").lazy.compactMap {
+        return try socket.dump(request, "look up the route to \(address)").lazy.compactMap {
             $0.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)]
-        }.first.map(Self.number)
+        }.first.map(Self.parseUInt32)
     }
 
     /// Adds a /32 or /128 address to a device. With `isLocal`, the kernel does not choose it as the source address for
     /// masquerading.
     func addAddress(_ address: IPAddress, to index: UInt32, isLocal: Bool = false) throws(NetlinkError) {
         let scope = isLocal && address.family == .v4 ? RT_SCOPE_HOST : RT_SCOPE_UNIVERSE
-        var request = Self.address(
+        var request = Self.addressRequest(
             Int(RTM_NEWADDR), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), address, index, scope)
         if address.family == .v6 {
             // Skip duplicate address detection, because the address is known to belong to this node.
@@ -80,10 +80,10 @@ extension Links {
 
     func removeAddress(_ address: IPAddress, from index: UInt32) throws(NetlinkError) {
         try socket.execute(
-            Self.address(Int(RTM_DELADDR), flags: 0, address, index), "remove address", ignoring: [EADDRNOTAVAIL])
+            Self.addressRequest(Int(RTM_DELADDR), flags: 0, address, index), "remove address", ignoring: [EADDRNOTAVAIL])
     }
 
-    private static func address(
+    private static func addressRequest(
         _ type: Int, flags: Int, _ address: IPAddress, _ index: UInt32, _ scope: rt_scope_t = RT_SCOPE_UNIVERSE
     ) -> NetlinkRequest {
         var request = NetlinkRequest(type: type, flags: flags)

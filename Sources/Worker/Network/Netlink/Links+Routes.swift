@@ -15,44 +15,44 @@ extension Links {
     /// Adds or replaces a permanent neighbour (ARP or NDP) entry.
     func setNeighbour(_ address: IPAddress, mac: [UInt8], on index: UInt32) throws(NetlinkError) {
         try socket.execute(
-            Self.neighbour(
+            Self.neighbourRequest(
                 Int(RTM_NEWNEIGH), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), family: address.family.number,
                 index: index, address: address, mac: mac),
             "set neighbour")
     }
 
     /// Adds or replaces a forwarding entry of a VXLAN device: frames for `mac` are sent to the host `destination` with
-    /// the VNI `number`.
+    /// the VNI `vni`.
     func setForwarding(
-        mac: [UInt8], to destination: IPAddress, number: UInt32, on index: UInt32
+        mac: [UInt8], to destination: IPAddress, vni: UInt32, on index: UInt32
     ) throws(NetlinkError) {
         try socket.execute(
-            Self.neighbour(
+            Self.neighbourRequest(
                 Int(RTM_NEWNEIGH), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), family: AF_BRIDGE, index: index,
-                address: destination, mac: mac, number: number),
+                address: destination, mac: mac, vni: vni),
             "set forwarding entry")
     }
 
     func removeNeighbour(_ address: IPAddress, mac: [UInt8], on index: UInt32) throws(NetlinkError) {
         try socket.execute(
-            Self.neighbour(
+            Self.neighbourRequest(
                 Int(RTM_DELNEIGH), flags: 0, family: address.family.number, index: index, address: address, mac: mac),
             "remove neighbour", ignoring: [ENOENT])
     }
 
     func removeForwarding(
-        mac: [UInt8], to destination: IPAddress, number: UInt32, on index: UInt32
+        mac: [UInt8], to destination: IPAddress, vni: UInt32, on index: UInt32
     ) throws(NetlinkError) {
         try socket.execute(
-            Self.neighbour(
+            Self.neighbourRequest(
                 Int(RTM_DELNEIGH), flags: 0, family: AF_BRIDGE, index: index, address: destination, mac: mac,
-                number: number),
+                vni: vni),
             "remove forwarding entry",
             ignoring: [ENOENT])
     }
 
-    private static func neighbour(
-        _ type: Int, flags: Int, family: Int32, index: UInt32, address: IPAddress, mac: [UInt8], number: UInt32? = nil
+    private static func neighbourRequest(
+        _ type: Int, flags: Int, family: Int32, index: UInt32, address: IPAddress, mac: [UInt8], vni: UInt32? = nil
     ) -> NetlinkRequest {
         var request = NetlinkRequest(type: type, flags: flags)
         var header = ndmsg()
@@ -63,7 +63,7 @@ extension Links {
         request.append(structure: header)
         request.attribute(Int(NDA_DST), address.bytes)
         request.attribute(Int(NDA_LLADDR), mac)
-        if let number { request.attribute(Int(NDA_VNI), number) }
+        if let vni { request.attribute(Int(NDA_VNI), vni) }
         return request
     }
 
@@ -71,7 +71,7 @@ extension Links {
     /// `isOnLink` makes the kernel accept a gateway that is outside the device's subnets.
     func setRoute(_ route: LinkRoute, isOnLink: Bool, origin: UInt8) throws(NetlinkError) {
         try socket.execute(
-            Self.route(
+            Self.routeRequest(
                 Int(RTM_NEWROUTE), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), route, isOnLink: isOnLink,
                 origin: origin),
             "set route \(route.destination)")
@@ -79,12 +79,12 @@ extension Links {
 
     func removeRoute(_ route: LinkRoute) throws(NetlinkError) {
         try socket.execute(
-            Self.route(Int(RTM_DELROUTE), flags: 0, route, isOnLink: false, origin: 0),
+            Self.routeRequest(Int(RTM_DELROUTE), flags: 0, route, isOnLink: false, origin: 0),
             "remove route \(route.destination)",
             ignoring: [ESRCH])
     }
 
-    private static func route(
+    private static func routeRequest(
         _ type: Int, flags: Int, _ route: LinkRoute, isOnLink: Bool, origin: UInt8
     ) -> NetlinkRequest {
         var request = NetlinkRequest(type: type, flags: flags)
@@ -112,7 +112,7 @@ extension Links {
             else { return nil }
             return LinkRoute(
                 destination: CIDR(destination, clamping: Int(length)), gateway: gateway,
-                device: Self.number(device))
+                device: Self.parseUInt32(device))
         }
     }
 
@@ -128,7 +128,7 @@ extension Links {
 
     /// Returns the devices that have a route from an IPv6 router advertisement.
     func advertisedRouteDevices() throws(NetlinkError) -> Set<UInt32> {
-        Set(try dumpRoutes(.v6, UInt8(RTPROT_RA)) { $1[UInt16(RTA_OIF.rawValue)].map(Self.number) })
+        Set(try dumpRoutes(.v6, UInt8(RTPROT_RA)) { $1[UInt16(RTA_OIF.rawValue)].map(Self.parseUInt32) })
     }
 
     /// Lists the routes with this `origin` or, if that is nil, all in the main table. `read` gets a route's prefix

@@ -15,6 +15,7 @@ struct VXLANDevice: Hashable {
     var mtu: UInt32
 }
 
+/// A netlink connection for reading and changing network devices ("links"), their addresses and their routes.
 struct Links {
     let socket: NetlinkSocket
 
@@ -26,10 +27,11 @@ struct Links {
         return index == 0 ? nil : index
     }
 
+    /// The device's MTU, or Ethernet's default if the kernel reports none.
     func mtu(of index: UInt32) throws(NetlinkError) -> UInt32 {
-        for reply in try socket.dump(Self.link(Int(RTM_GETLINK), index), "read link \(index)") {
+        for reply in try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read link \(index)") {
             if let bytes = reply.attributes(after: MemoryLayout<ifinfomsg>.size)[UInt16(IFLA_MTU)], bytes.count == 4 {
-                return Self.number(bytes)
+                return Self.parseUInt32(bytes)
             }
         }
         return 1500
@@ -38,36 +40,36 @@ struct Links {
     /// Returns the settings of the VXLAN device with this name, or nil if there is no such VXLAN device.
     func vxlan(_ name: String) throws(NetlinkError) -> VXLANDevice? {
         guard let index = index(of: name) else { return nil }
-        for reply in try socket.dump(Self.link(Int(RTM_GETLINK), index), "read \(name)") {
+        for reply in try socket.dump(Self.linkRequest(Int(RTM_GETLINK), index), "read \(name)") {
             let link = reply.attributes(after: MemoryLayout<ifinfomsg>.size)
-            guard let own = Self.tunnel(link) else { continue }
+            guard let vxlanInfo = Self.vxlanAttributes(link) else { continue }
             guard
-                let local = (own[UInt16(IFLA_VXLAN_LOCAL)] ?? own[UInt16(IFLA_VXLAN_LOCAL6)]).flatMap({
+                let local = (vxlanInfo[UInt16(IFLA_VXLAN_LOCAL)] ?? vxlanInfo[UInt16(IFLA_VXLAN_LOCAL6)]).flatMap({
                     IPAddress(bytes: $0)
                 })
             else { continue }
             return VXLANDevice(
-                id: Self.number(own[UInt16(IFLA_VXLAN_ID)]), uplink: Self.number(own[UInt16(IFLA_VXLAN_LINK)]),
-                local: local, port: Self.port(own), mac: link[UInt16(IFLA_ADDRESS)] ?? [],
-                mtu: Self.number(link[UInt16(IFLA_MTU)]))
+                id: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_ID)]), uplink: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_LINK)]),
+                local: local, port: Self.port(vxlanInfo), mac: link[UInt16(IFLA_ADDRESS)] ?? [],
+                mtu: Self.parseUInt32(link[UInt16(IFLA_MTU)]))
         }
         return nil
     }
 
     /// Lists the name, VNI and UDP port of every VXLAN device on the machine, including those of other programs.
-    func tunnels() throws(NetlinkError) -> [(name: String, number: UInt32, port: UInt16)] {
+    func tunnels() throws(NetlinkError) -> [(name: String, vni: UInt32, port: UInt16)] {
         var request = NetlinkRequest(type: Int(RTM_GETLINK), flags: Int(NLM_F_DUMP))
         request.append(structure: ifinfomsg())
         return try socket.dump(request, "list links").compactMap { reply in
             let link = reply.attributes(after: MemoryLayout<ifinfomsg>.size)
-            guard let own = Self.tunnel(link) else { return nil }
+            guard let vxlanInfo = Self.vxlanAttributes(link) else { return nil }
             let name = String(decoding: (link[UInt16(IFLA_IFNAME)] ?? []).prefix { $0 != 0 }, as: UTF8.self)
-            return (name, Self.number(own[UInt16(IFLA_VXLAN_ID)]), Self.port(own))
+            return (name, Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_ID)]), Self.port(vxlanInfo))
         }
     }
 
     /// Returns the VXLAN-specific attributes of a link, or nil for other kinds of links.
-    private static func tunnel(_ link: [UInt16: [UInt8]]) -> [UInt16: [UInt8]]? {
+    private static func vxlanAttributes(_ link: [UInt16: [UInt8]]) -> [UInt16: [UInt8]]? {
         guard let info = link[UInt16(IFLA_LINKINFO)] else { return nil }
         let kind = NetlinkReply(type: 0, payload: info).attributes(after: 0)
         guard let data = kind[UInt16(IFLA_INFO_DATA)], kind[UInt16(IFLA_INFO_KIND)] == Array("vxlan".utf8) + [0]
@@ -79,7 +81,8 @@ struct Links {
         (tunnel[UInt16(IFLA_VXLAN_PORT)] ?? []).reduce(0) { $0 << 8 | UInt16($1) }
     }
 
-    static func number(_ bytes: [UInt8]?) -> UInt32 {
+    /// Reads an attribute in host byte order; 0 if it is missing or does not have four bytes.
+    static func parseUInt32(_ bytes: [UInt8]?) -> UInt32 {
         guard let bytes, bytes.count == 4 else { return 0 }
         return bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt32.self) }
     }
@@ -105,15 +108,15 @@ struct Links {
     }
 
     func setUp(_ index: UInt32) throws(NetlinkError) {
-        try socket.execute(Self.link(Int(RTM_NEWLINK), index, flags: UInt32(IFF_UP)), "set link \(index) up")
+        try socket.execute(Self.linkRequest(Int(RTM_NEWLINK), index, flags: UInt32(IFF_UP)), "set link \(index) up")
     }
 
     func delete(link index: UInt32) throws(NetlinkError) {
-        try socket.execute(Self.link(Int(RTM_DELLINK), index), "delete link \(index)", ignoring: [ENODEV])
+        try socket.execute(Self.linkRequest(Int(RTM_DELLINK), index), "delete link \(index)", ignoring: [ENODEV])
     }
 
     /// Builds a request for the device `index`. `flags` are interface flags to turn on, such as `IFF_UP`.
-    static func link(_ type: Int, _ index: UInt32, flags: UInt32 = 0) -> NetlinkRequest {
+    static func linkRequest(_ type: Int, _ index: UInt32, flags: UInt32 = 0) -> NetlinkRequest {
         var request = NetlinkRequest(type: type, flags: 0)
         var header = ifinfomsg()
         header.ifi_index = Int32(index)

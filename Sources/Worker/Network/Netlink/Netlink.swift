@@ -24,6 +24,7 @@ struct NetlinkRequest {
 
     mutating func append<T>(structure: T) { withUnsafeBytes(of: structure) { payload += $0 } }
 
+    /// Appends an attribute: its 16-bit length and type, and its value padded to a multiple of 4 bytes.
     mutating func attribute(_ type: Int, _ bytes: [UInt8]) {
         let length = UInt16(4 + bytes.count)
         withUnsafeBytes(of: length) { payload += $0 }
@@ -36,6 +37,7 @@ struct NetlinkRequest {
     mutating func attribute(_ type: Int, _ value: UInt8) { attribute(type, [value]) }
     mutating func attribute(_ type: Int, text: String) { attribute(type, Array(text.utf8) + [0]) }
 
+    /// Appends an attribute whose value is the attributes that `body` appends.
     mutating func nest(_ type: Int, _ body: (inout NetlinkRequest) -> Void) {
         var inner = NetlinkRequest(type: 0, flags: 0)
         body(&inner)
@@ -59,16 +61,17 @@ struct NetlinkReply {
 
     /// The attributes that follow a fixed structure of `offset` bytes.
     func attributes(after offset: Int) -> [UInt16: [UInt8]] {
-        var found: [UInt16: [UInt8]] = [:]
+        var attributes: [UInt16: [UInt8]] = [:]
         var at = offset
         while at + 4 <= payload.count {
             let length = Int(payload[at]) | Int(payload[at + 1]) << 8
+            // The mask drops the flags `NLA_F_NESTED` and `NLA_F_NET_BYTEORDER`.
             let type = (UInt16(payload[at + 2]) | UInt16(payload[at + 3]) << 8) & 0x3fff
             guard length >= 4, at + length <= payload.count else { break }
-            found[type] = Array(payload[at + 4..<at + length])
-            at += (length + 3) & ~3
+            attributes[type] = Array(payload[at + 4..<at + length])
+            at += (length + 3) & ~3  // Aligned to 4 bytes.
         }
-        return found
+        return attributes
     }
 }
 
@@ -86,46 +89,47 @@ final class NetlinkSocket {
 
     deinit { close(descriptor) }
 
-    /// Sends a request and waits for its acknowledgement. Error codes in `ignoring` count as success.
-    func execute(_ request: NetlinkRequest, _ what: String, ignoring: [Int32] = []) throws(NetlinkError) {
-        try exchange(request, what, ignoring: ignoring) { _ in }
+    /// Sends a request and waits for its acknowledgement. Error codes in `ignoring` count as success. `operation`
+    /// describes the request in error messages.
+    func execute(_ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = []) throws(NetlinkError) {
+        try exchange(request, operation, ignoring: ignoring) { _ in }
     }
 
     /// Sends a dump request and returns the replies.
-    func dump(_ request: NetlinkRequest, _ what: String) throws(NetlinkError) -> [NetlinkReply] {
+    func dump(_ request: NetlinkRequest, _ operation: String) throws(NetlinkError) -> [NetlinkReply] {
         var replies: [NetlinkReply] = []
-        try dump(request, what) { replies.append($0) }
+        try dump(request, operation) { replies.append($0) }
         return replies
     }
 
-    /// Sends a dump request and calls `each` for every reply as it arrives, so that a long dump is never held in
+    /// Sends a dump request and calls `onReply` for every reply as it arrives, so that a long dump is never held in
     /// memory.
     func dump(
-        _ request: NetlinkRequest, _ what: String, ignoring: [Int32] = [], _ each: (NetlinkReply) -> Void
+        _ request: NetlinkRequest, _ operation: String, ignoring: [Int32] = [], _ onReply: (NetlinkReply) -> Void
     ) throws(NetlinkError) {
-        try exchange(request, what, ignoring: ignoring, each)
+        try exchange(request, operation, ignoring: ignoring, onReply)
     }
 
     private func exchange(
-        _ request: NetlinkRequest, _ what: String, ignoring: [Int32], _ each: (NetlinkReply) -> Void
+        _ request: NetlinkRequest, _ operation: String, ignoring: [Int32], _ onReply: (NetlinkReply) -> Void
     ) throws(NetlinkError) {
         sequence &+= 1
         let bytes = request.message(sequence: sequence)
         guard send(descriptor, bytes, bytes.count, 0) == bytes.count else {
-            throw NetlinkError(request: what, errno: errno)
+            throw NetlinkError(request: operation, errno: errno)
         }
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         while true {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count < 0 && errno == EINTR { continue }
-            guard count > 0 else { throw NetlinkError(request: what, errno: count == 0 ? EIO : errno) }
-            if try consume(Array(buffer[..<count]), what, ignoring, each) { return }
+            guard count > 0 else { throw NetlinkError(request: operation, errno: count == 0 ? EIO : errno) }
+            if try consume(Array(buffer[..<count]), operation, ignoring, onReply) { return }
         }
     }
 
     /// Handles the received messages. Returns true once the answer is complete.
     private func consume(
-        _ bytes: [UInt8], _ what: String, _ ignoring: [Int32], _ each: (NetlinkReply) -> Void
+        _ bytes: [UInt8], _ operation: String, _ ignoring: [Int32], _ onReply: (NetlinkReply) -> Void
     ) throws(NetlinkError) -> Bool {
         var at = 0
         let headerBytes = MemoryLayout<nlmsghdr>.size
@@ -133,19 +137,19 @@ final class NetlinkSocket {
             let header = bytes[at...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
             let length = Int(header.nlmsg_len)
             guard length >= headerBytes, at + length <= bytes.count else {
-                throw NetlinkError(request: what, errno: EBADMSG)
+                throw NetlinkError(request: operation, errno: EBADMSG)
             }
             let payload = Array(bytes[at + headerBytes..<at + length])
-            at += (length + 3) & ~3
+            at += (length + 3) & ~3  // Aligned to 4 bytes.
             guard header.nlmsg_seq == sequence else { continue }
             if header.nlmsg_type == UInt16(NLMSG_DONE) { return true }
             if header.nlmsg_type == UInt16(NLMSG_ERROR) {
-                guard payload.count >= 4 else { throw NetlinkError(request: what, errno: EBADMSG) }
+                guard payload.count >= 4 else { throw NetlinkError(request: operation, errno: EBADMSG) }
                 let code = -payload.withUnsafeBytes { $0.loadUnaligned(as: Int32.self) }
-                guard code == 0 || ignoring.contains(code) else { throw NetlinkError(request: what, errno: code) }
+                guard code == 0 || ignoring.contains(code) else { throw NetlinkError(request: operation, errno: code) }
                 return true
             }
-            each(NetlinkReply(type: header.nlmsg_type, payload: payload))
+            onReply(NetlinkReply(type: header.nlmsg_type, payload: payload))
         }
         return false
     }

@@ -9,6 +9,7 @@ package final class ProbeLink {
     package enum End: String, CaseIterable {
         /// The name starts with `veth`, like the links of pods, because firewall rules may match on that prefix.
         case pod = "vethternprobe"
+        /// The end that stands for machines outside the node.
         case world = "tern-probe"
 
         var other: End { self == .pod ? .world : .pod }
@@ -49,14 +50,15 @@ package final class ProbeLink {
 
     /// Creates the veth pair. Its fixed names act as a lock, so that only one process probes at a time.
     private func makeDevices() throws(NetlinkError) {
-        for _ in 0..<Self.waitSecondsMax * 20 {
-            do { return try links.addPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer) } catch {
+        // Try 20 times a second.
+        for _ in 0..<(Self.waitSecondsMax * 20) {
+            do { return try links.addVethPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer) } catch {
                 guard error.errno == EEXIST else { throw error }
                 usleep(50_000)
             }
         }
         try Self.remove()
-        try links.addPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer)
+        try links.addVethPair(End.pod.rawValue, End.world.rawValue, peer: Self.peer)
     }
 
     /// Removes the veth pair and its routes, if it exists.
@@ -68,14 +70,14 @@ package final class ProbeLink {
     /// Sends the packet from the opposite end, so that the kernel receives it on `end`.
     package func send(_ packet: ProbePacket, arrivingAt end: End) throws(NetlinkError) {
         guard let sender = devices[end.other], let receiver = devices[end] else { return }
-        let file = tern_open_frame_socket(sender.index, ProbePacket.etherType(packet.source.family))
-        guard file >= 0 else { throw NetlinkError(request: "open a socket for frames", errno: errno) }
-        defer { close(file) }
+        let descriptor = tern_open_frame_socket(sender.index, ProbePacket.etherType(packet.source.family))
+        guard descriptor >= 0 else { throw NetlinkError(request: "open a socket for frames", errno: errno) }
+        defer { close(descriptor) }
         // Bypass the qdisc, which drops packets for up to a second after a device has come up.
-        var isDirect: Int32 = 1
-        setsockopt(file, Self.packetLevel, Self.bypassQueue, &isDirect, socklen_t(MemoryLayout<Int32>.size))
+        var enabled: Int32 = 1
+        setsockopt(descriptor, Self.packetLevel, Self.bypassQueue, &enabled, socklen_t(MemoryLayout<Int32>.size))
         let frame = packet.frame(from: sender.link, to: receiver.link)
-        guard Glibc.send(file, frame, frame.count, 0) == frame.count else {
+        guard Glibc.send(descriptor, frame, frame.count, 0) == frame.count else {
             throw NetlinkError(request: "send a packet to \(packet.destination)", errno: errno)
         }
     }
@@ -83,7 +85,7 @@ package final class ProbeLink {
 
 extension Links {
     /// Creates a veth pair. `peer` is the number of the attribute that describes the second device.
-    fileprivate func addPair(_ first: String, _ second: String, peer: Int) throws(NetlinkError) {
+    fileprivate func addVethPair(_ first: String, _ second: String, peer: Int) throws(NetlinkError) {
         var request = NetlinkRequest(type: Int(RTM_NEWLINK), flags: Int(NLM_F_CREATE) | Int(NLM_F_EXCL))
         request.append(structure: ifinfomsg())
         request.attribute(Int(IFLA_IFNAME), text: first)

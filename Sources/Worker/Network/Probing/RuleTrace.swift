@@ -4,7 +4,7 @@ import CLinux
 import Glibc
 
 /// Identifies an nftables chain by family, table and name.
-package struct ChainPlace: Hashable, Sendable {
+package struct ChainID: Hashable, Sendable {
     /// The family as `nft` writes it.
     package var family: String
     package var table: String
@@ -23,11 +23,12 @@ package struct ChainPlace: Hashable, Sendable {
 
 /// One packet's step through one chain.
 package struct TraceStep: Hashable, Sendable {
+    /// The kernel's trace ID, which is the same for all steps of one packet.
     package var packet: UInt32
-    package var place: ChainPlace
+    package var place: ChainID
     package var isDrop: Bool
 
-    package init(packet: UInt32, _ place: ChainPlace, isDrop: Bool) {
+    package init(packet: UInt32, _ place: ChainID, isDrop: Bool) {
         (self.packet, self.place, self.isDrop) = (packet, place, isDrop)
     }
 
@@ -37,14 +38,14 @@ package struct TraceStep: Hashable, Sendable {
         let payload = Array(message.dropFirst(header))
         let type = message.withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }.nlmsg_type
         guard type == UInt16(NFNL_SUBSYS_NFTABLES) << 8 | UInt16(NFT_MSG_TRACE.rawValue), let first = payload.first,
-            let family = ChainPlace.family(first)
+            let family = ChainID.family(first)
         else { return nil }
         let step = NetlinkReply(type: type, payload: payload).attributes(after: MemoryLayout<nfgenmsg>.size)
         func text(_ name: nft_trace_attributes) -> String {
             String(decoding: (step[UInt16(name.rawValue)] ?? []).prefix { $0 != 0 }, as: UTF8.self)
         }
-        packet = Links.number(step[UInt16(NFTA_TRACE_ID.rawValue)])
-        place = ChainPlace(family, text(NFTA_TRACE_TABLE), text(NFTA_TRACE_CHAIN))
+        packet = Links.parseUInt32(step[UInt16(NFTA_TRACE_ID.rawValue)])
+        place = ChainID(family, text(NFTA_TRACE_TABLE), text(NFTA_TRACE_CHAIN))
         let verdict = step[UInt16(NFTA_TRACE_VERDICT.rawValue)].flatMap {
             NetlinkReply(type: 0, payload: $0).attributes(after: 0)[UInt16(NFTA_VERDICT_CODE.rawValue)]
         }
@@ -57,25 +58,25 @@ package final class RuleTrace {
     /// How long to wait for a trace. Rules run while the packet is sent, but a loaded machine may need longer.
     private static let waitMilliseconds: Int32 = 200
     /// The time limit for following traces, since those of other programs may never end.
-    private static let followMax: Duration = .seconds(3)
+    private static let traceTimeout: Duration = .seconds(3)
     /// The size of the receive buffer, enough for a few thousand steps. The kernel uses the memory only while steps are
     /// queued.
-    private static let roomBytes: Int32 = 8 << 20
+    private static let receiveBufferBytes: Int32 = 8 << 20
     private let descriptor: Int32
 
     package init() throws(NetlinkError) {
         descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard descriptor >= 0 else { throw NetlinkError(request: "netfilter socket", errno: errno) }
         // Enlarge the receive buffer, because the kernel queues all trace events of a packet before any can be read.
-        var room = Self.roomBytes
-        setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &room, socklen_t(MemoryLayout<Int32>.size))
+        var bufferSize = Self.receiveBufferBytes
+        setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &bufferSize, socklen_t(MemoryLayout<Int32>.size))
         var group = Int32(NFNLGRP_NFTRACE.rawValue)
         let solNetlink: Int32 = 270
         // Bind the socket so that it gets a port ID. With the ID 0, it would not receive the kernel's multicast
         // messages.
-        var place = sockaddr_nl()
-        place.nl_family = sa_family_t(AF_NETLINK)
-        let isBound = withUnsafePointer(to: &place) {
+        var address = sockaddr_nl()
+        address.nl_family = sa_family_t(AF_NETLINK)
+        let isBound = withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_nl>.size)) == 0
             }
@@ -86,7 +87,7 @@ package final class RuleTrace {
         else {
             let code = errno
             close(descriptor)
-            throw NetlinkError(request: "listen to traces", errno: code)
+            throw NetlinkError(request: "subscribe to nftables traces", errno: code)
         }
     }
 
@@ -94,13 +95,13 @@ package final class RuleTrace {
 
     /// Returns the trace of the first packet that passes the chain `start`. The trace ends when the packet is dropped,
     /// or when no further step arrives within `waitMilliseconds`.
-    package func follow(from start: ChainPlace) throws(NetlinkError) -> [TraceStep] {
+    package func follow(from start: ChainID) throws(NetlinkError) -> [TraceStep] {
         var steps: [TraceStep] = []
         var packet: UInt32?
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
-        let end = ContinuousClock.now + Self.followMax
+        let deadline = ContinuousClock.now + Self.traceTimeout
         while true {
-            guard ContinuousClock.now < end else { throw NetlinkError(request: "follow a packet", errno: ETIMEDOUT) }
+            guard ContinuousClock.now < deadline else { throw NetlinkError(request: "trace a packet", errno: ETIMEDOUT) }
             var wait = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             let ready = poll(&wait, 1, Self.waitMilliseconds)
             if ready < 0 && errno == EINTR { continue }
@@ -118,12 +119,13 @@ package final class RuleTrace {
     }
 
     private static func steps(_ bytes: ArraySlice<UInt8>) -> [TraceStep] {
-        var (found, at): ([TraceStep], Int) = ([], bytes.startIndex)
-        while at + MemoryLayout<nlmsghdr>.size <= bytes.endIndex {
-            let length = Int(bytes[at...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }.nlmsg_len)
-            guard length >= MemoryLayout<nlmsghdr>.size, at + length <= bytes.endIndex else { break }
-            if let step = TraceStep(bytes[at..<at + length]) { found.append(step) }
-            at += (length + 3) & ~3
+        var (found, offset): ([TraceStep], Int) = ([], bytes.startIndex)
+        while offset + MemoryLayout<nlmsghdr>.size <= bytes.endIndex {
+            let length = Int(bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }.nlmsg_len)
+            guard length >= MemoryLayout<nlmsghdr>.size, offset + length <= bytes.endIndex else { break }
+            if let step = TraceStep(bytes[offset..<offset + length]) { found.append(step) }
+            // Messages are aligned to 4 bytes.
+            offset += (length + 3) & ~3
         }
         return found
     }

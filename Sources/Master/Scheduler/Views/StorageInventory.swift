@@ -11,28 +11,28 @@ package struct SchedulingClaim: Sendable, Hashable {
     var isLost: Bool
     var isBeingDeleted: Bool
     /// Whether only one pod may use the claim at a time.
-    var isExclusive: Bool
+    var isReadWriteOncePod: Bool
     /// The claim's `selected-node` annotation; "" if no node has been selected.
     var selectedNode: String
     var ownerUID: String
     var storage: Quantity
-    var modes: Set<String>
+    var accessModes: Set<String>
     var volumeMode: String
     var selector: MatchSelector?
 
-    package init(_ tree: JSON) {
-        let spec = tree["spec"]
+    package init(_ json: JSON) {
+        let spec = json["spec"]
         volumeName = spec?["volumeName"]?.string ?? ""
-        let annotation = tree.annotations["volume.beta.kubernetes.io/storage-class"]
+        let annotation = json.annotations["volume.beta.kubernetes.io/storage-class"]
         className = annotation ?? spec?["storageClassName"]?.string ?? ""
-        isBound = tree.annotations["pv.kubernetes.io/bind-completed"] != nil && !volumeName.isEmpty
-        isLost = tree["status", "phase"] == "Lost"
-        isBeingDeleted = tree.isBeingDeleted
-        modes = Set((spec?["accessModes"]?.elements ?? []).compactMap(\.string))
-        isExclusive = modes.contains("ReadWriteOncePod")
-        selectedNode = tree.annotations[LocalStorage.selectedNode] ?? ""
-        ownerUID = tree.controllerReference?["uid"]?.string ?? ""
-        storage = Quantity(tree["spec", "resources", "requests", "storage"]) ?? .zero
+        isBound = json.annotations["pv.kubernetes.io/bind-completed"] != nil && !volumeName.isEmpty
+        isLost = json["status", "phase"] == "Lost"
+        isBeingDeleted = json.isBeingDeleted
+        accessModes = Set((spec?["accessModes"]?.elements ?? []).compactMap(\.string))
+        isReadWriteOncePod = accessModes.contains("ReadWriteOncePod")
+        selectedNode = json.annotations[LocalStorage.selectedNode] ?? ""
+        ownerUID = json.controllerReference?["uid"]?.string ?? ""
+        storage = Quantity(json["spec", "resources", "requests", "storage"]) ?? .zero
         volumeMode = spec?["volumeMode"]?.string ?? "Filesystem"
         selector = spec?["selector"].map { MatchSelector($0) }
     }
@@ -43,58 +43,59 @@ package struct SchedulingVolume: Sendable, Hashable {
     var className: String
     /// The `namespace/name` in the volume's `claimRef`; "" if there is none.
     var claim: String
-    var isFree: Bool
+    var isAvailable: Bool
     var capacity: Quantity
-    var modes: Set<String>
+    var accessModes: Set<String>
     var volumeMode: String
     var labels: [String: String]
     /// The volume's node affinity; nil if every node can reach it.
-    var places: [NodeTerm]?
+    var nodeTerms: [NodeTerm]?
     /// The attachment that the volume needs, if it belongs to a CSI driver.
-    var attachment: AttachedShare?
+    var attachment: AttachableVolume?
 
-    package init(_ tree: JSON) {
-        let spec = tree["spec"]
-        let annotation = tree.annotations["volume.beta.kubernetes.io/storage-class"]
+    package init(_ json: JSON) {
+        let spec = json["spec"]
+        let annotation = json.annotations["volume.beta.kubernetes.io/storage-class"]
         className = annotation ?? spec?["storageClassName"]?.string ?? ""
         let reference = spec?["claimRef"]
         claim = reference.map { "\($0["namespace"]?.string ?? "")/\($0["name"]?.string ?? "")" } ?? ""
-        isFree = tree["status", "phase"] == "Available" && !tree.isBeingDeleted
-        capacity = Quantity(tree["spec", "capacity", "storage"]) ?? .zero
-        modes = Set((spec?["accessModes"]?.elements ?? []).compactMap(\.string))
+        isAvailable = json["status", "phase"] == "Available" && !json.isBeingDeleted
+        capacity = Quantity(json["spec", "capacity", "storage"]) ?? .zero
+        accessModes = Set((spec?["accessModes"]?.elements ?? []).compactMap(\.string))
         volumeMode = spec?["volumeMode"]?.string ?? "Filesystem"
-        labels = tree.labels
-        places = tree["spec", "nodeAffinity", "required", "nodeSelectorTerms"]?.array.map { $0.map(NodeTerm.init) }
-        attachment = tree["spec", "csi"].map {
-            AttachedShare(driver: $0["driver"]?.string ?? "", volume: $0["volumeHandle"]?.string ?? "")
+        labels = json.labels
+        nodeTerms = json["spec", "nodeAffinity", "required", "nodeSelectorTerms"]?.array.map { $0.map(NodeTerm.init) }
+        attachment = json["spec", "csi"].map {
+            AttachableVolume(driver: $0["driver"]?.string ?? "", volume: $0["volumeHandle"]?.string ?? "")
         }
     }
 
     func isReachable(from node: SchedulingNode) -> Bool {
-        places?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true
+        nodeTerms?.contains { $0.matches(name: node.name, labels: node.labels) } ?? true
     }
 
-    func suits(_ claim: SchedulingClaim, _ key: String) -> Bool {
-        guard self.claim == key || (self.claim.isEmpty && isFree) else { return false }
-        return className == claim.className && capacity >= claim.storage && claim.modes.isSubset(of: modes)
-            && volumeMode == claim.volumeMode && claim.selector?.matches(labels) ?? true
+    /// Whether this volume can be bound to the claim, whose `namespace/name` is `key`.
+    func canBind(_ claim: SchedulingClaim, _ key: String) -> Bool {
+        guard self.claim == key || (self.claim.isEmpty && isAvailable) else { return false }
+        return className == claim.className && capacity >= claim.storage && claim.accessModes.isSubset(of: accessModes)
+            && volumeMode == claim.volumeMode && (claim.selector?.matches(labels) ?? true)
     }
 }
 
 /// A storage class.
 package struct SchedulingStorageClass: Sendable, Hashable {
     /// Whether its volumes are created or chosen only once the first pod has a node (`WaitForFirstConsumer`).
-    var waits: Bool
-    var provisions: Bool
+    var waitsForFirstConsumer: Bool
+    var hasProvisioner: Bool
     var provisioner: String
     /// The topologies in which volumes can be created; a node must match one. Empty for everywhere.
-    var places: [[MatchExpression]]
+    var allowedTopologies: [[MatchExpression]]
 
-    package init(_ tree: JSON) {
-        waits = tree["volumeBindingMode"] == "WaitForFirstConsumer"
-        provisioner = tree["provisioner"]?.string ?? ""
-        provisions = provisioner != "kubernetes.io/no-provisioner"
-        places = (tree["allowedTopologies"]?.elements ?? []).map { term in
+    package init(_ json: JSON) {
+        waitsForFirstConsumer = json["volumeBindingMode"] == "WaitForFirstConsumer"
+        provisioner = json["provisioner"]?.string ?? ""
+        hasProvisioner = provisioner != "kubernetes.io/no-provisioner"
+        allowedTopologies = (json["allowedTopologies"]?.elements ?? []).map { term in
             (term["matchLabelExpressions"]?.elements ?? []).map { expression in
                 MatchExpression(
                     key: expression["key"]?.string ?? "", operation: .in,
@@ -103,13 +104,13 @@ package struct SchedulingStorageClass: Sendable, Hashable {
         }
     }
 
-    func provisions(on node: SchedulingNode) -> Bool {
-        provisions && (places.isEmpty || places.contains { $0.allSatisfy { $0.matches(node.labels) } })
+    func canProvision(on node: SchedulingNode) -> Bool {
+        hasProvisioner && (allowedTopologies.isEmpty || allowedTopologies.contains { $0.allSatisfy { $0.matches(node.labels) } })
     }
 }
 
 /// A volume that counts against a CSI driver's attachment limit on a node.
-struct AttachedShare: Sendable, Hashable {
+struct AttachableVolume: Sendable, Hashable {
     var driver: String
     /// The volume handle, or the claim's key while the claim has no volume.
     var volume: String
@@ -120,8 +121,8 @@ package struct AttachLimits: Sendable, Hashable {
     /// The attachment limit by driver. Drivers without a limit have no entry.
     var counts: [String: Int] = [:]
 
-    package init(_ tree: JSON) {
-        for driver in tree["spec", "drivers"]?.elements ?? [] {
+    package init(_ json: JSON) {
+        for driver in json["spec", "drivers"]?.elements ?? [] {
             guard let name = driver["name"]?.string, let count = driver["allocatable", "count"]?.int else { continue }
             counts[name] = Int(clamping: count)
         }
@@ -129,44 +130,44 @@ package struct AttachLimits: Sendable, Hashable {
 }
 
 /// A CSIStorageCapacity: a driver's capacity for new volumes of one class, and the nodes that can access it.
-package struct VolumeRoom: Sendable, Hashable {
+package struct SchedulingStorageCapacity: Sendable, Hashable {
     var className: String
     /// The size of the largest volume that can be created; nil if it is unknown, which allows none.
-    var largest: Quantity?
+    var maximumVolumeSize: Quantity?
     /// The nodes that can reach this storage; nil if none can.
     var nodes: MatchSelector?
 
-    package init(_ tree: JSON) {
-        className = tree["storageClassName"]?.string ?? ""
-        largest = Quantity(tree["maximumVolumeSize"]) ?? Quantity(tree["capacity"])
-        nodes = tree["nodeTopology"].flatMap { $0.isNull ? nil : MatchSelector($0) }
+    package init(_ json: JSON) {
+        className = json["storageClassName"]?.string ?? ""
+        maximumVolumeSize = Quantity(json["maximumVolumeSize"]) ?? Quantity(json["capacity"])
+        nodes = json["nodeTopology"].flatMap { $0.isNull ? nil : MatchSelector($0) }
     }
 }
 
 /// The claims, volumes, storage classes and driver limits that scheduling needs, by key.
-package struct VolumeBook: Sendable {
+package struct StorageInventory: Sendable {
     package var claims: [String: SchedulingClaim] = [:]
     package var volumes: [String: SchedulingVolume] = [:]
     package var classes: [String: SchedulingStorageClass] = [:]
     /// The attachment limits by node.
     package var limits: [String: AttachLimits] = [:]
-    package var rooms: [String: VolumeRoom] = [:]
+    package var capacities: [String: SchedulingStorageCapacity] = [:]
     /// Whether each driver reports its storage capacity.
-    package var drivers: [String: Bool] = [:]
+    package var driverReportsCapacity: [String: Bool] = [:]
     /// The number of scheduled pods that use each claim.
-    private(set) var users: [String: Int] = [:]
+    private(set) var podCountByClaim: [String: Int] = [:]
 
     /// Returns the attachment that a claim's volume needs, or nil if no CSI driver attaches the volume.
-    func share(of claim: String) -> AttachedShare? {
-        guard let found = claims[claim] else { return nil }
-        if !found.volumeName.isEmpty { return volumes[found.volumeName]?.attachment }
-        return classes[found.className].map { AttachedShare(driver: $0.provisioner, volume: claim) }
+    func attachableVolume(of claim: String) -> AttachableVolume? {
+        guard let storedClaim = claims[claim] else { return nil }
+        if !storedClaim.volumeName.isEmpty { return volumes[storedClaim.volumeName]?.attachment }
+        return classes[storedClaim.className].map { AttachableVolume(driver: $0.provisioner, volume: claim) }
     }
 
     mutating func count(_ pod: SchedulingPod, by sign: Int) {
         for claim in pod.claims {
-            let count = (users[claim.key] ?? 0) + sign
-            users[claim.key] = count > 0 ? count : nil
+            let count = (podCountByClaim[claim.key] ?? 0) + sign
+            podCountByClaim[claim.key] = count > 0 ? count : nil
         }
     }
 }

@@ -5,7 +5,7 @@ import CLinux
 import Glibc
 
 /// Not thread-safe.
-package final class LinkLosses {
+package final class LinkLossMonitor {
     private let descriptor: Int32
 
     /// Starts watching for losses in the caller's network namespace.
@@ -13,11 +13,11 @@ package final class LinkLosses {
         descriptor = socket(
             AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), NETLINK_ROUTE)
         guard descriptor >= 0 else { throw NetlinkError(request: "netlink socket", errno: errno) }
-        var place = sockaddr_nl()
-        place.nl_family = sa_family_t(AF_NETLINK)
-        place.nl_groups = UInt32(
+        var address = sockaddr_nl()
+        address.nl_family = sa_family_t(AF_NETLINK)
+        address.nl_groups = UInt32(
             RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE | RTMGRP_IPV6_IFADDR | RTMGRP_IPV6_ROUTE)
-        let isBound = withUnsafePointer(to: &place) {
+        let isBound = withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_nl>.size)) == 0
             }
@@ -25,19 +25,20 @@ package final class LinkLosses {
         guard isBound else {
             let code = errno
             close(descriptor)
-            throw NetlinkError(request: "listen to changes of routes", errno: code)
+            throw NetlinkError(request: "subscribe to route changes", errno: code)
         }
     }
 
     deinit { close(descriptor) }
 
     /// Whether one of these devices has lost a route or an address, or has gone down, since the last call.
-    package func happened(on devices: Set<UInt32>) -> Bool {
-        var (isLost, buffer) = (false, [UInt8](repeating: 0, count: 1 << 16))
+    package func hasLoss(on devices: Set<UInt32>) -> Bool {
+        var isLost = false
+        var buffer = [UInt8](repeating: 0, count: 1 << 16)
         while true {
             let count = recv(descriptor, &buffer, buffer.count, 0)
             if count > 0 {
-                isLost = isLost || Self.losses(buffer[..<count]).contains(where: devices.contains)
+                isLost = isLost || Self.affectedDevices(buffer[..<count]).contains(where: devices.contains)
             } else if count < 0, errno == ENOBUFS {
                 // The socket's buffer overflowed, so notifications were lost.
                 isLost = true
@@ -48,22 +49,24 @@ package final class LinkLosses {
     }
 
     /// Parses netlink notifications and returns the indexes of the devices that lost a route or address, or went down.
-    private static func losses(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
-        var found: [UInt32] = []
+    private static func affectedDevices(_ bytes: ArraySlice<UInt8>) -> [UInt32] {
+        var devices: [UInt32] = []
         let headerBytes = MemoryLayout<nlmsghdr>.size
-        var at = bytes.startIndex
-        while at + headerBytes <= bytes.endIndex {
-            let header = bytes[at...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
+        var offset = bytes.startIndex
+        while offset + headerBytes <= bytes.endIndex {
+            let header = bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
             let length = Int(header.nlmsg_len)
-            guard length >= headerBytes, at + length <= bytes.endIndex else { break }
-            let reply = NetlinkReply(type: header.nlmsg_type, payload: Array(bytes[at + headerBytes..<at + length]))
-            if let device = loser(reply) { found.append(device) }
-            at += (length + 3) & ~3
+            guard length >= headerBytes, offset + length <= bytes.endIndex else { break }
+            let reply = NetlinkReply(type: header.nlmsg_type, payload: Array(bytes[offset + headerBytes..<offset + length]))
+            if let device = affectedDevice(reply) { devices.append(device) }
+            // Messages are aligned to 4 bytes.
+            offset += (length + 3) & ~3
         }
-        return found
+        return devices
     }
 
-    private static func loser(_ reply: NetlinkReply) -> UInt32? {
+    /// The index of the device that a notification reports a loss for; nil for any other notification.
+    private static func affectedDevice(_ reply: NetlinkReply) -> UInt32? {
         func read<T>(_ type: T.Type) -> T? {
             guard reply.payload.count >= MemoryLayout<T>.size else { return nil }
             return reply.payload.withUnsafeBytes { $0.loadUnaligned(as: type) }
@@ -76,7 +79,7 @@ package final class LinkLosses {
             }
         case Int(RTM_DELADDR): return read(ifaddrmsg.self)?.ifa_index
         case Int(RTM_DELROUTE):
-            return reply.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)].map(Links.number)
+            return reply.attributes(after: MemoryLayout<rtmsg>.size)[UInt16(RTA_OIF.rawValue)].map(Links.parseUInt32)
         default: return nil
         }
     }

@@ -4,7 +4,7 @@
 import API
 
 extension Refusal {
-    static let devicesElsewhere = Refusal("resourceclaim not available on the node", isUnresolvable: true)
+    static let devicesUnreachable = Refusal("resourceclaim not available on the node", isUnresolvable: true)
     static let noDevices = Refusal("cannot allocate all claims", isUnresolvable: true)
 }
 
@@ -18,7 +18,7 @@ package struct ClaimedDevices: Sendable {
     var name: String { String(key.split(separator: "/").last ?? "") }
 }
 
-struct DeviceNeeds: Sendable {
+struct DeviceFilter: Sendable {
     /// The maximum number of requests and devices of a pod, which bounds the depth of the search.
     static let depthMax = 512
     /// The API's limit on the alternatives of a request. The first alternative scores this many points, and each later
@@ -31,64 +31,64 @@ struct DeviceNeeds: Sendable {
     private(set) var awaitsClaim = false
     private var claims: [DeviceClaim] = []
     /// The claims that have no devices yet.
-    private var open: [DeviceClaim] = []
+    private var unallocatedClaims: [DeviceClaim] = []
     private let podUID: String
-    private let book: DeviceBook
-    private let memo: DeviceMemo
+    private let inventory: DeviceInventory
+    private let context: DeviceSearchContext
 
     /// Returns nil for a pod without claims. `nodes` is the number of nodes that may be searched.
-    init?(_ pod: SchedulingPod, _ book: DeviceBook, nodes: Int) {
+    init?(_ pod: SchedulingPod, _ inventory: DeviceInventory, nodes: Int) {
         if pod.deviceClaims.isEmpty { return nil }
-        memo = DeviceMemo(nodes: nodes)
+        context = DeviceSearchContext(nodes: nodes)
         podUID = pod.uid
-        self.book = book
-        for used in pod.deviceClaims where problem == nil && !awaitsClaim { add(used, pod) }
+        self.inventory = inventory
+        for podClaim in pod.deviceClaims where problem == nil && !awaitsClaim { add(podClaim, pod) }
         // The search also recurses once for a claim without requests.
-        let emptyClaimCount = open.filter { $0.requests.isEmpty }.count
-        let depth = open.flatMap(\.requests).reduce(emptyClaimCount) { sum, request in
+        let emptyClaimCount = unallocatedClaims.filter { $0.requests.isEmpty }.count
+        let depth = unallocatedClaims.flatMap(\.requests).reduce(emptyClaimCount) { sum, request in
             sum + 1 + (request.alternatives.map { min($0.count ?? 1, DeviceSearch.devicesMax) }.max() ?? 0)
         }
         if depth > Self.depthMax { problem = "the pod's resourceclaims have more than \(Self.depthMax) requests" }
     }
 
-    private mutating func add(_ used: PodDeviceClaim, _ pod: SchedulingPod) {
-        guard let key = used.key else {
+    private mutating func add(_ podClaim: PodDeviceClaim, _ pod: SchedulingPod) {
+        guard let key = podClaim.key else {
             awaitsClaim = true
             return
         }
-        guard let claim = book.claims[key] else {
+        guard let claim = inventory.claims[key] else {
             // The cache may show the pod's status before the claim that it names.
-            if used.isOwn { awaitsClaim = true } else { problem = "resourceclaim \(key) not found" }
+            if podClaim.isOwnedByPod { awaitsClaim = true } else { problem = "resourceclaim \(key) not found" }
             return
         }
         claims.append(claim)
         if claim.isBeingDeleted {
             problem = "resourceclaim \(Go.quote(claim.name)) is being deleted"
-        } else if used.isOwn && claim.ownerUID != pod.uid {
+        } else if podClaim.isOwnedByPod && claim.ownerUID != pod.uid {
             problem = "ResourceClaim \(key) was not created for Pod \(pod.key) (Pod is not owner)"
         } else if claim.allocation == nil {
-            open.append(claim)
-            if book.isHeld(key) { problem = "resource claim \(key) is in the process of being allocated" }
-            for subRequest in claim.requests.flatMap(\.alternatives) where book.classes[subRequest.className] == nil {
+            unallocatedClaims.append(claim)
+            if inventory.isAssumed(key) { problem = "resource claim \(key) is in the process of being allocated" }
+            for subRequest in claim.requests.flatMap(\.alternatives) where inventory.classes[subRequest.className] == nil {
                 problem = "request \(subRequest.name): device class \(subRequest.className) does not exist"
             }
         }
     }
 
-    /// Searches devices on the node, and keeps them in `memo` for `scores(of:)` and `claimed(on:using:)`.
+    /// Searches devices on the node, and keeps them in `context` for `scores(of:)` and `reservations(on:using:)`.
     func refusal(of node: SchedulingNode) -> Refusal? {
-        guard claims.allSatisfy({ $0.allocation?.isReachable(from: node) ?? true }) else { return .devicesElsewhere }
-        if open.isEmpty || memo.choices(on: node.name) != nil { return nil }
-        do throws(DeviceProblem) {
-            guard let choices = try DeviceSearch.run(open, on: node, book, memo) else { return .noDevices }
-            memo.keep(choices, on: node.name)
+        guard claims.allSatisfy({ $0.allocation?.isReachable(from: node) ?? true }) else { return .devicesUnreachable }
+        if unallocatedClaims.isEmpty || context.choices(on: node.name) != nil { return nil }
+        do throws(DeviceSearchError) {
+            guard let choices = try DeviceSearch.run(unallocatedClaims, on: node, inventory, context) else { return .noDevices }
+            context.remember(choices, on: node.name)
             return nil
         } catch {
-            guard error.isLocal || error.isOutOfTime else {
-                return Refusal(fault: "running \"DynamicResources\" filter plugin: \(error.message)")
+            guard error.isNodeSpecific || error.isTimedOut else {
+                return Refusal(error: "running \"DynamicResources\" filter plugin: \(error.message)")
             }
             var refusal = Refusal(error.message, isUnresolvable: true)
-            refusal.isOutOfTime = error.isOutOfTime
+            refusal.isTimedOut = error.isTimedOut
             return refusal
         }
     }
@@ -96,12 +96,13 @@ struct DeviceNeeds: Sendable {
     /// Scores each node higher the earlier the alternatives that it satisfies. Returns nil if no request has
     /// alternatives. The nodes must have passed `refusal(of:)`.
     func scores(of nodes: [String]) -> [Int64]? {
-        guard open.contains(where: { $0.requests.contains(where: \.isList) }) else { return nil }
+        guard unallocatedClaims.contains(where: { $0.requests.contains(where: \.hasAlternatives) }) else { return nil }
         return nodes.map { node in
-            zip(open, memo.choices(on: node) ?? []).reduce(0) { sum, pair in
-                let served = Set(pair.1.map(\.subRequest.name))
-                return pair.0.requests.filter(\.isList).reduce(sum) { sum, request in
-                    let rank = request.alternatives.firstIndex { served.contains($0.name) }
+            zip(unallocatedClaims, context.choices(on: node) ?? []).reduce(0) { sum, pair in
+                let (claim, choices) = pair
+                let allocatedRequests = Set(choices.map(\.subRequest.name))
+                return claim.requests.filter(\.hasAlternatives).reduce(sum) { sum, request in
+                    let rank = request.alternatives.firstIndex { allocatedRequests.contains($0.name) }
                     return sum + Int64(rank.map { Self.alternativesMax - $0 } ?? 0)
                 }
             }
@@ -110,25 +111,25 @@ struct DeviceNeeds: Sendable {
 
     /// A claim that can be deallocated to make the pod schedulable: its devices are restricted to some nodes, and no
     /// other pod has reserved it.
-    var movable: ClaimedDevices? {
+    var claimToDeallocate: ClaimedDevices? {
         claims.first { claim in
-            claim.allocation?.places != nil && claim.reservedFor.subtracting([podUID]).isEmpty
+            claim.allocation?.nodeTerms != nil && claim.reservedFor.subtracting([podUID]).isEmpty
         }.map { ClaimedDevices(key: $0.key, uid: $0.uid, allocation: nil) }
     }
 
     /// All claims that must be reserved for the pod, with the devices that `refusal(of:)` found on the node.
-    func claimed(
+    func reservations(
         on node: String, using random: inout some RandomNumberGenerator
-    ) -> [(claim: ClaimedDevices, held: DeviceAllocation?)] {
-        let choices = memo.choices(on: node) ?? []
+    ) -> [(claim: ClaimedDevices, assumed: DeviceAllocation?)] {
+        let choices = context.choices(on: node) ?? []
         return claims.compactMap { claim in
-            if let index = open.firstIndex(where: { $0 === claim }), choices.indices.contains(index) {
-                let made = AllocationResult(claim, choices[index], book.classes, node, using: &random)
-                return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: made.tree), made.devices)
+            if let index = unallocatedClaims.firstIndex(where: { $0 === claim }), choices.indices.contains(index) {
+                let result = AllocationResult(claim, choices[index], inventory.classes, node, using: &random)
+                return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: result.json), result.devices)
             }
             // Skip a claim that is already reserved for the pod, unless it has binding conditions: a previous leader
             // may have reserved it and still have been waiting for them.
-            if claim.reservedFor.contains(podUID) && claim.allocation?.needsTime != true { return nil }
+            if claim.reservedFor.contains(podUID) && claim.allocation?.hasBindingConditions != true { return nil }
             return (ClaimedDevices(key: claim.key, uid: claim.uid, allocation: nil), nil)
         }
     }

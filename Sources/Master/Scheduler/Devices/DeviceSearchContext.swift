@@ -4,21 +4,21 @@
 import Synchronization
 
 /// Why devices cannot be chosen.
-struct DeviceProblem: Error, Sendable {
+struct DeviceSearchError: Error, Sendable {
     var message: String
     /// Whether the problem concerns only this node. Otherwise the request itself is at fault, and no node fits.
-    var isLocal = false
+    var isNodeSpecific = false
     /// Whether the search on this node used up its step budget.
-    var isOutOfTime = false
+    var isTimedOut = false
 }
 
-final class DeviceMemo: Sendable {
+final class DeviceSearchContext: Sendable {
     /// The maximum number of steps in one decision, on all nodes together. A step is about one examined device; the
     /// whole budget takes well under a second.
     static let stepsMax = 200_000
     /// A node may use a quarter of the remaining steps, or more if fewer than four nodes are left. The limit keeps a
     /// node with many devices from using up the whole budget.
-    private static let nodePart = 4
+    private static let budgetDivisor = 4
     /// The CEL cost that counts as one step.
     static let stepCost: UInt64 = 100
 
@@ -27,20 +27,21 @@ final class DeviceMemo: Sendable {
         /// The number of nodes that have not been searched yet.
         var nodes: Int
         /// The steps that are left for each node whose search has begun.
-        var shares: [String: Int] = [:]
+        var budgetByNode: [String: Int] = [:]
+        /// The devices found on each node, as one list per claim.
         var choices: [String: [[DeviceChoice]]] = [:]
 
         /// Deducts `spent` steps from the node's budget. Returns false if the budget is exceeded.
         mutating func spend(_ spent: Int, on node: String) -> Bool {
-            var share = shares[node] ?? 0
-            if shares[node] == nil {
-                share = steps / max(1, min(nodes, nodePart))
+            var budget = budgetByNode[node] ?? 0
+            if budgetByNode[node] == nil {
+                budget = steps / max(1, min(nodes, budgetDivisor))
                 nodes -= 1
             }
-            share -= spent
-            shares[node] = share
+            budget -= spent
+            budgetByNode[node] = budget
             steps = max(0, steps - spent)
-            return share >= 0
+            return budget >= 0
         }
     }
     private let state: Mutex<State>
@@ -48,13 +49,14 @@ final class DeviceMemo: Sendable {
     /// `nodes` is the total number of nodes.
     init(nodes: Int) { state = Mutex(State(nodes: nodes)) }
 
-    func spend(_ steps: Int, on node: String) throws(DeviceProblem) {
+    /// Deducts steps from the node's budget, and throws if the budget is exceeded.
+    func spend(_ steps: Int, on node: String) throws(DeviceSearchError) {
         if state.withLock({ $0.spend(steps, on: node) }) { return }
-        throw DeviceProblem(message: "node \(node): timed out trying to allocate devices", isOutOfTime: true)
+        throw DeviceSearchError(message: "node \(node): timed out trying to allocate devices", isTimedOut: true)
     }
 
     /// Remembers the devices that were found on a node, as one list per claim.
-    func keep(_ choices: [[DeviceChoice]], on node: String) { state.withLock { $0.choices[node] = choices } }
+    func remember(_ choices: [[DeviceChoice]], on node: String) { state.withLock { $0.choices[node] = choices } }
 
     func choices(on node: String) -> [[DeviceChoice]]? { state.withLock { $0.choices[node] } }
 }

@@ -3,34 +3,34 @@
 
 import Synchronization
 
-final class Turnstile: Sendable {
+final class AsyncMutex: Sendable {
     private struct State {
-        var isBusy = false
+        var isLocked = false
         var waiters: [CheckedContinuation<Void, Never>] = []
     }
     private let state = Mutex(State())
 
     /// Waits for the lock, runs `body` and releases the lock.
-    func pass<Value: Sendable>(_ body: () -> Value) async -> Value {
+    func withLock<Value: Sendable>(_ body: () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
             let isFree = state.withLock { state in
-                if state.isBusy {
+                if state.isLocked {
                     state.waiters.append(continuation)
                     return false
                 }
-                state.isBusy = true
+                state.isLocked = true
                 return true
             }
             if isFree { continuation.resume() }
         }
-        defer { leave() }
+        defer { unlock() }
         return body()
     }
 
-    private func leave() {
+    private func unlock() {
         let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
             guard !state.waiters.isEmpty else {
-                state.isBusy = false
+                state.isLocked = false
                 return nil
             }
             return state.waiters.removeFirst()

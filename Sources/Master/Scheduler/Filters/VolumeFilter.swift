@@ -1,0 +1,150 @@
+// The scheduler's volume filter (VolumeBinding and VolumeRestrictions in kube-scheduler). The node must reach the pod's
+// bound volumes, and volumes for its unbound claims must be available there. No I/O.
+
+import API
+
+/// A claim that a pod uses.
+package struct PodClaim: Sendable, Hashable {
+    /// `namespace/name`.
+    package var key: String
+    /// Whether the claim was created for the pod and is deleted with it.
+    package var isOwnedByPod: Bool
+
+    var name: String { String(key.split(separator: "/").last ?? "") }
+
+    static func all(of json: JSON) -> [PodClaim] {
+        (json["spec", "volumes"]?.elements ?? []).compactMap { volume in
+            if let name = volume["persistentVolumeClaim", "claimName"]?.string {
+                return PodClaim(key: "\(json.namespace)/\(name)", isOwnedByPod: false)
+            }
+            guard volume["ephemeral"] != nil else { return nil }
+            return PodClaim(key: "\(json.namespace)/\(json.name)-\(volume["name"]?.string ?? "")", isOwnedByPod: true)
+        }
+    }
+}
+
+extension Refusal {
+    static let volumeAffinity = Refusal("node(s) didn't match PersistentVolume's node affinity", isUnresolvable: true)
+    static let noVolume = Refusal("node(s) didn't find available persistent volumes to bind", isUnresolvable: true)
+    static let noCapacity = Refusal("node(s) did not have enough free storage", isUnresolvable: true)
+    static let volumeCount = Refusal("node(s) exceed max volume count")
+    static let volumeInUse = Refusal(
+        "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by "
+            + "another pod"
+    )
+}
+
+/// The requirements of a pod's claims for its node; computed once for a decision.
+struct VolumeFilter: Sendable {
+    /// The reason why the pod is unschedulable on every node; "" if the claims have no such problem.
+    private(set) var problem = ""
+    /// The keys of the unbound claims that wait for the pod's node (`WaitForFirstConsumer`).
+    private(set) var unboundClaimKeys: [String] = []
+    private var boundVolumes: [SchedulingVolume] = []
+    /// For each unbound claim, its class and the volumes that suit it.
+    private var unboundClaims: [UnboundClaim] = []
+    private struct UnboundClaim: Sendable {
+        var claim: SchedulingClaim
+        var volumes: [SchedulingVolume]
+        var storageClass: SchedulingStorageClass
+        /// The nodes for which the driver has capacity; nil if it does not report any.
+        var nodesWithCapacity: NodesWithCapacity?
+    }
+    /// Whether another pod already uses a ReadWriteOncePod claim of this pod.
+    private var isInUse = false
+    /// The pod's attachable volumes, and the `StorageInventory` in which to look up those of other pods. Nil if the pod
+    /// has none or no node has an attachment limit.
+    private var attachments: (podVolumes: Set<AttachableVolume>, inventory: StorageInventory)?
+
+    init(_ pod: SchedulingPod, _ inventory: StorageInventory) {
+        for claim in pod.claims where problem.isEmpty { add(claim, pod, inventory) }
+        let podVolumes = Set(pod.claims.compactMap { inventory.attachableVolume(of: $0.key) })
+        if !podVolumes.isEmpty && inventory.limits.values.contains(where: { !$0.counts.isEmpty }) { attachments = (podVolumes, inventory) }
+    }
+
+    /// Classifies one of the pod's claims as bound or unbound, or records the problem that it has.
+    private mutating func add(_ podClaim: PodClaim, _ pod: SchedulingPod, _ inventory: StorageInventory) {
+        let name = Go.quote(podClaim.name)
+        guard let claim = inventory.claims[podClaim.key] else {
+            problem =
+                podClaim.isOwnedByPod
+                ? "waiting for ephemeral volume controller to create the persistentvolumeclaim \(name)"
+                : "persistentvolumeclaim \(name) not found"
+            return
+        }
+        if claim.isLost {
+            problem =
+                "persistentvolumeclaim \(name) bound to non-existent persistentvolume \(Go.quote(claim.volumeName))"
+        } else if claim.isBeingDeleted {
+            problem = "persistentvolumeclaim \(name) is being deleted"
+        } else if podClaim.isOwnedByPod && claim.ownerUID != pod.uid {
+            problem = "PVC \(podClaim.key) was not created for pod \(pod.key) (pod is not owner)"
+        } else if claim.isBound {
+            if let volume = inventory.volumes[claim.volumeName] { boundVolumes.append(volume) }
+        } else if let storageClass = inventory.classes[claim.className], storageClass.waitsForFirstConsumer, claim.volumeName.isEmpty {
+            unboundClaimKeys.append(podClaim.key)
+            unboundClaims.append(
+                UnboundClaim(
+                    claim: claim, volumes: inventory.volumes.values.filter { $0.canBind(claim, podClaim.key) },
+                    storageClass: storageClass, nodesWithCapacity: NodesWithCapacity(claim, storageClass, inventory)))
+        } else {
+            problem = "pod has unbound immediate PersistentVolumeClaims"
+        }
+        if claim.isReadWriteOncePod && inventory.podCountByClaim[podClaim.key] != nil { isInUse = true }
+    }
+
+    func refusal(of state: NodeState) -> Refusal? {
+        let node = state.view
+        if isInUse { return .volumeInUse }
+        if exceedsLimit(of: state) { return .volumeCount }
+        if !boundVolumes.allSatisfy({ $0.isReachable(from: node) }) { return .volumeAffinity }
+        var hasCapacity = true
+        for unbound in unboundClaims {
+            let selected = unbound.claim.selectedNode
+            if !selected.isEmpty && selected != node.name { return .noVolume }
+            if unbound.volumes.contains(where: { $0.isReachable(from: node) }) { continue }
+            guard unbound.storageClass.canProvision(on: node) else { return .noVolume }
+            hasCapacity = hasCapacity && (unbound.nodesWithCapacity?.contains(node) ?? true)
+        }
+        return hasCapacity ? nil : .noCapacity
+    }
+
+    /// Whether the pod's volumes, added to those already on the node, would exceed a CSI driver's attachment limit.
+    private func exceedsLimit(of node: NodeState) -> Bool {
+        guard let attachments, let limits = attachments.inventory.limits[node.view.name]?.counts else { return false }
+        let podVolumes = attachments.podVolumes.filter { limits[$0.driver] != nil }
+        if podVolumes.isEmpty { return false }
+        let attached = Set(
+            node.pods.values.flatMap(\.claims).compactMap { attachments.inventory.attachableVolume(of: $0.key) }
+                .filter { limits[$0.driver] != nil })
+        let volumesByDriver = Dictionary(grouping: attached.union(podVolumes), by: \.driver)
+        let driversWithNewVolumes = Set(podVolumes.subtracting(attached).map(\.driver))
+        return driversWithNewVolumes.contains { volumesByDriver[$0, default: []].count > (limits[$0] ?? 0) }
+    }
+}
+
+/// The nodes on which a CSI driver reports enough capacity for a new volume. Most CSIStorageCapacity objects select
+/// nodes by a single label, so these are indexed by that label.
+struct NodesWithCapacity: Sendable {
+    private var byLabel: [String: Set<String>] = [:]
+    private var otherSelectors: [MatchSelector] = []
+
+    /// Finds the nodes with enough storage capacity for a claim. Returns nil if the claim requests no storage or the
+    /// driver does not report capacity.
+    init?(_ claim: SchedulingClaim, _ storageClass: SchedulingStorageClass, _ inventory: StorageInventory) {
+        guard !claim.storage.isZero, inventory.driverReportsCapacity[storageClass.provisioner] == true else { return nil }
+        for capacity in inventory.capacities.values where capacity.className == claim.className {
+            guard let maximumVolumeSize = capacity.maximumVolumeSize, maximumVolumeSize >= claim.storage, let nodes = capacity.nodes else { continue }
+            if let requirement = nodes.requirements?.first, nodes.requirements?.count == 1, requirement.operation == .in {
+                byLabel[requirement.key, default: []].formUnion(requirement.values)
+            } else {
+                otherSelectors.append(nodes)
+            }
+        }
+    }
+
+    func contains(_ node: SchedulingNode) -> Bool {
+        byLabel.contains { key, values in node.labels[key].map(values.contains) ?? false }
+            || otherSelectors.contains { $0.matches(node.labels) }
+    }
+}
