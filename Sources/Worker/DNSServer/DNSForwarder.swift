@@ -36,9 +36,10 @@ final class DNSForwarder: Sendable {
     func use(_ upstreams: [String]) {
         let servers = upstreams.compactMap { text -> SocketAddress? in
             let parts = text.split(separator: "#", maxSplits: 1)
+            // Parse the port as 16 bits, because `SocketAddress` traps on any other number.
+            let port: UInt16? = parts.count > 1 ? UInt16(parts[1]) : nil
             do {
-                return try SocketAddress(
-                    ipAddress: String(parts.first ?? ""), port: parts.count > 1 ? Int(parts[1]) ?? 53 : 53)
+                return try SocketAddress(ipAddress: String(parts.first ?? ""), port: Int(port ?? 53))
             } catch {
                 logger.warning("dns: ignoring upstream \(text), which is not an IP address: \(error)")
                 return nil
