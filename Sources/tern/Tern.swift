@@ -49,7 +49,7 @@ struct Tern: AsyncParsableCommand {
     private static func requireKnownCommand(_ word: String) throws {
         let names = configuration.subcommands.compactMap { $0.configuration.commandName }
         guard !word.isEmpty, !word.hasPrefix("-"), word != "help", !names.contains(word) else { return }
-        let hint = CommandHint.meant(word, among: names).map { " Did you mean '\($0)'?" } ?? ""
+        let hint = CommandHint.suggestion(word, among: names).map { " Did you mean '\($0)'?" } ?? ""
         throw ValidationError("there is no command 'tern \(word)'.\(hint)")
     }
 

@@ -102,7 +102,7 @@ import Testing
             #expect(try await api.addresses().count == 2)
             let object = try await api.client.get(
                 .ipAddresses, namespace: nil, name: service["spec", "clusterIPs"]?[1]?.string ?? "")
-            #expect(object.labels[ServiceAddress.family] == "IPv6")
+            #expect(object.labels[ServiceAddress.familyLabel] == "IPv6")
             let error = await #expect(throws: StatusError.self) {
                 try await api.change(service, ["ipFamilies": ["IPv4"]])
             }

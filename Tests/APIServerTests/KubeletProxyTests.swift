@@ -16,7 +16,7 @@ private struct FakeKubelet: HTTPService {
         guard request.clientCertificate?.commonName == "kube-apiserver-kubelet-client" else {
             return response.send(status: 401, headers: [], body: ByteBuffer(string: "who are you"))
         }
-        if request.path.hasPrefix("/exec/"), request.isUpgrade == "websocket" {
+        if request.path.hasPrefix("/exec/"), request.upgradeProtocol == "websocket" {
             let key = request.header("sec-websocket-key") ?? ""
             let headers = [
                 ("upgrade", "websocket"), ("connection", "Upgrade"),

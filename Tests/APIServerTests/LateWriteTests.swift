@@ -15,7 +15,7 @@ import Testing
         let base = try await TestServer()
         let store = MeddledStore(base.replica)
         var configuration = APIServerConfiguration(name: "m1")
-        configuration.replansWithin = within
+        configuration.conflictRetryWindow = within
         let server = APIServer(
             configuration, store: store, schema: SchemaTable(), policy: base.policy, metrics: MetricsRegistry(),
             group: base.group, logger: base.logger)

@@ -43,16 +43,16 @@ struct ManyNodesTests {
     }
 
     @Test func `renewals that follow another one wait for the end of its interval`() async throws {
-        let (gathering, loop) = (RenewalGathering(), NIOAsyncTestingEventLoop())
+        let (gathering, loop) = (LeaseRenewalBatcher(), NIOAsyncTestingEventLoop())
         await gathering.join(timerOn: loop)
         let later = (0..<3).map { _ in Task { await gathering.join(timerOn: loop) } }
         try await eventually { gathering.count == 3 }
-        await loop.advanceTime(by: RenewalGathering.interval)
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
         for task in later { await task.value }
         // After an interval without renewals, the next one is not delayed: this call would never return.
-        await loop.advanceTime(by: RenewalGathering.interval)
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
         await gathering.join(timerOn: loop)
         #expect(gathering.count == 0)
-        await loop.advanceTime(by: RenewalGathering.interval)
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
     }
 }

@@ -10,7 +10,7 @@ import Testing
 
 struct SecurityCase: Sendable, CustomStringConvertible {
     var title: String
-    var demand: PodSecurityDemand
+    var demand: PodSecurityLevelVersion
     var pod: JSON
     var expected: String
     var description: String { "\(demand) \(title)" }
@@ -35,13 +35,13 @@ struct SecurityCase: Sendable, CustomStringConvertible {
 
     @Test(arguments: SecurityCase.all)
     func `a pod is judged as upstream judges it`(_ one: SecurityCase) {
-        let found = PodSecurityStandards.violations(of: SecuredPod(one.pod), by: one.demand)
+        let found = PodSecurityStandards.violations(of: PodSecurityInput(one.pod), by: one.demand)
         let text = found.map { $0.detail.isEmpty ? $0.reason : "\($0.reason) (\($0.detail))" }
         #expect(text.joined(separator: ", ") == one.expected)
     }
 
     @Test func `the newest version is that of the newest control`() {
-        let pod = SecuredPod(["spec": ["hostUsers": false, "containers": [["name": "c"]]]])
+        let pod = PodSecurityInput(["spec": ["hostUsers": false, "containers": [["name": "c"]]]])
         let latest = PodSecurityStandards.violations(of: pod, by: .init(.restricted))
         #expect(latest == PodSecurityStandards.violations(of: pod, by: .init(.restricted, .release(minor: 99))))
         #expect(PodSecurityStandards.violations(of: pod, by: .init(.privileged)).isEmpty)

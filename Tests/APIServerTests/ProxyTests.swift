@@ -106,7 +106,7 @@ private func describe(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
     @Test func `a WebSocket and a body above the API's limit pass through`() async throws {
         let bench = try await PodBench()
         let pod = try await bench.pod("p") { request, response in
-            guard request.isUpgrade != nil else { return describe(request, response) }
+            guard request.upgradeProtocol != nil else { return describe(request, response) }
             response.upgradeToWebSocket(protocol: nil) { socket in
                 socket.onMessage { bytes, _ in socket.send(binary: bytes) }
             }

@@ -80,7 +80,7 @@ import Testing
         #expect(late.hasPrefix("10.0.1."))
         let object = try await client.get(.ipAddresses, namespace: nil, name: late)
         #expect(object["spec", "parentRef"] == ["resource": "services", "namespace": "default", "name": "late"])
-        #expect(object.labels[ServiceAddress.managedBy] == "ipallocator.k8s.io" && !object.uid.isEmpty)
+        #expect(object.labels[ServiceAddress.managedByLabel] == "ipallocator.k8s.io" && !object.uid.isEmpty)
         try await client.delete(.services, namespace: "default", name: "late", DeleteOptions())
         #expect(try await client.list(.ipAddresses, namespace: nil, ListOptions()).items.count == 6)
         await server.stop()

@@ -25,7 +25,7 @@ private struct EchoKubelet: HTTPService {
                 }
             }
         }
-        if request.path.hasPrefix("/portForward/"), request.isUpgrade == "spdy/3.1" {
+        if request.path.hasPrefix("/portForward/"), request.upgradeProtocol == "spdy/3.1" {
             let headers = [("connection", "Upgrade"), ("upgrade", "SPDY/3.1")]
             return response.upgradeToRaw(status: 101, headers: headers) { raw in raw.onReceive { _ in } }
         }

@@ -6,8 +6,8 @@ private let table = SchemaTable()
 private let deployment = GroupVersionKind("apps", "v1", "Deployment")
 private let rules = ServerSideApply(table, kind: deployment)
 
-private func call(_ manager: String, subresource: String = "") -> ServerSideApply.Call {
-    ServerSideApply.Call(
+private func call(_ manager: String, subresource: String = "") -> ServerSideApply.WriteContext {
+    ServerSideApply.WriteContext(
         manager: manager, subresource: subresource, hasStatus: true, now: "2024-01-01T00:00:00Z")
 }
 
@@ -85,7 +85,7 @@ struct ApplyTests {
 
     @Test func `the fields of an object without owners belong to before-first-apply`() throws {
         let live = web([["name": "c", "image": "i"]], replicas: 1)
-        let owners = rules.first(live, hasStatus: true)
+        let owners = rules.initialManagedFields(live, hasStatus: true)
         #expect(owners.managers.map(\.name) == ["before-first-apply"])
         do throws(StatusError) {
             _ = try rules.apply(web([], replicas: 2), to: live, owners, call("m"), force: false)
@@ -100,7 +100,7 @@ struct ApplyTests {
         live["metadata", "annotations"] = [
             "kubectl.kubernetes.io/last-applied-configuration": "{\"spec\":{\"replicas\":1}}"
         ]
-        let owners = rules.first(live, hasStatus: true)
+        let owners = rules.initialManagedFields(live, hasStatus: true)
         let taken = try rules.apply(web([], replicas: 2), to: live, owners, call("kubectl"), force: false)
         #expect(taken.object["spec", "replicas"] == 2)
         #expect(throws: StatusError.self) {
@@ -155,7 +155,7 @@ struct ApplyTests {
             var next = live
             next["metadata", "annotations", "a\(number)"] = "x"
             let time = "2024-01-01T00:00:\(number < 10 ? "0" : "")\(number)Z"
-            let call = ServerSideApply.Call(manager: "m\(number)", subresource: "", hasStatus: true, now: time)
+            let call = ServerSideApply.WriteContext(manager: "m\(number)", subresource: "", hasStatus: true, now: time)
             owners = rules.updated(owners, from: live, to: next, call)
             live = next
         }

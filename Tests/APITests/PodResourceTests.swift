@@ -17,13 +17,13 @@ struct PodResourceTests {
             ],
             "containers": [container(["cpu": "1", "memory": "1Gi"])]
         ]
-        #expect(PodResources.ofContainers(spec, "requests").milliCPU == 3500)
-        #expect(PodResources.demand(spec, "requests").memoryBytes == 1 << 30)
+        #expect(PodResources.containerTotals(spec, "requests").milliCPU == 3500)
+        #expect(PodResources.effectiveAmounts(spec, "requests").memoryBytes == 1 << 30)
     }
 
     @Test func `amounts are rounded up once, after they have been added up`() {
         let spec: JSON = ["containers": [container(["memory": "1500m"]), container(["memory": "1500m"])]]
-        #expect(PodResources.demand(spec, "requests").memoryBytes == 3)
+        #expect(PodResources.effectiveAmounts(spec, "requests").memoryBytes == 3)
     }
 
     @Test func `the pod's own amounts stand for its containers', and overhead comes on top`() {
@@ -32,13 +32,13 @@ struct PodResourceTests {
             "resources": ["requests": ["cpu": "4", "ephemeral-storage": "9"]],
             "overhead": ["cpu": "250m", "memory": "64Mi"]
         ]
-        let requests = PodResources.demand(spec, "requests")
+        let requests = PodResources.effectiveAmounts(spec, "requests")
         #expect(requests.milliCPU == 4250 && requests.memoryBytes == 64 << 20 && requests.storageBytes == 1)
-        #expect(PodResources.demand(spec, "requests", withOverhead: false).milliCPU == 4000)
+        #expect(PodResources.effectiveAmounts(spec, "requests", withOverhead: false).milliCPU == 4000)
         // Overhead alone makes no limit.
-        #expect(PodResources.demand(spec, "limits").byName.mapValues(\.text) == ["cpu": "2250m", "memory": "0"])
+        #expect(PodResources.effectiveAmounts(spec, "limits").byName.mapValues(\.text) == ["cpu": "2250m", "memory": "0"])
         spec["resources"] = .none
-        #expect(PodResources.demand(spec, "requests").milliCPU == 1250)
+        #expect(PodResources.effectiveAmounts(spec, "requests").milliCPU == 1250)
     }
 
     @Test(arguments: [
@@ -59,9 +59,9 @@ struct PodResourceTests {
         if !reason.isEmpty {
             pod["status", "conditions"] = [["type": "PodResizePending", "status": "True", "reason": .string(reason)]]
         }
-        #expect(PodResources.held(pod).milliCPU == milliCPU)
+        #expect(PodResources.occupiedAmounts(pod).milliCPU == milliCPU)
         pod["status"] = .none
-        #expect(PodResources.held(pod).cpu == Quantity(wanted))
+        #expect(PodResources.occupiedAmounts(pod).cpu == Quantity(wanted))
     }
 
     private static let whole: JSON = ["cpu": "1", "memory": "1Gi"]

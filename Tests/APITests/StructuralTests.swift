@@ -133,12 +133,12 @@ private struct PlainTexts: SchemaLanguage {
         let kind = GroupVersionKind("g", "v1", "K")
         let resource = ResourceSchema(
             resource: GroupVersionResource("g", "v1", "ks"), kind: kind, singular: "k", isNamespaced: true, verbs: [],
-            definition: "g.v1.K", custom: CustomKind(traits, shelf: SchemaShelf(PlainTexts())) { tree })
+            definition: "g.v1.K", custom: CustomKind(traits, schemaCache: SchemaCache(PlainTexts())) { tree })
         let rules = ServerSideApply(table.adding([resource]), kind: kind)
         func config(_ spec: JSON) -> JSON {
             ["apiVersion": "g/v1", "kind": "K", "metadata": ["name": "n"], "spec": spec]
         }
-        func call(_ name: String) -> ServerSideApply.Call {
+        func call(_ name: String) -> ServerSideApply.WriteContext {
             .init(manager: name, subresource: "", hasStatus: true, now: "t")
         }
         let first = try rules.apply(

@@ -162,7 +162,7 @@ import Testing
             #expect(CIDR(text) == nil, "\(text)")
         }
         let address = try #require(IPAddress("fd00::12"))
-        #expect(CIDR(address).description == "fd00::12/128" && CIDR(address).isOneAddress)
+        #expect(CIDR(address).description == "fd00::12/128" && CIDR(address).isSingleAddress)
         #expect(CIDR(address, prefix: 129) == nil && CIDR(address, clamping: 0).contains(address))
         #expect(CIDR("10.1.2.3/8") == CIDR("10.0.0.0/8"))
         #expect(CIDR("fd00::/56")?.offset(of: address) == 18)

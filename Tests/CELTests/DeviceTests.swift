@@ -44,7 +44,7 @@ import Testing
     }
 
     @Test func `texts that are no conditions do not compile, and costly ones are known`() throws {
-        #expect(throws: CELDeviceSelector.Flaw.self) { try CELDeviceSelector("device.nothing") }
+        #expect(throws: CELDeviceSelector.CompileError.self) { try CELDeviceSelector("device.nothing") }
         do {
             _ = try CELDeviceSelector("1")
             Issue.record("a number selects nothing")

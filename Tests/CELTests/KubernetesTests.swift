@@ -41,8 +41,8 @@ struct ScriptedAuthorizer: CELAuthorizer {
         let outcome = program.evaluate(bindings)
         let cost = "\(outcome.cost) \(program.cost.min) \(program.cost.max)"
         switch outcome.result {
-        case .success(let value): return ("\(program.type.declared) = \(value)".replacing("\n", with: "\\n"), cost)
-        case .failure(let failure): return ("\(program.type.declared) ! \(failure)", cost)
+        case .success(let value): return ("\(program.type.declaredName) = \(value)".replacing("\n", with: "\\n"), cost)
+        case .failure(let failure): return ("\(program.type.declaredName) ! \(failure)", cost)
         }
     }
 

@@ -10,9 +10,9 @@ import Worker
 @Suite struct ComponentPodTests {
     private static let now = "2026-01-31T13:00:00Z"
 
-    private func master(_ failed: Set<String>?, startedAt: String = "2026-01-31T12:00:00Z") -> ComponentHost {
+    private func master(_ failedChecks: Set<String>?, startedAt: String = "2026-01-31T12:00:00Z") -> ComponentHost {
         var host = ComponentHost(role: .master, name: "m1", address: "10.0.0.1")
-        host.failed = failed
+        host.failedChecks = failedChecks
         host.startedAt = startedAt
         return host
     }
@@ -22,7 +22,7 @@ import Worker
         var pods = present
         for change in ComponentPods(now: Self.now).changes([host], present: present) {
             switch change {
-            case .create(let pod), .report(let pod): pods[pod.name] = pod
+            case .create(let pod), .updateStatus(let pod): pods[pod.name] = pod
             case .remove(let name, _): pods[name] = nil
             }
         }
@@ -40,7 +40,7 @@ import Worker
             created.keys.sorted() == [
                 "etcd-m1", "kube-apiserver-m1", "kube-controller-manager-m1", "kube-scheduler-m1"
             ])
-        #expect(created.values.allSatisfy { ComponentPod.isOfMaster($0) && $0["spec", "nodeName"]?.string == "m1" })
+        #expect(created.values.allSatisfy { ComponentPod.isControlPlane($0) && $0["spec", "nodeName"]?.string == "m1" })
         let reported = written(master([]), over: created)
         #expect(ready(reported).count == 4)
         #expect(ComponentPods(now: "2026-01-31T14:00:00Z").changes([master([])], present: reported) == [])
@@ -114,7 +114,7 @@ import Worker
     }
 
     @Test func `a book has the lines of a component and of the whole process, and drops the oldest`() {
-        let book = LogBook(bytesMax: 10_000)
+        let book = LogBuffer(bytesMax: 10_000)
         for number in 0..<1000 { book.append(line(number, ["etcd", "", "kube-scheduler"][number % 3])) }
         let (lines, next) = book.lines(of: "etcd")
         #expect(next == 1000 && lines.last == line(999) && lines.count < 200)
@@ -144,7 +144,7 @@ import Worker
     }
 
     @Test func `only the paths of this process's components are answered`() {
-        let logs = ComponentLogs(LogBook(), host: "m1", components: ["etcd"])
+        let logs = ComponentLogs(LogBuffer(), host: "m1", components: ["etcd"])
         #expect(logs.component(of: "/containerLogs/kube-system/etcd-m1/etcd") == "etcd")
         for other in [
             "/containerLogs/default/etcd-m1/etcd", "/containerLogs/kube-system/etcd-m2/etcd",

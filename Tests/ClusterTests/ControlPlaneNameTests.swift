@@ -34,19 +34,19 @@ import Testing
 
     @Test func `further names are addresses, names and wildcards`() throws {
         var names = ControlPlaneNames()
-        try names.use(further: ["a.example.com,192.0.2.7", "*.example.com", "2001:db8:0::7"])
+        try names.use(extraNames: ["a.example.com,192.0.2.7", "*.example.com", "2001:db8:0::7"])
         #expect(names.dnsNames == ["a.example.com", "*.example.com"])
         #expect(names.addresses == ["192.0.2.7", "2001:db8::7"])
         #expect(ControlPlaneNames(names.configMap) == names)
         for wrong in ["a_b", "A", "*", "*.", "a.*.b", "a:443"] {
-            #expect(throws: ControlPlaneNameError.self, "\(wrong)") { try names.use(further: [wrong]) }
+            #expect(throws: ControlPlaneNameError.self, "\(wrong)") { try names.use(extraNames: [wrong]) }
         }
         #expect(names.dnsNames.count == 2)
         let edited: JSON = ["data": ["controlPlaneEndpoint": "a b", "certSANs": "x_y, b.example.com"]]
         #expect(ControlPlaneNames(edited).dnsNames == ["b.example.com"])
         // Clients refuse a certificate that is too long.
-        let many = (0...ControlPlaneNames.furtherMax).map { "n\($0)" }
-        #expect(throws: ControlPlaneNameError.self) { try names.use(further: many) }
+        let many = (0...ControlPlaneNames.extraNamesMax).map { "n\($0)" }
+        #expect(throws: ControlPlaneNameError.self) { try names.use(extraNames: many) }
         let long: JSON = ["data": ["certSANs": .string(many.joined(separator: ","))]]
         #expect(ControlPlaneNames(long).dnsNames == many.dropLast())
     }
@@ -54,7 +54,7 @@ import Testing
     @Test func `no kubelet serves under a name or an address of the masters' load balancer`() throws {
         var names = ControlPlaneNames()
         try names.use(endpoint: "lb.example.com")
-        try names.use(further: ["192.0.2.7"])
+        try names.use(extraNames: ["192.0.2.7"])
         let taken = TakenNames(
             masters: [],
             MasterConfiguration(

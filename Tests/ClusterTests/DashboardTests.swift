@@ -14,7 +14,7 @@ import Worker
         request.host = "127.0.0.1:8765"
         request.cookie = "other=1; tern-0123=0123456789abcdef"
         adjust(&request)
-        return switch gate.judge(request) {
+        return switch gate.evaluate(request) {
         case .forward: 200
         case .enter: 303
         case .refused(let status, _): status

@@ -32,8 +32,8 @@ extension ClusterTests {
 struct DiagnosisTests {
     @Test func `a failed check is named without those that pass`() {
         let answer = "[+]ping ok\n[-]membership failed: its store is empty\n[+]log ok\nreadyz check failed\n"
-        #expect(Diagnosis.failing(answer) == "membership failed: its store is empty")
-        #expect(Diagnosis.failing("not found") == "not found")
+        #expect(Diagnosis.failedChecks(answer) == "membership failed: its store is empty")
+        #expect(Diagnosis.failedChecks("not found") == "not found")
     }
 
     @Test func `commands name hosts of the development cluster, and services elsewhere`() {
@@ -46,8 +46,8 @@ struct DiagnosisTests {
         ("stat", "tern status"), ("statsu", "tern status"), ("reset", "tern stop"), ("initialize", "tern init"),
         ("xyzzy", nil)
     ])
-    func `a command that does not exist leads to the one that was meant`(_ word: String, _ meant: String?) {
-        #expect(CommandHint.meant(word, among: ["status", "stop", "init", "join", "master", "worker"]) == meant)
+    func `a command that does not exist leads to the one that was meant`(_ word: String, _ suggestion: String?) {
+        #expect(CommandHint.suggestion(word, among: ["status", "stop", "init", "join", "master", "worker"]) == suggestion)
     }
 
     @Test func `the socket that listens is found in the kernel's table`() {

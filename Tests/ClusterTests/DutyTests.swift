@@ -37,8 +37,8 @@ private struct SilentClient: ObjectClient {
 }
 
 /// Writes down what it is told.
-private final class NotedDuty: Duty {
-    static let duty = DutyName.controllers
+private final class NotedDuty: LeaderTask {
+    static let taskName = LeaderTaskName.controllers
     let notes = Mutex<[String]>([])
     /// While this is so, `begin` does not return.
     let hangs: Atomic<Bool>
@@ -61,12 +61,12 @@ private final class NotedDuty: Duty {
 
 @Suite(.timeLimit(.minutes(3))) struct DutyTests {
     private func term(_ number: UInt64) -> LeaderTerm {
-        LeaderTerm(Term(number), client: SilentClient(), wideClient: SilentClient())
+        LeaderTerm(Term(number), client: SilentClient(), aggregatedClient: SilentClient())
     }
 
     @Test func `a duty begins and ends with each term`() async throws {
         let duty = NotedDuty()
-        let duties = Duties([duty])
+        let duties = LeaderTasks([duty])
         duties.prepare()
         duties.begin(term(4))
         try await duty.wait(for: "begin 4")
@@ -82,7 +82,7 @@ private final class NotedDuty: Duty {
     @Test func `a duty that hangs keeps no other one from its term, and goes on with the latest`() async throws {
         let slow = NotedDuty(hangs: true)
         let other = NotedDuty()
-        let duties = Duties([slow, other])
+        let duties = LeaderTasks([slow, other])
         duties.begin(term(1))
         try await slow.wait(for: "begin 1")
         try await other.wait(for: "begin 1")

@@ -32,7 +32,7 @@ struct KeyFilesTests {
             #expect(old.stage == .settled)
             let steps: [(KeyFacts.Stage, (inout KeyFiles) throws -> Void)] = [
                 (.prepared, { try $0.prepare(key) }), (.signing, { try $0.use(key) }),
-                (.settled, { try $0.forgetOthers(key) })
+                (.settled, { try $0.removeOtherKeys(key) })
             ]
             for (stage, step) in steps {
                 let before = files
@@ -63,7 +63,7 @@ struct KeyFilesTests {
             for _ in 0..<2 {
                 try files.prepare(.cluster)
                 try files.use(.cluster)
-                try files.forgetOthers(.cluster)
+                try files.removeOtherKeys(.cluster)
             }
             try files.write(directory)
             let identity = try ClusterIdentity(directory: directory)
@@ -94,12 +94,12 @@ struct KeyFilesTests {
             let service = try KeyService(directory: directory)
             var files = try KeyFiles(directory: directory)
             try withIdentity { other in
-                #expect(throws: MasterError.self) { try service.take(KeyFiles(directory: other)) }
+                #expect(throws: MasterError.self) { try service.install(KeyFiles(directory: other)) }
             }
-            #expect(throws: PKIError.self) { try service.take(KeyFiles([:])) }
+            #expect(throws: PKIError.self) { try service.install(KeyFiles([:])) }
             #expect(try KeyFiles(directory: directory) == files)
             try files.prepare(.store)
-            try service.take(files)
+            try service.install(files)
             #expect(try KeyFiles(directory: directory) == files)
         }
     }

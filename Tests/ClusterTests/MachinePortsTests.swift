@@ -20,11 +20,11 @@ struct MachinePortsTests {
 
     @Test func `each firewall gets a command of its own, and an unknown one a sentence`() {
         let ports = MachinePorts(["8472/udp"])
-        #expect(ports.opening(.ufw) == "ufw allow 8472/udp")
+        #expect(ports.openCommand(.ufw) == "ufw allow 8472/udp")
         #expect(
-            ports.opening(.firewalld)
+            ports.openCommand(.firewalld)
                 == "firewall-cmd --permanent --add-port=8472/udp; firewall-cmd --add-port=8472/udp")
-        #expect(ports.opening(nil) == "open 8472/udp in the firewall")
+        #expect(ports.openCommand(nil) == "open 8472/udp in the firewall")
     }
 
     @Test func `only the kubelets of ready nodes are tried`() {

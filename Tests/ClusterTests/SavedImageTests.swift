@@ -13,9 +13,9 @@ struct SavedImageTests {
         #expect(SavedImages.names(index: index([name: "1"]), manifest: manifest).isEmpty)
         #expect(SavedImages.names(index: index([name: "app:1"]), manifest: nil) == ["app:1"])
         #expect(SavedImages.names(index: index(["io.containerd.image.name": "b"]), manifest: nil) == ["b"])
-        #expect(SavedImages.full("app") == "docker.io/library/app:latest")
-        #expect(SavedImages.full("example.com/app:1") == "example.com/app:1")
-        #expect(SavedImages.full("No Name") == nil)
+        #expect(SavedImages.qualifiedName("app") == "docker.io/library/app:latest")
+        #expect(SavedImages.qualifiedName("example.com/app:1") == "example.com/app:1")
+        #expect(SavedImages.qualifiedName("No Name") == nil)
     }
 }
 

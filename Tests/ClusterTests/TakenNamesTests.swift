@@ -16,7 +16,7 @@ struct TakenNamesTests {
     }
 
     @Test func `no kubelet is on a port of the masters, in the Service network or among the pods`() {
-        let places = KubeletPlaces(
+        let places = KubeletAddressFilter(
             MasterConfiguration(
                 name: "m1", dataDirectory: "", identityDirectory: "", advertiseAddress: "10.0.0.11", initialCluster: [])
         )

@@ -6,7 +6,7 @@ import Testing
 @Suite struct UndeleteTests {
     private let schema = SchemaTable()
 
-    private func past(_ resource: GroupVersionResource, _ name: String, _ more: JSON = [:]) -> PastObject {
+    private func past(_ resource: GroupVersionResource, _ name: String, _ more: JSON = [:]) -> DeletedObject {
         var tree: JSON = [
             "apiVersion": .string(resource.apiVersion), "kind": "Any",
             "metadata": [
@@ -18,10 +18,10 @@ import Testing
         ]
         if resource != .namespaces { tree["metadata", "namespace"] = "shop" }
         for member in more.object ?? [:] { tree[member.key] = member.value }
-        return PastObject(resource: resource, tree: tree)
+        return DeletedObject(resource: resource, tree: tree)
     }
 
-    private func owned(_ resource: GroupVersionResource, _ name: String, by owner: String, controls: Bool) -> PastObject
+    private func owned(_ resource: GroupVersionResource, _ name: String, by owner: String, controls: Bool) -> DeletedObject
     {
         var object = past(resource, name)
         object.tree["metadata", "ownerReferences"] = [
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func `an object comes back without what the API server wrote`() {
-        let object = past(.configMaps, "settings", ["data": ["a": "b"]]).fresh
+        let object = past(.configMaps, "settings", ["data": ["a": "b"]]).objectToCreate
         #expect(object["metadata"]?.object?.keys.sorted() == ["finalizers", "name", "namespace"])
         #expect(object.finalizers == ["example.com/mine"])
         #expect(object["status"] == nil)
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func `a namespace comes first, and what controllers make is left to them`() {
-        let plan = RevivalPlan(
+        let plan = UndeletePlan(
             [
                 owned(.pods, "web-1-a", by: "web-1", controls: true), past(.deployments, "web"),
                 owned(.replicaSets, "web-1", by: "web", controls: true), past(.configMaps, "settings"),
@@ -50,18 +50,18 @@ import Testing
             plan.steps.map(\.past.key) == [
                 "namespaces/shop", "configmaps/shop/settings", "services/shop/web", "deployments.apps/shop/web"
             ])
-        #expect(plan.left.count == 5)
-        #expect(plan.left.first { $0.key == "pods/shop/web-1-a" }?.why == "Owner web-1 makes it anew")
+        #expect(plan.skipped.count == 5)
+        #expect(plan.skipped.first { $0.key == "pods/shop/web-1-a" }?.why == "Owner web-1 makes it anew")
     }
 
     @Test func `an object that exists is left, and owners get their new uid`() throws {
-        let plan = RevivalPlan(
+        let plan = UndeletePlan(
             [
                 owned(.configMaps, "a-child", by: "parent", controls: false), past(.configMaps, "parent"),
                 owned(.configMaps, "guest", by: "there", controls: false),
                 owned(.configMaps, "orphan", by: "nobody", controls: true), past(.secrets, "key")
             ], present: ["secrets/shop/key": "other", "configmaps/shop/there": "uid-there"])
-        #expect(plan.left.map(\.key) == ["secrets/shop/key"])
+        #expect(plan.skipped.map(\.key) == ["secrets/shop/key"])
         let names = plan.steps.map(\.past.tree.name)
         let child = try #require(names.firstIndex(of: "a-child")), parent = try #require(names.firstIndex(of: "parent"))
         #expect(parent < child)
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test func `owners in a circle come back too`() {
-        let plan = RevivalPlan(
+        let plan = UndeletePlan(
             [
                 owned(.configMaps, "a", by: "b", controls: false), owned(.configMaps, "b", by: "a", controls: false)
             ], present: [:])

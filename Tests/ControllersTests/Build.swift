@@ -83,11 +83,11 @@ extension Change {
             "patch \(resource.resource) \(target.name)\(sub.map { "/\($0)" } ?? "")"
         case .delete(let resource, let target, _): "delete \(resource.resource) \(target.name)"
         case .event(let event): "event \(event.reason): \(event.message)"
-        case .many(let list): "many [\(list.map(\.summary).joined(separator: ", "))]"
-        case .again(let milliseconds): "again \(milliseconds)"
+        case .inParallel(let list): "many [\(list.map(\.summary).joined(separator: ", "))]"
+        case .requeue(let milliseconds): "again \(milliseconds)"
         case .require(.alive(let resource, let target)): "require \(resource.resource) \(target.name)"
         case .require(.missing(let resource, let target)): "require no \(resource.resource) \(target.name)"
-        case .require(.holding(let resource, let target, _)): "require held \(resource.resource) \(target.name)"
+        case .require(.hasFinalizer(let resource, let target, _)): "require held \(resource.resource) \(target.name)"
         case .measure(let measure): "measure \(measure.name) \(measure.labels.joined(separator: " "))"
         }
     }
@@ -104,7 +104,7 @@ extension [Change] {
         flatMap { change -> [JSON] in
             switch change {
             case .create(resource, let object): [object]
-            case .many(let list): list.created(resource)
+            case .inParallel(let list): list.created(resource)
             default: []
             }
         }

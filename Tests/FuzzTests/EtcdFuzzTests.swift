@@ -126,12 +126,12 @@ private enum Requests {
             refused { () throws(GRPCStatus) in
                 let txn = try EtcdRequests.txn(reader, operationsMax: 128)
                 apply(txn, &machine)
-                guard txn.readsPresentOnly else { return }
+                guard txn.onlyReadsCurrentRevision else { return }
                 do throws(Refusal) { _ = try ReadTxn(txn, in: machine.view).run() } catch { return }
             }
             refused { () throws(GRPCStatus) in _ = try EtcdWatchRequest(bytes) }
             refused { () throws(GRPCStatus) in
-                _ = try EtcdRequests.numbers(bytes)
+                _ = try EtcdRequests.integerFields(bytes)
                 _ = try EtcdRequests.strings(1, bytes).map { EtcdURL($0) }
                 _ = try EtcdRequests.message(1, bytes)
             }

@@ -34,7 +34,7 @@ import Testing
 
     @Test func `requests of members that lost their disks, and their answers`() {
         let corpus = [
-            PeerReentry(cluster: 7, member: PeerID(3)).encode(), PeerReentryAnswer.taken(PeerID(9)).encode(),
+            PeerReentry(cluster: 7, member: PeerID(3)).encode(), PeerReentryAnswer.accepted(PeerID(9)).encode(),
             PeerReentryAnswer.refused("no majority").encode()
         ]
         fuzz("wishes", corpus) { bytes in

@@ -18,7 +18,7 @@ private struct Table {
             var settings = RaftSettings()
             settings.isWitness = id == PeerID(3)
             var limits = ReplicaLimits()
-            limits.snapshotPieceBytes = 64
+            limits.snapshotChunkBytes = 64
             cores.append(
                 ReplicaCore(
                     id: id, settings: settings, limits: limits,

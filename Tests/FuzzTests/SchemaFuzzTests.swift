@@ -155,7 +155,7 @@ extension Mutator {
                 var values = ValueCheck()
                 values.check(normal, compiled, old: object)
                 var structure = StructureCheck()
-                structure.lists(normal, compiled)
+                structure.validateListTypes(normal, compiled)
                 structure.rules(normal, compiled, old: object)
                 #expect(values.isComplete, "SEED=\(seed)")
             }

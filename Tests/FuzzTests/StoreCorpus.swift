@@ -78,7 +78,7 @@ enum StoreCorpus {
             // As sent to a witness.
             raft(.append(Message.Append(previous: .zero, entries: entries.map(\.stripped), commit: LogIndex(2)))),
             raft(.appendResponse(Message.AppendResponse(index: LogIndex(4), rejection: .zero))),
-            raft(.appendResponse(Message.AppendResponse(index: LogIndex(4), rejection: nil, isAmnesiac: true))),
+            raft(.appendResponse(Message.AppendResponse(index: LogIndex(4), rejection: nil, hasLostItsLog: true))),
             raft(.heartbeat(commit: LogIndex(3), round: 7)), raft(.heartbeatResponse(round: 7)),
             raft(.commit(LogIndex(3))), raft(.readIndex(context: 4)),
             raft(.readIndexResponse(context: 4, index: LogIndex(8))), raft(.timeoutNow)

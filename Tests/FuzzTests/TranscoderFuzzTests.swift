@@ -20,8 +20,8 @@ private func transcoded(_ text: [UInt8], _ schema: TypeSchema) -> (message: [UIn
         try transcoder.finish(asField: 1) { field = Array($0) }
         var reader = ProtobufReader(field)
         _ = try reader.next()
-        return (try reader.byteArray(), transcoder.treeCount > 0)
-    } catch { return (nil, transcoder.treeCount > 0) }
+        return (try reader.byteArray(), transcoder.slowPathCount > 0)
+    } catch { return (nil, transcoder.slowPathCount > 0) }
 }
 
 /// The same by the parser and the tree encoder.

@@ -23,7 +23,7 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
 @Test func `one nearly full disk among three members changes nothing`() {
     var lab = ReplicaLab(3)
     let leader = lab.elect(), low = (leader + 1) % 3
-    lab.cores[low].diskRoomChanged(isLow: true)
+    lab.cores[low].diskSpaceChanged(isLow: true)
     lab.pass(2_000)
     #expect(lab.leader == leader)
     for i in lab.cores.indices { #expect(isDone(grow(&lab, at: i))) }
@@ -35,7 +35,7 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
     let lease = LeaseID(rawValue: 7)
     #expect(isDone(outcome(.grantLease(lease, ttlMilliseconds: 60_000), &lab, at: leader)))
     #expect(isDone(grow(&lab, at: other)))
-    for i in [low, other] { lab.cores[i].diskRoomChanged(isLow: true) }
+    for i in [low, other] { lab.cores[i].diskSpaceChanged(isLow: true) }
     lab.pass(1_500)
     #expect(lab.leader == leader, "the leader has space")
     for i in lab.cores.indices {
@@ -50,7 +50,7 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
     // Much later the refusals still hold.
     lab.pass(10_000)
     for i in lab.cores.indices { #expect(grow(&lab, at: i) == .failure(.noSpace)) }
-    lab.cores[low].diskRoomChanged(isLow: false)
+    lab.cores[low].diskSpaceChanged(isLow: false)
     lab.pass(1_500)
     for i in lab.cores.indices { #expect(isDone(grow(&lab, at: i)), "\(i)") }
 }
@@ -59,13 +59,13 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
     var lab = ReplicaLab(3)
     let leader = lab.elect(), low = (leader + 1) % 3, roomy = (leader + 2) % 3
     #expect(isDone(grow(&lab, at: leader)))
-    lab.cores[low].diskRoomChanged(isLow: true)
+    lab.cores[low].diskSpaceChanged(isLow: true)
     lab.pass(1_500)
-    lab.cores[leader].diskRoomChanged(isLow: true)
+    lab.cores[leader].diskSpaceChanged(isLow: true)
     lab.pass(3_000)
     #expect(lab.leader == roomy)
     #expect(grow(&lab, at: leader) == .failure(.noSpace))
-    lab.cores[leader].diskRoomChanged(isLow: false)
+    lab.cores[leader].diskSpaceChanged(isLow: false)
     lab.pass(1_500)
     #expect(isDone(grow(&lab, at: leader)))
 }
@@ -75,11 +75,11 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
         var lab = ReplicaLab(count)
         let leader = lab.elect()
         let term = lab.cores[leader].raft.term
-        for i in lab.cores.indices { lab.cores[i].diskRoomChanged(isLow: true) }
+        for i in lab.cores.indices { lab.cores[i].diskSpaceChanged(isLow: true) }
         lab.pass(8_000)
         #expect(lab.leader == leader && lab.cores[leader].raft.term == term)
         for i in lab.cores.indices { #expect(grow(&lab, at: i) == .failure(.noSpace)) }
-        for i in lab.cores.indices { lab.cores[i].diskRoomChanged(isLow: false) }
+        for i in lab.cores.indices { lab.cores[i].diskSpaceChanged(isLow: false) }
         lab.pass(1_500)
         for i in lab.cores.indices { #expect(isDone(grow(&lab, at: i))) }
     }
@@ -88,7 +88,7 @@ private func isDone(_ result: Result<Outcome, ReplicaFailure>?) -> Bool {
 @Test func `a report of little space ends soon after its sender is cut off`() {
     var lab = ReplicaLab(3)
     let leader = lab.elect(), low = (leader + 1) % 3, other = (leader + 2) % 3
-    for i in [low, other] { lab.cores[i].diskRoomChanged(isLow: true) }
+    for i in [low, other] { lab.cores[i].diskSpaceChanged(isLow: true) }
     lab.pass(1_500)
     #expect(lab.cores[leader].refusesGrowth)
     lab.mute = [low]

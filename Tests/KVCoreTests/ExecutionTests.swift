@@ -17,7 +17,7 @@ private struct Slow {
         var limits = ReplicaLimits()
         limits.applyKeysMax = 10
         limits.applyWorkMax = workMax
-        limits.hashEntries = 4
+        limits.entriesPerStateHash = 4
         lab = ReplicaLab(3, limits: limits)
         leader = lab.elect()
         for number in 0..<20 { lab.put("key\(number)", at: leader) }
@@ -213,7 +213,7 @@ private struct Slow {
 @Test func `a leader whose state turns out wrong during a round of applying is quarantined at once`() {
     var limits = ReplicaLimits()
     limits.applyKeysMax = 10
-    limits.hashEntries = 4
+    limits.entriesPerStateHash = 4
     var lab = ReplicaLab(3, limits: limits)
     let leader = lab.elect()
     for number in 0..<20 { lab.put("key\(number)", at: leader) }

@@ -34,7 +34,7 @@ private func silenceMax(late: [Int64]) -> Int64 {
     #expect(usual <= limit)
     #expect(silenceMax(late: [25, 25, 25, 25]) >= 250)
     let longest = silenceMax(late: [900, 900, 900])
-    #expect(longest >= 650 && longest <= limit + Int64(RaftSettings().patienceTicksMax) * 10)
+    #expect(longest >= 650 && longest <= limit + Int64(RaftSettings().extraTimeoutTicksMax) * 10)
 }
 
 @Test func `one pause alone makes no follower patient, and load is forgotten within ten seconds`() {

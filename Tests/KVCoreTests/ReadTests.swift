@@ -55,13 +55,13 @@ struct ReadTests {
                 let txn = Txn(
                     compares: [compare], success: ranges,
                     failure: [.txn(Txn(compares: [inner], success: [ranges[1]], failure: ranges)), ranges[0]])
-                #expect(txn.readsPresentOnly)
+                #expect(txn.onlyReadsCurrentRevision)
                 let read = try ReadTxn(txn, in: driver.machine.view).run()
                 #expect(driver.txn(txn).result == read)
             }
         }
-        #expect(!Txn(success: [.txn(Txn(success: [], failure: [.delete(Key("a"))]))]).readsPresentOnly)
-        #expect(!Txn(success: [], failure: [.range(RangeRequest(.all, revision: Revision(5)))]).readsPresentOnly)
+        #expect(!Txn(success: [.txn(Txn(success: [], failure: [.delete(Key("a"))]))]).onlyReadsCurrentRevision)
+        #expect(!Txn(success: [], failure: [.range(RangeRequest(.all, revision: Revision(5)))]).onlyReadsCurrentRevision)
     }
 
     @Test func `a transaction that would visit too many records is refused before it writes`() {

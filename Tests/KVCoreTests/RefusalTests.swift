@@ -28,7 +28,7 @@ import Testing
 
 @Test func `a leader whose state database is far behind accepts no more than its log may hold`() {
     var limits = ReplicaLimits()
-    limits.logBytesFullMax = 8192
+    limits.logBytesHardMax = 8192
     limits.logTailEntries = 4
     var lab = ReplicaLab(3, limits: limits)
     let leader = lab.elect()
@@ -47,7 +47,7 @@ import Testing
 
 @Test func `a proposal that was sent once has an unknown outcome when its next copy is too large`() {
     var limits = ReplicaLimits()
-    limits.answerMilliseconds = 3_000
+    limits.requestTimeoutMilliseconds = 3_000
     // The limit leaves room for one byte of `settledBelow`, and not for two.
     let command = Command.txn(Txn(success: [.put(Key("large"), Array(repeating: 1, count: 300))]))
     for room in 0..<2 {

@@ -170,7 +170,7 @@ extension ReplicaLab {
     /// A cluster that compares its states often.
     static func agreeing(_ count: Int) -> ReplicaLab {
         var limits = ReplicaLimits()
-        limits.hashEntries = 8
+        limits.entriesPerStateHash = 8
         return ReplicaLab(count, limits: limits)
     }
 

@@ -82,10 +82,10 @@ private func isLed(_ core: ReplicaCore) -> Bool { core.raft.leader != nil }
 
 @Test func `a replica with waiting requests does not rest`() {
     var (lab, leader, follower) = pair()
-    #expect(!lab.cores[follower].restsTooLong)
+    #expect(!lab.cores[follower].mustWakeEarlier)
     _ = lab.cores[follower].rest()
     lab.cut = [leader]
     _ = lab.read(at: follower)
-    #expect(lab.cores[follower].restsTooLong)
+    #expect(lab.cores[follower].mustWakeEarlier)
     #expect(lab.cores[follower].rest() <= 10)
 }

@@ -13,7 +13,7 @@ private struct Late {
     init(_ tune: (inout ReplicaLimits) -> Void = { _ in }) {
         var limits = ReplicaLimits()
         limits.logTailEntries = 4
-        limits.snapshotPieceBytes = 64
+        limits.snapshotChunkBytes = 64
         tune(&limits)
         lab = ReplicaLab(3, limits: limits)
         leader = lab.elect()

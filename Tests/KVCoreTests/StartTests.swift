@@ -14,12 +14,12 @@ extension ReplicaLab {
             id: old.id, settings: RaftSettings(), limits: old.limits,
             restored: Restored(hardState: old.raft.hardState, snapshot: first, base: .zero, entries: entries),
             state: StateMachine(), initialMembers: old.members, seed: 100 + old.id.rawValue, now: clocks[i],
-            awaitsState: true)
+            isLoadingState: true)
         return old.state
     }
 
     fileprivate mutating func read(_ state: StateMachine, at i: Int) {
-        cores[i].stateRead(state, cores[i].raft.configuration)
+        cores[i].stateLoaded(state, cores[i].raft.configuration)
         settle()
     }
 }

@@ -55,7 +55,7 @@ extension ReplicaLab {
 
 @Test func `a differing state is found at the first entry of the next leader`() {
     var limits = ReplicaLimits()
-    limits.hashEntries = 1 << 40
+    limits.entriesPerStateHash = 1 << 40
     var lab = ReplicaLab(3, limits: limits)
     let leader = lab.elect(), other = (leader + 1) % 3
     lab.write(4, at: leader)
@@ -74,7 +74,7 @@ extension ReplicaLab {
     throws
 {
     var limits = ReplicaLimits()
-    limits.hashEntries = 1 << 40
+    limits.entriesPerStateHash = 1 << 40
     var lab = ReplicaLab(3, limits: limits)
     let leader = lab.elect(), other = (leader + 1) % 3
     lab.write(4, at: leader)
@@ -99,7 +99,7 @@ extension ReplicaLab {
     let index = LogIndex(lab.cores[other].state.appliedIndex.rawValue / 8 * 8)
     for _ in 0..<2 { lab.cores[other].receive(.stateVerdict(index, hash: 1), from: lab.cores[leader].id) }
     var condemned = 0
-    while let output = lab.cores[other].takeOutput() { if output.condemnsState { condemned += 1 } }
+    while let output = lab.cores[other].takeOutput() { if output.invalidatesStateDatabase { condemned += 1 } }
     #expect(condemned == 1 && lab.cores[other].isQuarantined)
 }
 

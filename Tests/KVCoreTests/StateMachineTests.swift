@@ -254,7 +254,7 @@ import Testing
         let bodies: [Message.Body] = [
             .preVote(last: EntryID(index: LogIndex(4), term: Term(2))), .vote(last: .zero, isTransfer: true),
             .append(.init(previous: EntryID(index: LogIndex(8), term: Term(3)), entries: [entry], commit: LogIndex(7))),
-            .appendResponse(.init(index: LogIndex(9), rejection: .zero, isAmnesiac: true)),
+            .appendResponse(.init(index: LogIndex(9), rejection: .zero, hasLostItsLog: true)),
             .heartbeat(commit: LogIndex(3), round: 9), .readIndexResponse(context: 5, index: LogIndex(1)), .timeoutNow
         ]
         var messages = bodies.map { PeerMessage.raft(Message(from: PeerID(1), to: PeerID(2), term: Term(3), $0)) }

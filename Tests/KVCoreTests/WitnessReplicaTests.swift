@@ -42,7 +42,7 @@ private func lab(_ limits: ReplicaLimits = ReplicaLimits()) -> ReplicaLab {
 
 @Test func `a witness has no vote on the state, and two differing states raise an alarm`() {
     var limits = ReplicaLimits()
-    limits.hashEntries = 4
+    limits.entriesPerStateHash = 4
     var lab = lab(limits)
     let leader = lab.elect()
     for i in 0..<40 { lab.put("key\(i)", at: leader) }

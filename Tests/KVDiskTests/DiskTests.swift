@@ -79,7 +79,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         let restored = try ReplicaDisk(path: path, initial: three).restored
         #expect(restored.entries == entries(1...9))
         #expect(restored.hardState == HardState(term: Term(2), vote: PeerID(2), commit: LogIndex(4)))
-        #expect(restored.voteMark == nil && restored.snapshot.configuration == three)
+        #expect(restored.lostThroughIndex == nil && restored.snapshot.configuration == three)
         removeAll(path)
     }
 
@@ -95,7 +95,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
             try disk.log.save([replaced])
         }
         let restored = try ReplicaDisk(path: path, initial: three).restored
-        #expect(restored.base == id && restored.entries == entries(6...9) && restored.voteMark == nil)
+        #expect(restored.base == id && restored.entries == entries(6...9) && restored.lostThroughIndex == nil)
         removeAll(path)
     }
 
@@ -108,7 +108,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         }
         let restored = try ReplicaDisk(path: path, initial: three).restored
         #expect(restored.entries == entries(1...3) + entries(4...5, term: 3))
-        #expect(restored.voteMark == nil)
+        #expect(restored.lostThroughIndex == nil)
         removeAll(path)
     }
 
@@ -118,7 +118,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         try alter(segment(path)) { bytes in bytes[place(bytes, of: 6) + 3] ^= 1 }
         let restored = try ReplicaDisk(path: path, initial: three).restored
         #expect(restored.entries == entries(1...5))
-        #expect(restored.voteMark == LogIndex(9))
+        #expect(restored.lostThroughIndex == LogIndex(9))
         removeAll(path)
     }
 
@@ -128,7 +128,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         try alter(segment(path)) { bytes in
             for at in place(bytes, of: 7) + 20..<bytes.count { bytes[at] = 0 }
         }
-        #expect(try ReplicaDisk(path: path, initial: three).restored.voteMark == LogIndex(9))
+        #expect(try ReplicaDisk(path: path, initial: three).restored.lostThroughIndex == LogIndex(9))
         removeAll(path)
     }
 
@@ -140,18 +140,18 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         }
         do {
             let disk = try ReplicaDisk(path: path, initial: three)
-            #expect(disk.restored.voteMark == LogIndex(9))
+            #expect(disk.restored.lostThroughIndex == LogIndex(9))
             try disk.log.save([save(1, entries(6...7), commit: 6)])
             try disk.log.save([save(2, entries(7...7, term: 2), term: 2, commit: 6)])
         }
         do {
             let disk = try ReplicaDisk(path: path, initial: three)
             #expect(
-                disk.restored.voteMark == LogIndex(9),
+                disk.restored.lostThroughIndex == LogIndex(9),
                 "entries 8 and 9 are still missing, and it may have acknowledged them")
             try disk.log.save([save(1, entries(8...10, term: 2), term: 2, commit: 9)])
         }
-        #expect(try ReplicaDisk(path: path, initial: three).restored.voteMark == nil)
+        #expect(try ReplicaDisk(path: path, initial: three).restored.lostThroughIndex == nil)
         removeAll(path)
     }
 
@@ -162,7 +162,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
             for at in bytes.indices { bytes[at] = UInt8(at % 251) }
         }
         let restored = try ReplicaDisk(path: path, initial: three).restored
-        #expect(restored.entries.isEmpty && restored.voteMark == LogIndex(9))
+        #expect(restored.entries.isEmpty && restored.lostThroughIndex == LogIndex(9))
         #expect(restored.hardState.term == Term(4))
         removeAll(path)
     }
@@ -188,7 +188,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
             let isOld = found.entries == entries(1...4)
             #expect(isOld || found.entries == Array(whole.prefix(found.entries.count)), "cut at \(end)")
             #expect(found.entries.last?.term ?? .zero <= found.hardState.term)
-            #expect(found.voteMark == LogIndex(9))
+            #expect(found.lostThroughIndex == LogIndex(9))
         }
         removeAll(path)
     }
@@ -228,7 +228,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         }
         let found = try ReplicaDisk(path: path, initial: three)
         #expect(found.restored.base == EntryID(index: LogIndex(2900), term: Term(1)))
-        #expect(found.restored.entries == entries(2901...4500, size: 8000) && found.restored.voteMark == nil)
+        #expect(found.restored.entries == entries(2901...4500, size: 8000) && found.restored.lostThroughIndex == nil)
         withExtendedLifetime(found) { removeAll(path) }
     }
 
@@ -264,7 +264,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
                 disk = nil
                 let found = try ReplicaDisk(path: path, initial: three)
                 #expect(found.restored.entries == model, "seed \(seed) round \(round)")
-                #expect(found.restored.voteMark == nil)
+                #expect(found.restored.lostThroughIndex == nil)
                 disk = found
             case 2 where !model.isEmpty:
                 term += 1
@@ -299,7 +299,7 @@ private func compact(_ disk: ReplicaDisk, to id: EntryID) throws {
         }
         let restored = try ReplicaDisk(path: path, initial: three).restored
         #expect(restored.entries == entries(7...11) + entries(12...13, term: 2))
-        #expect(restored.base == EntryID(index: LogIndex(6), term: Term(1)) && restored.voteMark == nil)
+        #expect(restored.base == EntryID(index: LogIndex(6), term: Term(1)) && restored.lostThroughIndex == nil)
         removeAll(path)
     }
 

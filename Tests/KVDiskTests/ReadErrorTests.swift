@@ -74,7 +74,7 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
             let disk = try open(directory)
             count = disk.restored.entries.count
             #expect(count > 5 && count < 60 && disk.log.unreadableBytes == 4096)
-            #expect(disk.restored.voteMark == LogIndex(60))
+            #expect(disk.restored.lostThroughIndex == LogIndex(60))
             let entry = Entry(term: Term(4), index: LogIndex(UInt64(count) + 1), data: [9])
             let hard = HardState(term: Term(5), vote: nil, commit: LogIndex(UInt64(count)))
             try disk.log.save([Save(id: SaveID(rawValue: 9), hardState: hard, entries: [entry], snapshot: nil)])
@@ -83,7 +83,7 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
         faults.lift()
         let disk = try open(directory)
         #expect(disk.restored.entries.count == count + 1 && disk.restored.entries.last?.data == [9])
-        #expect(disk.restored.voteMark == LogIndex(60) && disk.log.unreadableBytes == 0)
+        #expect(disk.restored.lostThroughIndex == LogIndex(60) && disk.log.unreadableBytes == 0)
         #expect(access(directory.path + "/raft.log/unreadable", F_OK) == 0, "the old file may be the only copy")
     }
 
@@ -93,7 +93,7 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
         faults.add(segment(directory.path), 0..<100)
         for round in 0..<2 {
             let disk = try open(directory)
-            #expect(disk.restored.entries.isEmpty && disk.restored.voteMark == LogIndex(60), "round \(round)")
+            #expect(disk.restored.entries.isEmpty && disk.restored.lostThroughIndex == LogIndex(60), "round \(round)")
             #expect(disk.restored.snapshot.index == LogIndex(5))
         }
         #expect(access(directory.path + "/raft.log.damaged", F_OK) == 0)
@@ -105,12 +105,12 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
         faults.add(directory.path + "/raft.mark", 0..<48)
         for _ in 0..<2 {
             let disk = try open(directory)
-            #expect(disk.restored.isNewborn && disk.restored.entries.count == 60)
+            #expect(disk.restored.mayHaveLostItsDisk && disk.restored.entries.count == 60)
             let hard = HardState(term: Term(6), vote: nil, commit: LogIndex(60))
             try disk.log.save([Save(id: SaveID(rawValue: 9), hardState: hard, entries: [], snapshot: nil)])
         }
-        try open(directory).forgetNewborn()
-        #expect(try !open(directory).restored.isNewborn)
+        try open(directory).removeNewbornMarker()
+        #expect(try !open(directory).restored.mayHaveLostItsDisk)
     }
 
     @Test func `a single member with an unreadable mark refuses to start, says what to do, and changes no file`()
@@ -128,7 +128,7 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
         }
         faults.lift()
         let disk = try open(directory, alone)
-        #expect(!disk.restored.isNewborn && disk.restored.entries.count == 60 && disk.restored.voteMark == nil)
+        #expect(!disk.restored.mayHaveLostItsDisk && disk.restored.entries.count == 60 && disk.restored.lostThroughIndex == nil)
     }
 
     /// The state may have an older member list than the log.
@@ -147,7 +147,7 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
             if after == alone {
                 #expect(throws: DiskError.self) { try open(directory, before) }
             } else {
-                #expect(try open(directory, before).restored.isNewborn)
+                #expect(try open(directory, before).restored.mayHaveLostItsDisk)
             }
             faults.lift()
         }
@@ -210,7 +210,7 @@ private func whileFailing(_ body: () throws -> Void) throws {
     /// False: the state was damaged. Another state is installed afterwards.
     private func start(_ directory: Directory) throws -> Bool {
         let disk = try ReplicaDisk(path: directory.path, initial: .empty)
-        #expect(disk.restored.snapshot.configuration == three && disk.restored.voteMark == nil)
+        #expect(disk.restored.snapshot.configuration == three && disk.restored.lostThroughIndex == nil)
         let isWhole = !disk.isStateDamaged
         do throws(DiskError) { try disk.state.install(directory.machine, three) } catch {
             // The unreadable page is found only now: the process ends, and the next start knows of it.

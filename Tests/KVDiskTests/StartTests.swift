@@ -74,5 +74,5 @@ private func fill(_ path: String, _ members: Configuration) throws {
     let folder = try ReplicaFolder(path: path, initial: .empty)
     #expect(try folder.start().state == nil)
     // The log has all entries.
-    #expect(try folder.readState().isRemade)
+    #expect(try folder.readState().isRebuilt)
 }

@@ -101,10 +101,10 @@ struct Directory {
         try damage.happen(to: directory.path)
         for _ in 0..<2 {
             let disk = try ReplicaDisk(path: directory.path, initial: .empty)
-            #expect(disk.isStateDamaged && !disk.isStateRemade && !disk.isNew)
+            #expect(disk.isStateDamaged && !disk.isStateRebuilt && !disk.isNew)
             #expect(disk.restored.hardState == HardState(term: Term(4), vote: PeerID(2), commit: LogIndex(60)))
             #expect(disk.restored.base.index == LogIndex(40) && disk.restored.entries.count == 20)
-            #expect(disk.restored.voteMark == nil)
+            #expect(disk.restored.lostThroughIndex == nil)
             #expect(disk.restored.snapshot.configuration == three)
         }
         do {
@@ -159,7 +159,7 @@ struct Directory {
             if damage == .older { continue }
             for round in 0..<2 {
                 let disk = try ReplicaDisk(path: directory.path, initial: .empty)
-                #expect(!disk.isStateDamaged && disk.isStateRemade == (round == 0), "round \(round)")
+                #expect(!disk.isStateDamaged && disk.isStateRebuilt == (round == 0), "round \(round)")
                 #expect(disk.restored.snapshot.configuration == members)
                 var machine = disk.machine
                 for entry in disk.restored.entries { _ = machine.apply(entry) }

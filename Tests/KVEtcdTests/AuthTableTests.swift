@@ -27,22 +27,22 @@ import Testing
     @Test func `a range is permitted only if the roles together cover all of it`() throws {
         let table = try table([(.read, "d", "f"), (.readWrite, "b", "d"), (.write, "f", "h"), (.read, "x", "\0")])
         for permitted in [range("b", "f"), range("c", "e"), KeyRange(Key("e")), range("y", nil)] {
-            #expect(table.permits(app, AuthNeed(reads: [permitted])), "\(permitted)")
+            #expect(table.permits(app, AuthRequirement(reads: [permitted])), "\(permitted)")
         }
         for refused in [range("a", "c"), range("b", "g"), KeyRange(Key("f")), range("e", nil), KeyRange.all] {
-            #expect(!table.permits(app, AuthNeed(reads: [refused])), "\(refused)")
+            #expect(!table.permits(app, AuthRequirement(reads: [refused])), "\(refused)")
         }
-        #expect(table.permits(app, AuthNeed(writes: [range("b", "d"), range("f", "h")])))
-        #expect(!table.permits(app, AuthNeed(writes: [range("b", "h")])))
-        #expect(!table.permits(app, .root) && !table.permits(Key("stranger"), AuthNeed()))
+        #expect(table.permits(app, AuthRequirement(writes: [range("b", "d"), range("f", "h")])))
+        #expect(!table.permits(app, AuthRequirement(writes: [range("b", "h")])))
+        #expect(!table.permits(app, .root) && !table.permits(Key("stranger"), AuthRequirement()))
     }
 
     @Test func `a transaction needs the rights of its nested and its untaken branches`() throws {
         let table = try table([(.readWrite, "a", "")])
         let own = Txn(compares: [.absent(Key("a"))], success: [.put(Key("a"), [])])
-        #expect(table.permits(app, AuthNeed(own)))
+        #expect(table.permits(app, AuthRequirement(own)))
         let foreign = Txn(success: [], failure: [.delete(Key("a0"))])
-        #expect(!table.permits(app, AuthNeed(Txn(success: [.txn(own)], failure: [.txn(foreign)]))))
+        #expect(!table.permits(app, AuthRequirement(Txn(success: [.txn(own)], failure: [.txn(foreign)]))))
     }
 
     @Test func `a table is the same after it was stored`() throws {
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `a token lives while it is used`() {
-        var uses = TokenUses(lifeSeconds: 300)
+        var uses = TokenUses(ttlSeconds: 300)
         let token = AuthToken(user: app, issued: 1000)
         let answers = [1300, 1600, 1901, 1902].map { (now: Int64) in uses.use(token, now: now) }
         #expect(answers == [true, true, false, false])

@@ -147,10 +147,10 @@ import Testing
     }
 
     @Test func `clusters with one token and other addresses have other IDs`() throws {
-        let one = ClusterNumbers(token: "etcd-cluster", members: [("a", "10.0.0.1", 2380), ("b", "10.0.0.2", 2380)])
-        let turned = ClusterNumbers(token: "etcd-cluster", members: [("b", "10.0.0.2", 2380), ("a", "10.0.0.1", 2380)])
-        let other = ClusterNumbers(token: "etcd-cluster", members: [("a", "10.0.1.1", 2380), ("b", "10.0.1.2", 2380)])
-        let token = ClusterNumbers(token: "another", members: [("a", "10.0.0.1", 2380), ("b", "10.0.0.2", 2380)])
+        let one = ClusterIDs(token: "etcd-cluster", members: [("a", "10.0.0.1", 2380), ("b", "10.0.0.2", 2380)])
+        let turned = ClusterIDs(token: "etcd-cluster", members: [("b", "10.0.0.2", 2380), ("a", "10.0.0.1", 2380)])
+        let other = ClusterIDs(token: "etcd-cluster", members: [("a", "10.0.1.1", 2380), ("b", "10.0.1.2", 2380)])
+        let token = ClusterIDs(token: "another", members: [("a", "10.0.0.1", 2380), ("b", "10.0.0.2", 2380)])
         #expect(one.cluster == turned.cluster)
         #expect(Set(one.peers) == Set(turned.peers))
         #expect(Set([one.cluster, other.cluster, token.cluster]).count == 3)
@@ -160,9 +160,9 @@ import Testing
     @Test func `an existing data directory keeps its IDs`() async throws {
         let folder = Shell.temporaryDirectory()
         defer { Shell.remove(folder) }
-        let members: [ClusterNumbers.NamedAddress] = [("m1", "127.0.0.1", 2380)]
-        let new = try ClusterNumbers(token: "t", members: members, of: "m1", in: folder)
-        #expect(new == ClusterNumbers(token: "t", members: members))
+        let members: [ClusterIDs.NamedAddress] = [("m1", "127.0.0.1", 2380)]
+        let new = try ClusterIDs(token: "t", members: members, of: "m1", in: folder)
+        #expect(new == ClusterIDs(token: "t", members: members))
         // A data directory without an identity file: its IDs were made from the token and the name alone.
         let face = try await Face(directory: folder) { configuration in
             configuration.clusterID = new.cluster
@@ -170,12 +170,12 @@ import Testing
             configuration.initialPeers = new.peers
         }
         try await face.end(keepsData: true)
-        let old = try ClusterNumbers(token: "t", members: members, of: "m1", in: folder)
+        let old = try ClusterIDs(token: "t", members: members, of: "m1", in: folder)
         #expect(old.cluster == fnv64("t"))
         #expect(old.peers.map(\.id) == [PeerID(fnv64("t/m1"))])
         // A directory with an identity file.
         try StoreIdentity(cluster: new.cluster, member: new.peers[0].id).write(to: folder)
-        #expect(try ClusterNumbers(token: "t", members: members, of: "m1", in: folder) == new)
+        #expect(try ClusterIDs(token: "t", members: members, of: "m1", in: folder) == new)
         // After a move to another address the member keeps its ID.
         let replica = try Replica(
             ReplicaConfiguration(
@@ -187,29 +187,29 @@ import Testing
     }
 
     @Test func `members with different witness flags do not belong to one cluster`() {
-        let members: [ClusterNumbers.NamedAddress] = [("a", "h", 1), ("b", "h", 2), ("c", "h", 3)]
-        let told = [nil, "b", "c"].map { ClusterNumbers(token: "t", members: members, witness: $0) }
+        let members: [ClusterIDs.NamedAddress] = [("a", "h", 1), ("b", "h", 2), ("c", "h", 3)]
+        let told = [nil, "b", "c"].map { ClusterIDs(token: "t", members: members, witness: $0) }
         #expect(Set(told.map(\.cluster)).count == 3)
         #expect(Set(told.flatMap(\.peers).map(\.id)).count == 9)
         #expect(told.map(\.witness) == [nil, told[1].peers[1].id, told[2].peers[2].id])
-        #expect(told[0] == ClusterNumbers(token: "t", members: members))
-        let turned = ClusterNumbers(token: "t", members: members.reversed(), witness: "c")
+        #expect(told[0] == ClusterIDs(token: "t", members: members))
+        let turned = ClusterIDs(token: "t", members: members.reversed(), witness: "c")
         #expect(turned.cluster == told[2].cluster && turned.witness == told[2].witness)
     }
 
     @Test func `flags that name another witness than the data directory are refused`() async throws {
         let folder = Shell.temporaryDirectory()
         defer { Shell.remove(folder) }
-        let members: [ClusterNumbers.NamedAddress] = [("a", "h", 1), ("b", "h", 2), ("c", "h", 3)]
-        func read(_ name: String, witness: String?) throws(ConfigurationError) -> ClusterNumbers {
-            try ClusterNumbers(token: "t", members: members, witness: witness, of: name, in: folder)
+        let members: [ClusterIDs.NamedAddress] = [("a", "h", 1), ("b", "h", 2), ("c", "h", 3)]
+        func read(_ name: String, witness: String?) throws(ConfigurationError) -> ClusterIDs {
+            try ClusterIDs(token: "t", members: members, witness: witness, of: name, in: folder)
         }
         // Without data any flags are accepted.
-        #expect(try read("a", witness: "b") == ClusterNumbers(token: "t", members: members, witness: "b"))
+        #expect(try read("a", witness: "b") == ClusterIDs(token: "t", members: members, witness: "b"))
         let face = try await Face(directory: folder)
         try await face.end(keepsData: true)
         for (begun, others) in [(nil, ["a", "b", "c"]), ("c", ["a", "b"])] as [(String?, [String])] {
-            let numbers = ClusterNumbers(token: "t", members: members, witness: begun)
+            let numbers = ClusterIDs(token: "t", members: members, witness: begun)
             for (position, name) in ["a", "b", "c"].enumerated() {
                 try StoreIdentity(
                     cluster: numbers.cluster, member: numbers.peers[position].id, isWitness: name == begun

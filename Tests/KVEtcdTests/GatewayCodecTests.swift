@@ -15,7 +15,7 @@ private struct MessageMaker {
     }
 
     /// Each field is there or not; what is there has no default value, so that it appears in the translation back.
-    mutating func message(_ form: MessageForm, depth: Int = 0) -> JSON {
+    mutating func message(_ form: MessageDescriptor, depth: Int = 0) -> JSON {
         var object = JSONObject()
         for field in form.fields.sorted(by: { $0.number < $1.number }) where below(3) > 0 {
             if case .message = field.kind, depth > 3 { continue }
@@ -28,7 +28,7 @@ private struct MessageMaker {
         return .object(object)
     }
 
-    private mutating func value(_ kind: MessageForm.Kind, _ depth: Int) -> JSON {
+    private mutating func value(_ kind: MessageDescriptor.Kind, _ depth: Int) -> JSON {
         switch kind {
         case .bytes: .string(Base64.encode((0...below(9)).map { _ in UInt8(below(256)) }))
         case .string: .string("é\"\\\n" + String(below(1000)))
@@ -36,8 +36,8 @@ private struct MessageMaker {
         case .int64: .string(String([Int64.min, -1, Int64.max, Int64(1 + below(1000))][below(4)]))
         case .uint64: .string(String([UInt64.max, UInt64(1 + below(1000))][below(2)]))
         case .uint32: .int(Int64(1 + below(1 << 30)))
-        case .choice(let names): .string(names[1 + below(names.count - 1)])
-        case .message(let place): message(EtcdForms.table.messages[place], depth: depth + 1)
+        case .enumeration(let names): .string(names[1 + below(names.count - 1)])
+        case .message(let place): message(EtcdSchema.table.messages[place], depth: depth + 1)
         }
     }
 }
@@ -51,10 +51,10 @@ private struct MessageMaker {
     @Test func `every message comes back from protobuf as it was in JSON`() throws {
         for seed in Self.seeds {
             var maker = MessageMaker(state: UInt64(seed))
-            for form in EtcdForms.table.messages {
+            for form in EtcdSchema.table.messages {
                 let json = maker.message(form)
-                let bytes = try EtcdForms.table.bytes(json, form)
-                let back = try JSON.parse(try EtcdForms.table.text(bytes, form))
+                let bytes = try EtcdSchema.table.bytes(json, form)
+                let back = try JSON.parse(try EtcdSchema.table.text(bytes, form))
                 #expect(back == json, "SEED=\(seed) \(form.name)")
             }
         }
@@ -70,7 +70,7 @@ private struct MessageMaker {
                 body[maker.below(body.count)] = UInt8(maker.below(256))
             }
             do {
-                for message in try route.messages(body) { _ = try EtcdForms.table.text(message, route.request) }
+                for message in try route.messages(body) { _ = try EtcdSchema.table.text(message, route.request) }
                 taken += 1
             } catch let error as GatewayRefusal {
                 #expect(!error.message.isEmpty, "SEED=\(seed)")

@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test func `clients that do not read their snapshots do not block other clients`() async throws {
-        let face = try await Face(etcd: { $0.snapshotStall = .milliseconds(300) })
+        let face = try await Face(etcd: { $0.snapshotStallTimeout = .milliseconds(300) })
         for i in 0..<4 { try await face.put("large/\(i)", String(repeating: "x", count: 1_000_000)) }
         var settings = GRPCChannelConfiguration()
         settings.receiveBufferBytesMax = 1000

@@ -7,34 +7,34 @@ private let mega = 1 << 20
 @Test(arguments: [(64, 3), (1_000, 50), (5_120, 256), (1_000_000, 256)])
 func `the limit is a twentieth of the file system, at most 256 MiB`(total: Int, mark: Int) {
     let space = DiskSpace(freeBytes: 0, totalBytes: total * mega)
-    #expect(DiskRoom(0).bytesMin(of: space) / mega == mark)
-    #expect(DiskRoom(7 * mega).bytesMin(of: space) == 7 * mega)
+    #expect(DiskSpaceMonitor(0).bytesMin(of: space) / mega == mark)
+    #expect(DiskSpaceMonitor(7 * mega).bytesMin(of: space) == 7 * mega)
 }
 
 @Test func `low space is reported once, and its end only a quarter above the limit`() {
-    var room = DiskRoom(100)
+    var room = DiskSpaceMonitor(100)
     var told: [Int] = []
     for free in [101, 100, 99, 100, 50, 101, 124, 125, 101, 100, 99, 99] {
-        if room.note(DiskSpace(freeBytes: free, totalBytes: 1000), reusableBytes: 0) { told.append(free) }
+        if room.update(DiskSpace(freeBytes: free, totalBytes: 1000), reusableBytes: 0) { told.append(free) }
     }
     #expect(told == [99, 125, 99])
 }
 
 @Test func `reusable space in the database counts, up to half of the limit`() {
-    var room = DiskRoom(100)
+    var room = DiskSpaceMonitor(100)
     var changes: [Int] = []
     for (free, reusable) in [(60, 45), (49, 1000), (74, 1000), (75, 50)] {
-        if room.note(DiskSpace(freeBytes: free, totalBytes: 1000), reusableBytes: reusable) { changes.append(free) }
+        if room.update(DiskSpace(freeBytes: free, totalBytes: 1000), reusableBytes: reusable) { changes.append(free) }
     }
     #expect(changes == [49, 75])
 }
 
 @Test func `a negative setting means no limit, and extreme sizes do not overflow`() {
-    var none = DiskRoom(-1), most = DiskRoom(.max)
-    let isNoneChanged = none.note(DiskSpace(freeBytes: 0, totalBytes: 0), reusableBytes: 0)
+    var none = DiskSpaceMonitor(-1), most = DiskSpaceMonitor(.max)
+    let isNoneChanged = none.update(DiskSpace(freeBytes: 0, totalBytes: 0), reusableBytes: 0)
     #expect(!isNoneChanged)
-    let isChanged = most.note(DiskSpace(freeBytes: .max - 1, totalBytes: .max), reusableBytes: 0)
+    let isChanged = most.update(DiskSpace(freeBytes: .max - 1, totalBytes: .max), reusableBytes: 0)
     #expect(isChanged && most.isLow)
-    let isChangedAgain = most.note(DiskSpace(freeBytes: .max, totalBytes: .max), reusableBytes: .max)
+    let isChangedAgain = most.update(DiskSpace(freeBytes: .max, totalBytes: .max), reusableBytes: .max)
     #expect(!isChangedAgain || !most.isLow)
 }

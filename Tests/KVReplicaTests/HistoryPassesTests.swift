@@ -21,7 +21,7 @@ private func items(_ count: Int, after: Revision) -> [RevisionEvents] {
 private func range(_ number: Int) -> KeyRange { KeyRange(lower: Key("a"), upper: Key("a\(number)z")) }
 
 @Test func `the deliveries of ranges count among the bytes of history in memory, and are removed with it`() {
-    var passes = HistoryPasses()
+    var passes = HistoryCache()
     passes.add(items(1000, after: Revision(1)), after: Revision(1))
     let alone = passes.bytes
     #expect(alone > 0)
@@ -32,19 +32,19 @@ private func range(_ number: Int) -> KeyRange { KeyRange(lower: Key("a"), upper:
     #expect(passes.next(range(0), after: Revision(1))?.last == Revision(1001))
     #expect(passes.bytes == alone + one)
     for number in 1..<20 { _ = passes.next(range(number), after: Revision(1)) }
-    #expect(passes.bytes == alone + HistoryPasses.rangesMax * one)
+    #expect(passes.bytes == alone + HistoryCache.rangesMax * one)
     passes.removeAll()
     #expect(passes.bytes == 0 && passes.isEmpty)
 }
 
 @Test func `history in memory stays below its limit with deliveries for many ranges`() {
-    var passes = HistoryPasses()
+    var passes = HistoryCache()
     var start = Revision(1)
     for _ in 0..<12 {
         passes.add(items(10_000, after: start), after: start)
         for number in 0..<10 {
             #expect(passes.next(range(number), after: start)?.first == start.next)
-            #expect(passes.bytes <= HistoryPasses.bytesMax)
+            #expect(passes.bytes <= HistoryCache.bytesMax)
         }
         start = Revision(start.rawValue + 10_000)
     }

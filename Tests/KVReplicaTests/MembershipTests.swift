@@ -80,7 +80,7 @@ import Testing
             try await cluster.startAll()
             await withTaskGroup { group in
                 for replica in cluster.replicas {
-                    group.addTask { await replica.settleIn(clientURLs: ["http://\(replica.configuration.name)"]) }
+                    group.addTask { await replica.completeJoin(clientURLs: ["http://\(replica.configuration.name)"]) }
                 }
             }
             // This write is committed after all that were on their way.
@@ -204,7 +204,7 @@ import Testing
         configuration.holdPatiently()
         let back = try Replica(configuration)
         try await back.start()
-        await back.settleIn(clientURLs: ["http://new"])
+        await back.completeJoin(clientURLs: ["http://new"])
         for replica in cluster.replicas + [back] {
             try await replica.barrier()
             let entry = try #require(await replica.directory().first { $0.id == id })

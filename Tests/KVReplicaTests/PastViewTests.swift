@@ -8,14 +8,14 @@ import Testing
 
 struct PastViewTests {
     @Test func `few views are kept, and none that was compacted or unused for a minute`() {
-        var views = PastViews()
+        var views = PastViewCache()
         for number in 1...6 { views.add(Revision(Int64(number)), KVView(), now: 0) }
         #expect(views.find(Revision(2), now: 0) == nil)
         #expect(views.find(Revision(3), now: 0) != nil)
-        views.letGo(now: 1, compacted: Revision(5))
+        views.evictStale(now: 1, compacted: Revision(5))
         #expect(views.find(Revision(4), now: 1) == nil)
         #expect(views.find(Revision(5), now: 50_000) != nil)
-        views.letGo(now: 70_000, compacted: Revision(5))
+        views.evictStale(now: 70_000, compacted: Revision(5))
         #expect(views.find(Revision(6), now: 70_000) == nil)
         #expect(views.find(Revision(5), now: 70_000) != nil)
         views.removeAll()

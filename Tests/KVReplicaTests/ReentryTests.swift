@@ -29,7 +29,7 @@ import Testing
         configuration.holdPatiently()
         let replica = try Replica(configuration)
         try await replica.start()
-        await replica.settleIn(clientURLs: [])
+        await replica.completeJoin(clientURLs: [])
         return replica
     }
 
@@ -40,7 +40,7 @@ import Testing
         for i in 0..<20 { _ = try await leader.propose(put("k\(i)", "v")) }
         let old = try #require(cluster.addresses.last), through = cluster.addresses[1].id
         await cluster.halt(old.id)
-        guard case .taken(let number) = try await ask(cluster, about: old.id, through: through) else {
+        guard case .accepted(let number) = try await ask(cluster, about: old.id, through: through) else {
             Issue.record("it was refused")
             return await cluster.end()
         }
@@ -59,7 +59,7 @@ import Testing
         try await cluster.start(through)
         for _ in 0..<2 {
             let answer = try await ask(cluster, about: number, through: through)
-            guard case .taken(let next) = answer else { throw TestFailure("\(answer)") }
+            guard case .accepted(let next) = answer else { throw TestFailure("\(answer)") }
             #expect(leader.members().filter { $0.role == .learner }.map(\.id) == [next])
         }
         await cluster.end()

@@ -15,7 +15,7 @@ import Testing
         defer { removeTree(path) }
         #expect(Shell.run("tar -C \(path) -xzf \(Released.folder)/\(name).tar.gz") == "")
         let disk = try ReplicaDisk(path: path, initial: .empty)
-        #expect(disk.stateDamage == nil && !disk.isNew && !disk.isStateRemade && disk.restored.voteMark == nil)
+        #expect(disk.stateDamage == nil && !disk.isNew && !disk.isStateRebuilt && disk.restored.lostThroughIndex == nil)
         var state = disk.machine
         for entry in disk.restored.entries where entry.index > state.appliedIndex { _ = state.apply(entry) }
         try body(disk, state)

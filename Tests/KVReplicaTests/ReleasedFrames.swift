@@ -58,7 +58,7 @@ enum ReleasedFrames {
         ("vote", .vote(last: last, isTransfer: true)), ("voteResponse", .voteResponse(granted: false)),
         ("append", .append(.init(previous: last, entries: entries, commit: LogIndex(299)))),
         ("appendResponse", .appendResponse(.init(index: LogIndex(304)))),
-        ("appendResponse no", .appendResponse(.init(index: LogIndex(304), rejection: last, isAmnesiac: true))),
+        ("appendResponse no", .appendResponse(.init(index: LogIndex(304), rejection: last, hasLostItsLog: true))),
         ("heartbeat", .heartbeat(commit: LogIndex(299), round: 1 << 50)),
         ("heartbeatResponse", .heartbeatResponse(round: 1 << 63 | 5)), ("commit", .commit(LogIndex(304))),
         ("readIndex", .readIndex(context: 77)),

@@ -178,7 +178,7 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
     @Test func `members with different witness flags never form a cluster, and report it`() async throws {
         let odd = Mutex(Set<String>())
         let cluster = Cluster(3) { configuration in
-            let numbers = ClusterNumbers(
+            let numbers = ClusterIDs(
                 token: "t", members: configuration.initialPeers.map { ($0.name, $0.host, $0.port) },
                 witness: odd.withLock { $0.contains(configuration.name) } ? nil : "m3")
             configuration.initialPeers = numbers.peers
@@ -200,13 +200,13 @@ private func holds(_ path: String, _ wanted: [UInt8]) -> Bool {
         #expect(stranger.status.leader == nil && stranger.view().keyCount == 0)
         #expect(stranger.configuration.clusterID != other.configuration.clusterID)
         let group = MultiThreadedEventLoopGroup.singleton
-        let why = try #require(await stranger.contradictedWitness(group: group))
+        let why = try #require(await stranger.witnessMismatch(group: group))
         #expect(why.contains("--initial-witness") && why.contains("m3"))
-        #expect(await other.contradictedWitness(group: group) == nil, "its own flags are right")
+        #expect(await other.witnessMismatch(group: group) == nil, "its own flags are right")
         await cluster.halt(PeerID(3))
         try await eventually("no member leads, though two of three run") { other.status.leader == nil }
         #expect(stranger.status.leader == nil)
-        #expect(await other.contradictedWitness(group: group) == nil, "it has the acknowledged entries")
+        #expect(await other.witnessMismatch(group: group) == nil, "it has the acknowledged entries")
         for address in cluster.addresses { await cluster.halt(address.id) }
         await cluster.end()
     }

@@ -17,7 +17,7 @@ private let (first, second) = (PeerID(1), PeerID(2))
         lab.tick(first)
         lab.settle()
     }
-    #expect(lab.peers[first]?.core?.isInDoubt == true)
+    #expect(lab.peers[first]?.core?.mayBeDeposed == true)
     // Of the other one's answers only that to its removal arrives.
     let answers = lab.late.filter { if case .appendResponse = $0.body { true } else { false } }
     lab.peers[second]?.core = nil
@@ -25,5 +25,5 @@ private let (first, second) = (PeerID(1), PeerID(2))
     lab.tick(first)
     let leader = try #require(lab.peers[first]?.core)
     #expect(leader.isLeader && leader.configuration.allVoters == [first])
-    #expect(!leader.isInDoubt)
+    #expect(!leader.mayBeDeposed)
 }

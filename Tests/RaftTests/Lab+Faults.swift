@@ -15,7 +15,7 @@ extension Lab {
             peers[peer]?.pending = []
         case "restart":
             boot(
-                peer, voteMark: words.count > 3 ? LogIndex(number(words, 3)) : nil, isNewborn: words.last == "newborn")
+                peer, lostThroughIndex: words.count > 3 ? LogIndex(number(words, 3)) : nil, mayHaveLostItsDisk: words.last == "newborn")
         case "truncate": peers[peer]?.entries.removeAll { $0.index > LogIndex(other.rawValue) }
         case "join":
             if words.last == "witness" { witnesses.insert(peer) }

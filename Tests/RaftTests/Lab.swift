@@ -42,12 +42,12 @@ struct Lab {
         boot(id)
     }
 
-    mutating func boot(_ id: PeerID, voteMark: LogIndex? = nil, isNewborn: Bool = false) {
+    mutating func boot(_ id: PeerID, lostThroughIndex: LogIndex? = nil, mayHaveLostItsDisk: Bool = false) {
         guard var peer = peers[id] else { return }
         peer.boots += 1
         let restored = Restored(
             hardState: peer.hardState, snapshot: peer.snapshot, base: peer.base, entries: peer.entries,
-            voteMark: voteMark, isNewborn: isNewborn)
+            lostThroughIndex: lostThroughIndex, mayHaveLostItsDisk: mayHaveLostItsDisk)
         peer.applied = peer.snapshot.index
         peer.appliedTerm = peer.snapshot.term
         peer.appliedConfiguration = peer.snapshot.configuration
@@ -68,7 +68,7 @@ struct Lab {
     mutating func sleep(_ id: PeerID, _ ticks: Int64) {
         let now = clocks[id, default: 0] + ticks * Int64(settings.tickUnits)
         clocks[id] = now
-        peers[id]?.core?.tell(clock: now)
+        peers[id]?.core?.update(clock: now)
     }
 
     /// Gives a peer an input and carries out its work.
@@ -79,7 +79,7 @@ struct Lab {
     }
 
     mutating func drain(_ id: PeerID) {
-        peers[id]?.core?.tell(clock: clocks[id, default: 0])
+        peers[id]?.core?.update(clock: clocks[id, default: 0])
         while let ready = peers[id]?.core?.takeReady() {
             for message in ready.messages { send(message) }
             if let save = ready.save { peers[id]?.pending.append(save) }
@@ -220,7 +220,7 @@ extension Lab {
     mutating func sayLease(_ id: PeerID) {
         guard let core = peers[id]?.core else { return say("\(id) is down") }
         guard core.isLeader else {
-            return say("\(id) is \(core.boundUnits > 0 ? "bound for \(core.boundUnits)" : "free")")
+            return say("\(id) is \(core.remainingPromiseUnits > 0 ? "bound for \(core.remainingPromiseUnits)" : "free")")
         }
         let clock = clocks[id, default: 0]
         guard let end = core.leaseEnd, end > .min else { return say("\(id) has no lease") }

@@ -21,13 +21,13 @@ private struct Leader {
         let three = Configuration(voters: [PeerID(1), PeerID(2), PeerID(3)])
         core = RaftCore(id: PeerID(1), settings: settings, restored: .fresh(three), seed: 7)
         for tick in 0..<60 where core.leadership.role == .follower {
-            core.tell(clock: Int64(tick) * 10)
+            core.update(clock: Int64(tick) * 10)
             core.tick()
         }
         drain()
         hear(.preVoteResponse(granted: true), term: 1)
         hear(.voteResponse(granted: true), term: 1)
-        core.tell(clock: 1000)
+        core.update(clock: 1000)
         hear(.appendResponse(.init(index: LogIndex(1))), term: 1)
         sent = []
     }
@@ -66,7 +66,7 @@ private func follower(_ settings: RaftSettings = leasing()) -> RaftCore {
     var core = RaftCore(
         id: PeerID(2), settings: settings,
         restored: Restored(hardState: state, snapshot: metadata, base: .zero, entries: []), seed: 7)
-    for clock in stride(from: 0, through: 1000, by: 10) { core.tell(clock: Int64(clock)) }
+    for clock in stride(from: 0, through: 1000, by: 10) { core.update(clock: Int64(clock)) }
     return core
 }
 
@@ -104,16 +104,16 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
 }
 
 @Test func `a round contains its number and the requested length of the promise`() throws {
-    let round = ReadRound.asking(77, length: 150)
+    let round = ReadRound.requestingPromise(77, length: 150)
     #expect(ReadRound.number(round) == 77 && ReadRound.length(round) == 150 && !ReadRound.isPromise(round))
-    let answer = ReadRound.giving(round)
+    let answer = ReadRound.grantingPromise(round)
     #expect(ReadRound.number(answer) == 77 && ReadRound.length(answer) == 150 && ReadRound.isPromise(answer))
 }
 
 @Test func `a read taken after the last clock report waits for a round`() throws {
     var leader = Leader()
     leader.tick()
-    leader.hear(.heartbeatResponse(round: ReadRound.giving(try #require(leader.asked))))
+    leader.hear(.heartbeatResponse(round: ReadRound.grantingPromise(try #require(leader.asked))))
     #expect(leader.core.hasLease)
     leader.sent = []
     // The process may have slept for hours between the two.
@@ -121,11 +121,11 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
     leader.drain()
     #expect(leader.reads.isEmpty && leader.sent.count == 2, "the leader starts a round")
     try leader.core.readIndex(ReadID(2))
-    leader.core.tell(clock: 1087)
+    leader.core.update(clock: 1087)
     leader.drain()
     #expect(leader.reads.map(\.id) == [ReadID(1), ReadID(2)])
     try leader.core.readIndex(ReadID(3))
-    leader.core.tell(clock: 1088)
+    leader.core.update(clock: 1088)
     leader.drain()
     #expect(leader.reads.count == 2, "the promise may have ended")
     leader.hear(.heartbeatResponse(round: try #require(leader.asked)), from: 3)
@@ -137,15 +137,15 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
 @Test func `a clock that goes back ends a lease`() throws {
     var leader = Leader()
     leader.tick()
-    let round = ReadRound.giving(try #require(leader.asked))
+    let round = ReadRound.grantingPromise(try #require(leader.asked))
     leader.hear(.heartbeatResponse(round: round))
     #expect(leader.core.hasLease)
-    leader.core.tell(clock: 999)
+    leader.core.update(clock: 999)
     #expect(!leader.core.hasLease)
     leader.hear(.heartbeatResponse(round: round), from: 3)
     #expect(!leader.core.hasLease, "the clock went back, so the start of the promise is unknown")
     leader.tick()
-    leader.hear(.heartbeatResponse(round: ReadRound.giving(try #require(leader.asked))))
+    leader.hear(.heartbeatResponse(round: ReadRound.grantingPromise(try #require(leader.asked))))
     #expect(try #require(leader.core.leaseEnd) == Int64(1087))
 }
 
@@ -154,10 +154,10 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
     leader.tick()
     let asked = try #require(leader.asked), number = ReadRound.number(asked)
     let lies = [
-        asked, UInt64.max, ReadRound.giving(0), ReadRound.giving(number),
-        ReadRound.giving(ReadRound.asking(number + 1, length: 150)),
-        ReadRound.giving(ReadRound.asking(number, length: 149)),
-        ReadRound.giving(ReadRound.asking(number, length: 65_535))
+        asked, UInt64.max, ReadRound.grantingPromise(0), ReadRound.grantingPromise(number),
+        ReadRound.grantingPromise(ReadRound.requestingPromise(number + 1, length: 150)),
+        ReadRound.grantingPromise(ReadRound.requestingPromise(number, length: 149)),
+        ReadRound.grantingPromise(ReadRound.requestingPromise(number, length: 65_535))
     ]
     for lie in lies { leader.hear(.heartbeatResponse(round: lie)) }
     #expect(!leader.core.hasLease)
@@ -172,44 +172,44 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
     leader.tick()
     let asked = try #require(leader.asked)
     #expect(ReadRound.length(asked) == 0)
-    leader.hear(.heartbeatResponse(round: ReadRound.giving(ReadRound.asking(asked, length: 150))))
-    leader.core.tell(clock: 1001)
+    leader.hear(.heartbeatResponse(round: ReadRound.grantingPromise(ReadRound.requestingPromise(asked, length: 150))))
+    leader.core.update(clock: 1001)
     #expect(leader.core.leaseEnd == nil && !leader.core.hasLease)
 }
 
 @Test func `a follower that uses the connection-loss hint gives no promise`() {
     var core = follower(RaftSettings())
-    #expect(answer(&core, to: ReadRound.asking(3, length: 150)) == ReadRound.asking(3, length: 150))
-    #expect(core.boundUnits == 0)
+    #expect(answer(&core, to: ReadRound.requestingPromise(3, length: 150)) == ReadRound.requestingPromise(3, length: 150))
+    #expect(core.remainingPromiseUnits == 0)
     // An answer is no promise either when the request itself has the bit of a given promise set.
-    let odd = ReadRound.giving(ReadRound.asking(3, length: 150))
+    let odd = ReadRound.grantingPromise(ReadRound.requestingPromise(3, length: 150))
     #expect(answer(&core, to: odd).map(ReadRound.isPromise) == false)
 }
 
 @Test func `a follower promises no longer than a restarted one keeps`() {
     var core = follower()
-    #expect(answer(&core, to: ReadRound.asking(3, length: 151)).map(ReadRound.isPromise) == false)
-    #expect(core.boundUnits == 0)
-    #expect(answer(&core, to: ReadRound.asking(4, length: 150)).map(ReadRound.isPromise) == true)
-    #expect(core.boundUnits == 151)
+    #expect(answer(&core, to: ReadRound.requestingPromise(3, length: 151)).map(ReadRound.isPromise) == false)
+    #expect(core.remainingPromiseUnits == 0)
+    #expect(answer(&core, to: ReadRound.requestingPromise(4, length: 150)).map(ReadRound.isPromise) == true)
+    #expect(core.remainingPromiseUnits == 151)
     // A shorter promise does not end the longer one.
-    #expect(answer(&core, to: ReadRound.asking(5, length: 1)).map(ReadRound.isPromise) == true)
-    #expect(core.boundUnits == 151)
+    #expect(answer(&core, to: ReadRound.requestingPromise(5, length: 1)).map(ReadRound.isPromise) == true)
+    #expect(core.remainingPromiseUnits == 151)
 }
 
 @Test func `a restarted peer assumes a promise until its clock reports show that it has ended`() {
     let three = Configuration(voters: [PeerID(1), PeerID(2), PeerID(3)])
     var core = RaftCore(id: PeerID(2), settings: leasing(), restored: .fresh(three), seed: 7)
     for _ in 0..<100 { core.tick() }
-    #expect(core.boundUnits == 151 && core.leadership.role == .follower, "ticks alone do not end it")
-    core.tell(clock: 5_000_000)
-    #expect(core.boundUnits == 151, "the first report does not show how much time has passed")
-    core.tell(clock: 9_000_000)
-    #expect(core.boundUnits == 111, "only a part of a silence or a jump of the clock counts")
-    core.tell(clock: 1)
-    #expect(core.boundUnits == 111)
-    for clock in 1...111 { core.tell(clock: 1 + Int64(clock)) }
-    #expect(core.boundUnits == 0)
+    #expect(core.remainingPromiseUnits == 151 && core.leadership.role == .follower, "ticks alone do not end it")
+    core.update(clock: 5_000_000)
+    #expect(core.remainingPromiseUnits == 151, "the first report does not show how much time has passed")
+    core.update(clock: 9_000_000)
+    #expect(core.remainingPromiseUnits == 111, "only a part of a silence or a jump of the clock counts")
+    core.update(clock: 1)
+    #expect(core.remainingPromiseUnits == 111)
+    for clock in 1...111 { core.update(clock: 1 + Int64(clock)) }
+    #expect(core.remainingPromiseUnits == 0)
     core.tick()
     #expect(core.leadership.role == .candidate)
 }
@@ -219,8 +219,8 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
     settings.mayHavePromised = true
     let three = Configuration(voters: [PeerID(1), PeerID(2), PeerID(3)])
     var core = RaftCore(id: PeerID(2), settings: settings, restored: .fresh(three), seed: 7)
-    #expect(core.boundUnits == 151)
-    core.tell(clock: 0)
+    #expect(core.remainingPromiseUnits == 151)
+    core.update(clock: 0)
     core.step(Message(from: PeerID(1), to: PeerID(2), term: Term(1), .heartbeat(commit: .zero, round: 0)))
     core.connectionLost(to: PeerID(1))
     core.step(Message(from: PeerID(3), to: PeerID(2), term: Term(2), .preVote(last: .zero)))
@@ -229,9 +229,9 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
     #expect(
         said.allSatisfy { if case .heartbeatResponse = $0.body { true } else { false } },
         "no vote and no pre-vote is given")
-    for clock in 1...151 { core.tell(clock: Int64(clock)) }
-    #expect(core.boundUnits == 0)
-    #expect(answer(&core, to: ReadRound.asking(3, length: 150)).map(ReadRound.isPromise) == false)
+    for clock in 1...151 { core.update(clock: Int64(clock)) }
+    #expect(core.remainingPromiseUnits == 0)
+    #expect(answer(&core, to: ReadRound.requestingPromise(3, length: 150)).map(ReadRound.isPromise) == false)
     core.connectionLost(to: PeerID(1))
     core.tick()
     core.tick()

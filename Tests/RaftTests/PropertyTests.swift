@@ -55,9 +55,9 @@ private func configuration(using random: inout SeededGenerator) -> Configuration
         let members = configuration(using: &random)
         var match: [PeerID: Int] = [:]
         for peer in members.peers { match[peer] = Int.random(in: 0...5, using: &random) }
-        guard let reached = members.reached({ match[$0] ?? 0 }) else { continue }
-        #expect(members.outcome { (match[$0] ?? 0) >= reached } == .won, "SEED=\(seed) \(members) \(match)")
-        #expect(members.outcome { (match[$0] ?? 0) >= reached + 1 } != .won, "SEED=\(seed) \(members) \(match)")
+        guard let quorumValue = members.quorumValue({ match[$0] ?? 0 }) else { continue }
+        #expect(members.outcome { (match[$0] ?? 0) >= quorumValue } == .won, "SEED=\(seed) \(members) \(match)")
+        #expect(members.outcome { (match[$0] ?? 0) >= quorumValue + 1 } != .won, "SEED=\(seed) \(members) \(match)")
     }
 }
 
@@ -103,7 +103,7 @@ private func body(using random: inout SeededGenerator) -> Message.Body {
         return .appendResponse(
             .init(
                 index: LogIndex(number), rejection: Bool.random(using: &random) ? id : nil,
-                isAmnesiac: Bool.random(using: &random)))
+                hasLostItsLog: Bool.random(using: &random)))
     case 7: return .heartbeat(commit: LogIndex(number), round: number)
     case 8: return .heartbeatResponse(round: number)
     case 9: return .commit(LogIndex(number))
@@ -132,7 +132,7 @@ private func body(using random: inout SeededGenerator) -> Message.Body {
             core.tick()
             let isJump = Int.random(in: 0...39, using: &random) == 0
             clock = isJump ? Int64.random(in: .min ... .max, using: &random) : clock &+ 10
-            core.tell(clock: clock)
+            core.update(clock: clock)
             if Int.random(in: 0...9, using: &random) == 0 { propose(&core) }
             if Int.random(in: 0...9, using: &random) == 0 { read(&core) }
             while let ready = core.takeReady() {
@@ -177,7 +177,7 @@ private func body(using random: inout SeededGenerator) -> Message.Body {
     #expect(core.term == Term(9) && core.vote == nil)
     for _ in 0..<100 { core.tick() }
     let messages = core.takeReady()?.messages ?? []
-    #expect(!messages.isEmpty && messages.allSatisfy(\.isSane), "other peers accept its messages")
+    #expect(!messages.isEmpty && messages.allSatisfy(\.isWellFormed), "other peers accept its messages")
 }
 
 private func read(_ core: inout RaftCore) {

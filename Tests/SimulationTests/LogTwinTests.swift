@@ -133,7 +133,7 @@ func `a log that was never damaged is never taken for damaged`(seed: UInt64) thr
         guard !isDone || lab.below(4) == 0 else { continue }
         if lab.below(2) == 0 { _ = lab.twin.losePower(mayTear: true) }
         let found = try lab.restart()
-        #expect(found.voteMark == nil, "seed \(seed) round \(round), crash at \(String(describing: point))")
+        #expect(found.lostThroughIndex == nil, "seed \(seed) round \(round), crash at \(String(describing: point))")
         #expect(found.hardState.keeps(lab.hard), "seed \(seed) round \(round)")
         let isTorn = found.entries.contains(where: lab.torn.contains)
         let isSame = found.entries == lab.entries && found.base == lab.base
@@ -156,13 +156,13 @@ func `damage is noticed, and no vote is lost with it`(seed: UInt64) throws {
         let isWhole =
             found.base.index >= lab.base.index && found.entries.last?.index ?? found.base.index >= LogIndex(lab.last)
         let isCommitted = found.hardState.commit >= LogIndex(lab.last)
-        #expect(isWhole || isCommitted || found.voteMark == LogIndex(lab.last), "seed \(seed) round \(round)")
+        #expect(isWhole || isCommitted || found.lostThroughIndex == LogIndex(lab.last), "seed \(seed) round \(round)")
         #expect(found.hardState.keeps(lab.hard), "seed \(seed) round \(round): \(found.hardState) after \(lab.hard)")
         _ = lab.twin.losePower(mayTear: false)
         let again = try lab.restart()
-        #expect(again.voteMark == found.voteMark, "seed \(seed) round \(round): forgotten by a power cut")
+        #expect(again.lostThroughIndex == found.lostThroughIndex, "seed \(seed) round \(round): forgotten by a power cut")
         #expect(again.hardState.keeps(lab.hard), "seed \(seed) round \(round): forgotten by a power cut")
-        guard found.voteMark == nil else { return }
+        guard found.lostThroughIndex == nil else { return }
         lab.take(again)
     }
 }
@@ -241,13 +241,13 @@ private final class PlainMedium: LogMedium {
         return (opened.log, try opened.log.restored(opened.found, applied: applied, configuration: .empty))
     }
     let damaged = try start(applied: .zero)
-    #expect(damaged.restored.voteMark == LogIndex(10))
+    #expect(damaged.restored.lostThroughIndex == LogIndex(10))
     let again = entries.filter { $0.index > damaged.log.last.index }
     try damaged.log.save([Save(id: SaveID(rawValue: 1), hardState: hard, entries: again)])
-    #expect(try start(applied: .zero).restored.voteMark == LogIndex(10))
-    #expect(try start(applied: EntryID(index: LogIndex(10), term: Term(1))).restored.voteMark == nil)
+    #expect(try start(applied: .zero).restored.lostThroughIndex == LogIndex(10))
+    #expect(try start(applied: EntryID(index: LogIndex(10), term: Term(1))).restored.lostThroughIndex == nil)
     _ = twin.losePower(mayTear: false)
     let last = try start(applied: .zero)
-    #expect(last.restored.voteMark == nil)
+    #expect(last.restored.lostThroughIndex == nil)
     #expect(last.restored.entries == entries)
 }

@@ -222,7 +222,7 @@ extension StateLab {
     private mutating func check(_ disk: ReplicaDisk, isWhole: Bool) {
         let index = Int(disk.machine.appliedIndex.rawValue)
         require(!disk.isStateDamaged, "the state is taken for damaged")
-        require(disk.restored.voteMark == nil, "the log is taken for damaged")
+        require(disk.restored.lostThroughIndex == nil, "the log is taken for damaged")
         require(index >= durable, "found \(index)")
         require(written.contains(index), "found \(index), which was never written")
         if isWhole { require(written.suffix(2).contains(index), "found \(index)") }
@@ -308,7 +308,7 @@ extension StateLab {
                 replace(disk)
                 return .damaged
             }
-            guard !disk.isStateRemade else {
+            guard !disk.isStateRebuilt else {
                 remade(disk)
                 return .remade
             }

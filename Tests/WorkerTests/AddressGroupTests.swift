@@ -78,7 +78,7 @@ private struct Lab {
         let before = lab.holders(addresses)
         let dead = Lab.link(2)
         lab.groups[dead] = nil
-        try lab.run(AddressGroup.silenceMilliseconds + 50)
+        try lab.run(AddressGroup.peerTimeoutMilliseconds + 50)
         let after = lab.holders(addresses)
         #expect(after.values.allSatisfy { $0.count == 1 })
         for (address, holders) in before where holders != [dead] { #expect(after[address] == holders) }
@@ -87,7 +87,7 @@ private struct Lab {
     @Test func `a worker that stops or is drained gives its addresses away at once`() throws {
         var lab = try lab(3)
         let gone = Lab.link(0)
-        try lab.deliver(lab.groups[gone]?.farewell() ?? [], from: gone)
+        try lab.deliver(lab.groups[gone]?.shutdownBeacons() ?? [], from: gone)
         lab.groups[gone] = nil
         let drained = Lab.link(1)
         lab.groups[drained]?.set(AddressGroup.Offer(addresses: addresses, isPreferred: false))
@@ -115,7 +115,7 @@ private struct Lab {
     @Test func `a worker that hears nobody keeps what it holds, and the others leave that to it`() throws {
         var lab = try lab(3)
         lab.deaf = [Lab.link(1)]
-        try lab.run(AddressGroup.silenceMilliseconds + AddressGroup.deafMilliseconds + 500)
+        try lab.run(AddressGroup.peerTimeoutMilliseconds + AddressGroup.contestTimeoutMilliseconds + 500)
         #expect(lab.holders(addresses).values.allSatisfy { $0 == [Lab.link(1)] })
         lab.deaf = []
         try lab.run(500)
@@ -139,7 +139,7 @@ private struct Lab {
     @Test func `a new worker listens before it takes addresses`() throws {
         var lab = try lab(2)
         lab.start(7, addresses)
-        try lab.run(AddressGroup.silenceMilliseconds - 20)
+        try lab.run(AddressGroup.peerTimeoutMilliseconds - 20)
         #expect(lab.groups[Lab.link(7)]?.addresses == [])
         try lab.run(200)
         #expect(lab.holders(addresses).values.allSatisfy { $0.count == 1 })

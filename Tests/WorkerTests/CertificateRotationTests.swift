@@ -64,17 +64,17 @@ struct CertificateRotationTests {
             let node = try Node(directory, address: "10.0.0.1")
             let rotation = try node.rotation("10.0.0.2")
             var (renewal, now) = (Renewal(.serving), ContinuousClock.now)
-            await rotation.advance(&renewal, chance: 0, now: now, patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: now, signingWait: .zero)
             let posted = try #require(node.request)
             for _ in 0..<100 {
                 now = try #require(renewal.nextAt)
-                await rotation.advance(&renewal, chance: 0, now: now, patience: .zero)
+                await rotation.advance(&renewal, jitter: 0, now: now, signingWait: .zero)
             }
             #expect(node.request == posted)
             #expect(try await node.events(1).first?.contains("for the addresses 10.0.0.2") == true)
             try node.sign()
             now = try #require(renewal.nextAt)
-            await rotation.advance(&renewal, chance: 0, now: now, patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: now, signingWait: .zero)
             let serving = try ClientCertificate(pem: try PrivateFile.read(node.files.servingCertificate))
             #expect(serving.ipAddresses == ["10.0.0.2"])
             #expect(node.client.all(.events).count == 1)
@@ -108,17 +108,17 @@ struct CertificateRotationTests {
             await #expect(throws: WorkerError.self) {
                 try await request.run(
                     through: node.client, within: .zero,
-                    keep: {
+                    save: {
                         // The command may end between any two steps.
                         #expect(node.request == nil)
-                        try node.files.keep($0, of: "n")
+                        try node.files.save($0, of: "n")
                     },
-                    isLate: { throw WorkerError($0) })
+                    onTimeout: { throw WorkerError($0) })
             }
-            let earlier = try #require(try node.files.request(of: "n"))
+            let resumed = try #require(try node.files.request(of: "n"))
             #expect(try node.files.request(of: "another") == nil)
             try node.sign()
-            let issued = try await request.run(through: node.client, earlier: earlier) { throw WorkerError($0) }
+            let issued = try await request.run(through: node.client, resumed: resumed) { throw WorkerError($0) }
             _ = try TLSIdentity(issued)
             #expect(node.client.all(.certificateSigningRequests).count == 1)
         }
@@ -130,10 +130,10 @@ struct CertificateRotationTests {
             let rotation = try node.rotation("10.0.0.2")
             var (renewal, now, minutes) = (Renewal(.serving), ContinuousClock.now, [Int64]())
             for _ in 0..<8 {
-                await rotation.advance(&renewal, chance: 0, now: now, patience: .zero)
+                await rotation.advance(&renewal, jitter: 0, now: now, signingWait: .zero)
                 try node.decide(["conditions": [["type": "Denied", "message": "not you"]]])
                 now = try #require(renewal.nextAt)
-                await rotation.advance(&renewal, chance: 0, now: now, patience: .zero)
+                await rotation.advance(&renewal, jitter: 0, now: now, signingWait: .zero)
                 let next = try #require(renewal.nextAt)
                 minutes.append((next - now).components.seconds / 60)
                 now = next
@@ -149,12 +149,12 @@ struct CertificateRotationTests {
             let rotation = try node.rotation("10.0.0.1")
             let present = try PrivateFile.read(node.files.certificate)
             var (serving, client) = (Renewal(.serving), Renewal(.client))
-            await rotation.advance(&serving, chance: 0, now: .now, patience: .zero)
+            await rotation.advance(&serving, jitter: 0, now: .now, signingWait: .zero)
             node.forgetRequest()
-            await rotation.advance(&client, chance: 0, now: .now, patience: .zero)
+            await rotation.advance(&client, jitter: 0, now: .now, signingWait: .zero)
             try node.sign()
             let next = try #require(client.nextAt)
-            await rotation.advance(&client, chance: 0, now: next, patience: .zero)
+            await rotation.advance(&client, jitter: 0, now: next, signingWait: .zero)
             #expect(try PrivateFile.read(node.files.certificate) != present)
             #expect(try PrivateFile.read(node.files.servingCertificate) == present)
         }
@@ -166,13 +166,13 @@ struct CertificateRotationTests {
             let rotation = try node.rotation("10.0.0.1")
             let present = try PrivateFile.read(node.files.certificate)
             var renewal = Renewal(.client)
-            await rotation.advance(&renewal, chance: 0, now: .now, patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: .now, signingWait: .zero)
             try node.decide(["certificate": .string(Base64.encode(Array(present.utf8)))])
-            await rotation.advance(&renewal, chance: 0, now: try #require(renewal.nextAt), patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: try #require(renewal.nextAt), signingWait: .zero)
             #expect(try PrivateFile.read(node.files.certificate) == present)
             #expect(!PrivateFile.exists(node.files.servingCertificate))
             node.forgetRequest()
-            await rotation.advance(&renewal, chance: 0, now: try #require(renewal.nextAt), patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: try #require(renewal.nextAt), signingWait: .zero)
             #expect(node.request != nil)
         }
     }

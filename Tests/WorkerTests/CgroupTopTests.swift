@@ -19,7 +19,7 @@ struct CgroupTopTests {
         defer { do { try Files.removeTree(mount) } catch { Issue.record("\(error)") } }
         try Files.makeDirectory(mount + "/host")
         try Files.write("", to: mount + "/host/cgroup.procs")
-        let problems = Cgroups(mount: mount).clearTop()
+        let problems = Cgroups(mount: mount).evacuateRootCgroup()
         #expect(try Files.text(mount + "/host/cgroup.procs") == "41")
         // Plain files do not take the process away from the top, which is reported.
         #expect(problems.map(\.operation) == ["empty"])
@@ -28,7 +28,7 @@ struct CgroupTopTests {
     @Test func `processes at the machine's real top stay where they are`() throws {
         let mount = try hierarchy(["cgroup.controllers": "cpu memory", "cgroup.procs": "1\n2\n"])
         defer { do { try Files.removeTree(mount) } catch { Issue.record("\(error)") } }
-        #expect(Cgroups(mount: mount).clearTop() == [])
+        #expect(Cgroups(mount: mount).evacuateRootCgroup() == [])
         #expect(!Files.exists(mount + "/host"))
     }
 }

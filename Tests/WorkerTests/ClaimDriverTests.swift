@@ -221,7 +221,7 @@ private func claim(
                 }
                 // Another kubelet goes on where this one ended.
                 try await withKubelet(root, client, group) { executor in
-                    #expect(executor.claims.areUsed)
+                    #expect(executor.claims.hasClaims)
                     executor.claims.releaseAll(except: ["b"])
                     try await eventually("the first pod no longer uses the claim") {
                         try JSON.parse(try Files.read(root + "/lib/claims/u1.json"))["pods"] == ["b"]
@@ -230,7 +230,7 @@ private func claim(
                     try await eventually { driver.registration == "true" }
                     try await eventually {
                         executor.claims.releaseAll(except: [])
-                        return !executor.claims.areUsed
+                        return !executor.claims.hasClaims
                     }
                     #expect(driver.takeLog().last == "NodeUnprepareResources shared")
                 }
@@ -265,7 +265,7 @@ private func claim(
             try Files.makeDirectory(root + "/lib/claims")
             try Files.write("{", to: root + "/lib/claims/a.json")
             try Files.write(#"{"uid":"u1","name":"shared","pods":["a"]}"#, to: root + "/lib/claims/u1.json")
-            try await withKubelet(root, MemoryClient(), group) { executor in #expect(executor.claims.areUsed) }
+            try await withKubelet(root, MemoryClient(), group) { executor in #expect(executor.claims.hasClaims) }
             try await group.shutdownGracefully()
         }
     }

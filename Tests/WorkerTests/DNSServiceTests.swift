@@ -135,7 +135,7 @@ final class UpstreamServer: Sendable {
             ["addresses": [.string("192.0.2.\($0)")], "conditions": ["ready": true]] as JSON
         }
         many.set(ServiceRecord(ZoneTests.service("many", ["clusterIP": "None"])), key: "prod/many")
-        many.set(slice: SliceRecord(ZoneTests.slice("many", .array(endpoints))), instead: nil, key: "prod/many")
+        many.set(slice: SliceRecord(ZoneTests.slice("many", .array(endpoints))), replacing: nil, key: "prod/many")
         let (large, largeGroup) = try await server(SharedZone(many, isComplete: true), [])
         let (service, group) = try await server(
             SharedZone(try ZoneTests.zone(), isComplete: true), ["::1#9", "127.0.0.1#9", "127.0.0.1#\(large.port ?? 0)"]

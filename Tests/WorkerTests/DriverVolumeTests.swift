@@ -368,7 +368,7 @@ struct DriverVolumeTests {
             let container: JSON = ["name": "c", "volumeDevices": [["name": "data", "devicePath": "/dev/disk"]]]
             let devices = try VolumeMounts.devices(container, volumes: ready)
             #expect(devices.map(\.container) == ["/dev/disk"] && devices.map(\.permissions) == ["mrw"])
-            #expect(try #require(Files.status(devices[0].host)).isKind(S_IFCHR))
+            #expect(try #require(Files.status(devices[0].host)).hasFileType(S_IFCHR))
             try await life.executor.driverVolumes.release(uid: "a")
             #expect(try bench.mounts() == [])
             await life.kill()
@@ -388,27 +388,27 @@ struct DriverAnnouncementTests {
     @Test func `a driver with another id is removed before it is added, and other drivers stay`() throws {
         let other: JSON = ["name": "other", "nodeID": "x"]
         let object: JSON = ["spec": ["drivers": [other, ["name": "d", "nodeID": "old"]]]]
-        let removal = try #require(DriverAnnouncement.patchObject(object, adding: driver))
+        let removal = try #require(DriverAnnouncement.patchCSINode(object, adding: driver))
         #expect(removal["spec", "drivers"] == [other])
-        let addition = try #require(DriverAnnouncement.patchObject(removal, adding: driver))
+        let addition = try #require(DriverAnnouncement.patchCSINode(removal, adding: driver))
         #expect(addition["spec", "drivers"]?[1]?["nodeID"] == "new")
-        #expect(DriverAnnouncement.patchObject(addition, adding: driver) == nil)
+        #expect(DriverAnnouncement.patchCSINode(addition, adding: driver) == nil)
     }
 }
 
 struct DriverLedgerTests {
     @Test func `an attached volume is in use until no pod has it and it is no longer staged`() {
         var ledger = DriverLedger()
-        ledger.use("v", by: "a", isAttached: true)
-        ledger.use("w", by: "a", isAttached: false)
+        ledger.addUser("v", by: "a", isAttached: true)
+        ledger.addUser("w", by: "a", isAttached: false)
         ledger.stage("v", isAttached: true)
         #expect(ledger.inUse == ["v"])
-        ledger.leave(all: "a")
+        ledger.removeUser(all: "a")
         #expect(ledger.inUse == ["v"] && !ledger.isUsed("v"))
         ledger.unstage("v")
         #expect(ledger.inUse == [])
-        ledger.use("v", by: "b", isAttached: true)
-        ledger.leave("v", "b")
+        ledger.addUser("v", by: "b", isAttached: true)
+        ledger.removeUser("v", "b")
         #expect(ledger == DriverLedger())
     }
 }

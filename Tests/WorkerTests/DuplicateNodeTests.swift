@@ -12,7 +12,7 @@ struct DuplicateNodeTests {
         facts.bootID = boot
         return NodeAgent(
             configuration: KubeletConfiguration(nodeName: "n", nodeIPs: ["10.0.0.1"]), facts: facts, client: client,
-            runtime: ActingRuntime(), groups: RuntimeGroups(nil, runtime: ActingRuntime()), polledAt: { nil },
+            runtime: ActingRuntime(), groups: CgroupDriverTracker(nil, runtime: ActingRuntime()), polledAt: { nil },
             pressures: { [] }, devices: { [:] }, volumesInUse: { [] },
             isShuttingDown: { false }, events: EventRecorder(component: "kubelet", host: "n") { 0 },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, onNode: { _ in }, onPodCIDRs: { _ in })

@@ -11,7 +11,7 @@ import Testing
 private let machine = CPUTopology(
     Dictionary(
         uniqueKeysWithValues: (0..<8).map { cpu in
-            (cpu, CPUTopology.Place(core: cpu % 4, socket: cpu % 4 / 2, node: cpu % 4 / 2))
+            (cpu, CPUTopology.Location(core: cpu % 4, socket: cpu % 4 / 2, node: cpu % 4 / 2))
         }))
 
 private func pod(_ uid: String, _ cpus: String..., sidecar: String? = nil, initial: String? = nil) -> JSON {
@@ -94,16 +94,16 @@ struct ExclusiveCPUTests {
             }
             let cpus = make()
             try await cpus.assign(PodSpec(pod("p", "2")))
-            #expect(runtime.state.withLock { $0.updates.map(\.processors) } == ["0,2-4,6-7"])
+            #expect(runtime.state.withLock { $0.updates.map(\.cpuSet) } == ["0,2-4,6-7"])
             let later = make()
             try later.restore()
             var resources = ContainerResources()
             resources.cpuQuota = 200_000
             later.apply(to: &resources, "p", "c0")
-            #expect(resources.processors == "1,5")
+            #expect(resources.cpuSet == "1,5")
             #expect(resources.cpuQuota == 0)
             later.apply(to: &resources, "q", "c")
-            #expect(resources.processors == "0,2-4,6-7")
+            #expect(resources.cpuSet == "0,2-4,6-7")
         }
     }
     @Test func `a pod gets its processors after the runtime was silent`() async throws {
@@ -131,7 +131,7 @@ struct ExclusiveCPUTests {
             for (count, kubelet) in [later, cpus].enumerated() {
                 try await kubelet.assign(PodSpec(pod("p", "2")))
                 #expect(
-                    runtime.state.withLock { $0.updates.map(\.processors) }
+                    runtime.state.withLock { $0.updates.map(\.cpuSet) }
                         == Array(repeating: "0,2-4,6-7", count: count + 1))
             }
         }

@@ -9,39 +9,39 @@ import Worker
 struct FirewallRemedyTests {
     private let range = CIDR(IPAddress(v4: 0x0af4_0000), clamping: 16)
 
-    private func commands(_ chain: ChainPlace?, way: PodWay = .toNode, _ remedy: FirewallRemedy) -> [String] {
-        remedy.commands(FirewallDrop(way, chain), range).map { $0.joined(separator: " ") }
+    private func commands(_ chain: ChainID?, direction: PodTrafficDirection = .toNode, _ remedy: FirewallRemedy) -> [String] {
+        remedy.commands(FirewallDrop(direction, chain), range).map { $0.joined(separator: " ") }
     }
 
     @Test func `a rule goes into the chain that drops`() {
-        let (input, forward) = (ChainPlace("inet", "filter", "input"), ChainPlace("ip", "filter", "FORWARD"))
+        let (input, forward) = (ChainID("inet", "filter", "input"), ChainID("ip", "filter", "FORWARD"))
         let remedy = FirewallRemedy(chains: [input, forward])
         #expect(
             commands(input, remedy) == [
                 "nft insert rule inet filter input ip saddr 10.244.0.0/16 accept comment tern-pods"
             ])
         #expect(
-            commands(forward, way: .toPods, remedy) == [
+            commands(forward, direction: .toPods, remedy) == [
                 "nft insert rule ip filter FORWARD ip daddr 10.244.0.0/16 accept comment tern-pods"
             ])
         #expect(
-            commands(forward, way: .fromPods, FirewallRemedy(chains: [input, forward], hasNft: false)) == [
+            commands(forward, direction: .fromPods, FirewallRemedy(chains: [input, forward], hasNft: false)) == [
                 "iptables-nft -w -I FORWARD -s 10.244.0.0/16 -m comment --comment tern-pods -j ACCEPT"
             ])
     }
 
     @Test func `firewalld and ufw write their rules themselves`() {
         let zone = "--zone=trusted --add-source=10.244.0.0/16"
-        let own = ChainPlace("inet", "firewalld", "filter_INPUT")
+        let own = ChainID("inet", "firewalld", "filter_INPUT")
         #expect(
             commands(own, FirewallRemedy(chains: [own])) == ["firewall-cmd --permanent \(zone)", "firewall-cmd \(zone)"]
         )
-        let chains = ["INPUT", "FORWARD", "ufw-user-input"].map { ChainPlace("ip", "filter", $0) }
+        let chains = ["INPUT", "FORWARD", "ufw-user-input"].map { ChainID("ip", "filter", $0) }
         let remedy = FirewallRemedy(chains: chains)
         #expect(commands(chains[0], remedy) == ["ufw allow from 10.244.0.0/16 comment tern-pods"])
-        #expect(commands(chains[1], way: .toPods, remedy) == ["ufw route allow to 10.244.0.0/16 comment tern-pods"])
+        #expect(commands(chains[1], direction: .toPods, remedy) == ["ufw route allow to 10.244.0.0/16 comment tern-pods"])
         // A table of another family is another program's.
-        #expect(FirewallRemedy(chains: chains).keeper(of: ChainPlace("ip6", "filter", "INPUT")) == .nft)
+        #expect(FirewallRemedy(chains: chains).manager(of: ChainID("ip6", "filter", "INPUT")) == .nft)
     }
 
     @Test func `a rule of the old kind is not written twice`() {
@@ -50,7 +50,7 @@ struct FirewallRemedyTests {
             commands(nil, FirewallRemedy(chains: [], legacyRules: "-P INPUT DROP\n")) == ["iptables-legacy \(command)"])
         let after = "-P INPUT DROP\n-A INPUT -s 10.244.0.0/16 -m comment --comment tern-pods -j ACCEPT\n"
         #expect(commands(nil, FirewallRemedy(chains: [], legacyRules: after)).isEmpty)
-        #expect(FirewallRemedy(chains: [], legacyRules: "-N ufw-after-input\n").keeper(of: nil) == .ufw)
+        #expect(FirewallRemedy(chains: [], legacyRules: "-N ufw-after-input\n").manager(of: nil) == .ufw)
     }
 
     @Test func `a command that would replace a rule of ufw's owner is known`() {
@@ -146,7 +146,7 @@ struct FirewallTests {
         try node.inside {
             try LocalAddresses.add(services.map(\.address.description))
             try NFTables().run(NodeTable.text(services))
-            try NFTables().run(NodeTable.origins(services))
+            try NFTables().run(NodeTable.antiSpoofingScript(services))
         }
         servers =
             try [Self.dns, Self.dnsV6].map { try node.serve(.node, $0, 6453, as: "dns") } + [
@@ -166,10 +166,10 @@ struct FirewallTests {
     }
 
     /// Which ways of pods' packets are open, for one family.
-    private func open(_ isV6: Bool) throws -> Set<PodWay> {
+    private func open(_ isV6: Bool) throws -> Set<PodTrafficDirection> {
         let pod = TestNode.Place.pod("10.244.1.2")
         let service = isV6 ? Self.dnsV6 : Self.dns
-        var open: Set<PodWay> = []
+        var open: Set<PodTrafficDirection> = []
         if try node.ask(pod, service, 53, udp: true) != nil, try node.ask(pod, service, 53) != nil {
             open.insert(.toNode)
         }
@@ -178,30 +178,30 @@ struct FirewallTests {
         return open
     }
 
-    private func look(_ check: FirewallCheck) throws -> FirewallCheck.Trouble? {
-        try node.inside { try check.look() }
+    private func findBlockage(_ check: FirewallCheck) throws -> FirewallCheck.Blockage? {
+        try node.inside { try check.findBlockage() }
     }
 
     @Test(arguments: TestFirewall.allCases.filter(\.isThere))
     func `the printed commands open a firewall for pods`(_ firewall: TestFirewall) throws {
         defer { withExtendedLifetime(servers) {} }
         for check in checks {
-            #expect(try open(check.range.family == .v6) == Set(PodWay.allCases))
-            #expect(try look(check) == nil)
+            #expect(try open(check.range.family == .v6) == Set(PodTrafficDirection.allCases))
+            #expect(try findBlockage(check) == nil)
         }
         try shell(firewall.start)
         for check in checks {
             let isV6 = check.range.family == .v6
             #expect(try open(isV6) == [])
-            let trouble = try #require(try look(check))
-            #expect(Set(trouble.drops.map(\.way)) == Set(PodWay.allCases), "\(trouble)")
+            let trouble = try #require(try findBlockage(check))
+            #expect(Set(trouble.drops.map(\.direction)) == Set(PodTrafficDirection.allCases), "\(trouble)")
             try shell(trouble.remedy)
-            #expect(try open(isV6) == Set(PodWay.allCases), "\(trouble.remedy)")
-            #expect(try look(check) == nil)
+            #expect(try open(isV6) == Set(PodTrafficDirection.allCases), "\(trouble.remedy)")
+            #expect(try findBlockage(check) == nil)
         }
         if firewall == .ufw {
             try shell("ufw reload")
-            #expect(try open(false) == Set(PodWay.allCases) && open(true) == Set(PodWay.allCases))
+            #expect(try open(false) == Set(PodTrafficDirection.allCases) && open(true) == Set(PodTrafficDirection.allCases))
         }
     }
 
@@ -211,10 +211,10 @@ struct FirewallTests {
         let before = try node.inside { try Subprocess.run(["nft", "list", "ruleset"]) }
         for check in checks {
             try node.inside {
-                try check.open(try #require(try check.look())) { _ in }
-                #expect(try check.look() == nil)
+                try check.open(try #require(try check.findBlockage())) { _ in }
+                #expect(try check.findBlockage() == nil)
             }
-            #expect(try open(check.range.family == .v6) == Set(PodWay.allCases))
+            #expect(try open(check.range.family == .v6) == Set(PodTrafficDirection.allCases))
         }
         let after = try node.inside { try Subprocess.run(["nft", "list", "ruleset"]) }
         let kept = after.split(separator: "\n").filter { !$0.contains("tern-pods") }
@@ -232,9 +232,9 @@ struct FirewallTests {
             try NFTables().run("table ip own { chain forward { type filter hook forward priority 5; }; }")
             try NFTables().run(String(repeating: "add rule ip own forward counter\n", count: 400))
         }
-        #expect(try look(checks[0]) == nil)
+        #expect(try findBlockage(checks[0]) == nil)
         try node.inside { try NFTables().run("add rule ip own forward drop") }
-        #expect(try look(checks[0])?.drops.map(\.way) == [.fromPods, .toPods])
+        #expect(try findBlockage(checks[0])?.drops.map(\.direction) == [.fromPods, .toPods])
     }
 
     @Test func `a rule that drops one port alone is found, and one that drops other packets is not`() throws {
@@ -243,10 +243,10 @@ struct FirewallTests {
                 "table ip own { chain input { type filter hook input priority 5; jump more; }; chain more { }; }")
             try NFTables().run("add rule ip own more tcp dport 22 drop")
         }
-        #expect(try look(checks[0]) == nil)
+        #expect(try findBlockage(checks[0]) == nil)
         try node.inside { try NFTables().run("add rule ip own more udp dport 6453 drop") }
-        let trouble = try #require(try look(checks[0]))
-        #expect(trouble.drops == [FirewallDrop(.toNode, ChainPlace("ip", "own", "input"))])
-        #expect(try look(checks[1]) == nil)
+        let trouble = try #require(try findBlockage(checks[0]))
+        #expect(trouble.drops == [FirewallDrop(.toNode, ChainID("ip", "own", "input"))])
+        #expect(try findBlockage(checks[1]) == nil)
     }
 }

@@ -45,7 +45,7 @@ struct ForeignConditionTests {
         var sandbox = Sandbox()
         sandbox.id = "s"
         sandbox.isReady = true
-        pods.observe(["u1": PodSeen(sandboxes: [sandbox], ips: ["10.244.1.5"])], epochs: pods.epochs, now: 2)
+        pods.observe(["u1": ObservedPod(sandboxes: [sandbox], ips: ["10.244.1.5"])], epochs: pods.epochs, now: 2)
         let status = try #require(pods.decide(now: 3).statuses.first?.status)
         pods.statusWritten("u1", status, version: 10, now: 4)
         #expect(pods.decide(now: 5).statuses.isEmpty)

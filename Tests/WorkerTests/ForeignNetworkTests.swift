@@ -26,7 +26,7 @@ struct ForeignNetworkTests {
 
     @Test func `plugins and fields of others stay when Tern's part of the network file changes`() throws {
         try inFolder { folder in
-            let (file, path) = (NetworkFile(in: folder, logger: logger), "\(folder)/10-tern.conflist")
+            let (file, path) = (CNIConfigurationFile(in: folder, logger: logger), "\(folder)/10-tern.conflist")
             try file.write(fresh("10.244.1.0/24"))
             // As Istio's installer adds its plugin, and an operator a field.
             var tree = try JSON.parse(try Files.text(path))
@@ -56,7 +56,7 @@ struct ForeignNetworkTests {
         try inFolder { folder in
             let path = "\(folder)/10-tern.conflist"
             try Files.write(text, to: path)
-            try NetworkFile(in: folder, logger: logger).write(fresh("10.244.1.0/24"))
+            try CNIConfigurationFile(in: folder, logger: logger).write(fresh("10.244.1.0/24"))
             #expect(try Files.text(path) == fresh("10.244.1.0/24"))
             #expect(try Files.text("\(path).old") == text)
         }
@@ -64,7 +64,7 @@ struct ForeignNetworkTests {
 
     @Test func `a worker that leaves removes its network file, and keeps what others added`() throws {
         try inFolder { folder in
-            let (file, path) = (NetworkFile(in: folder, logger: logger), "\(folder)/10-tern.conflist")
+            let (file, path) = (CNIConfigurationFile(in: folder, logger: logger), "\(folder)/10-tern.conflist")
             try file.remove()
             try file.write(fresh("10.244.1.0/24", "fd00:10:244:9::/64"))
             try file.remove()
@@ -90,9 +90,9 @@ struct ForeignNetworkTests {
             }
             try Files.link("\(root)/lib/moved", at: "\(folder)/vlan")
             try Files.link("/nowhere/else", at: "\(folder)/theirs")
-            let plugins = NetworkPlugins(folder: folder, sources: sources)
+            let plugins = CNIPlugins(folder: folder, sources: sources)
             for _ in 0..<2 {
-                #expect(plugins.gather(logger) == folder)
+                #expect(plugins.linkIntoOneDirectory(logger) == folder)
                 #expect(Files.names(in: folder) == ["bridge", "istio-cni", "ptp", "theirs", "vlan"])
             }
             #expect(try Files.text("\(folder)/ptp") == "debian" && Files.text("\(folder)/vlan") == "fedora")
@@ -106,8 +106,8 @@ struct ForeignNetworkTests {
             try Files.makeDirectory("\(root)/lib")
             try Files.write("", to: "\(root)/lib/ptp")
             try Files.write("", to: "\(root)/opt")
-            let plugins = NetworkPlugins(folder: "\(root)/opt/cni/bin", sources: ["\(root)/lib"])
-            #expect(plugins.gather(logger) == "\(root)/lib")
+            let plugins = CNIPlugins(folder: "\(root)/opt/cni/bin", sources: ["\(root)/lib"])
+            #expect(plugins.linkIntoOneDirectory(logger) == "\(root)/lib")
         }
     }
 
@@ -130,10 +130,10 @@ struct ForeignNetworkTests {
                 node: $0, podNetworks: [$1].compactMap { CIDR($0) }, addresses: [$2].compactMap { IPAddress($0) })
         }
         try inFolder { folder in
-            func makeWay(_ configuration: WorkerConfiguration) throws -> String {
-                let parts = ForeignParts(configuration, directory: folder, logger: logger)
+            func removeOwnSetup(_ configuration: WorkerConfiguration) throws -> String {
+                let parts = ExternalNetworking(configuration, directory: folder, logger: logger)
                 return try node.inside {
-                    try parts.makeWay()
+                    try parts.removeOwnSetup()
                     return try ["ip route", "ip -o link", "nft list tables"].map {
                         try Subprocess.run(["sh", "-c", $0])
                     }.joined()
@@ -147,22 +147,22 @@ struct ForeignNetworkTests {
                     NetworkAgent.masqueradeScript(range)
                         + ["tern-policies", "tern-proxy", "tern-node", "theirs"].map { "table ip \($0) {}\n" }.joined())
             }
-            try NetworkFile(in: folder, logger: logger).write(fresh("10.244.1.0/24"))
-            let untouched = try makeWay(configuration)
+            try CNIConfigurationFile(in: folder, logger: logger).write(fresh("10.244.1.0/24"))
+            let untouched = try removeOwnSetup(configuration)
             for name in ["10.244.2.0/24", "tern-network", "tern-policies", "tern-proxy"] {
                 #expect(untouched.contains(name))
             }
-            (configuration.overlay, configuration.hasProxy, configuration.hasPolicies) = (.foreign, false, false)
-            #expect(ForeignParts(configuration, directory: folder, logger: logger).problem == nil)
+            (configuration.overlay, configuration.proxiesServices, configuration.enforcesPolicies) = (.foreign, false, false)
+            #expect(ExternalNetworking(configuration, directory: folder, logger: logger).problem == nil)
             for _ in 0..<2 {
-                let left = try makeWay(configuration)
+                let left = try removeOwnSetup(configuration)
                 for name in ["10.244.2.0/24", "tern.1", "tern-network", "tern-policies", "tern-proxy"] {
                     #expect(!left.contains(name), "\(name)")
                 }
                 for name in ["10.244.7.0/24", "flannel.1", "tern-node", "theirs"] { #expect(left.contains(name)) }
             }
             #expect(Files.names(in: folder) == [])
-            let parts = ForeignParts(configuration, directory: folder, logger: logger)
+            let parts = ExternalNetworking(configuration, directory: folder, logger: logger)
             #expect(parts.problem?.contains("--overlay none") == true)
             try Files.write("{}", to: "\(folder)/10-flannel.conflist")
             #expect(parts.problem == nil)

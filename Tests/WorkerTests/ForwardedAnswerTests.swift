@@ -150,15 +150,15 @@ struct ForwardedAnswerTests {
     }
 
     @Test func `a client that floods leaves room for every other`() {
-        var places = FairPlaces(100)
+        var places = FairSlots(100)
         let flood = (0..<1000).count { _ in places.reserve("a") }
         #expect(flood == 50)
         let second = (0..<1000).count { _ in places.reserve("b") }
         #expect(second == 25)
         let third = places.reserve("c")
         #expect(third)
-        for _ in 0..<25 { places.leave("b") }
-        places.leave("nobody")
+        for _ in 0..<25 { places.release("b") }
+        places.release("nobody")
         let again = (0..<1000).count { _ in places.reserve("b") }
         #expect(again == 25)
     }

@@ -28,13 +28,13 @@ struct HostPortTests {
         var sandbox = Sandbox()
         sandbox.id = "s"
         sandbox.isReady = true
-        let seen = PodSeen(sandboxes: [sandbox], ips: ["10.244.1.5"])
+        let seen = ObservedPod(sandboxes: [sandbox], ips: ["10.244.1.5"])
         pods.observe(["u1": seen], epochs: pods.epochs, now: 2)
         #expect(pods.hostPorts.map(\.hostPort) == [80, 53])
         #expect(pods.hostPorts.map(\.transport) == ["tcp", "udp"])
         #expect(pods.hostPorts.allSatisfy { $0.podAddress == "10.244.1.5" })
         sandbox.isReady = false
-        pods.observe(["u1": PodSeen(sandboxes: [sandbox])], epochs: pods.epochs, now: 3)
+        pods.observe(["u1": ObservedPod(sandboxes: [sandbox])], epochs: pods.epochs, now: 3)
         #expect(pods.hostPorts == [])
     }
 

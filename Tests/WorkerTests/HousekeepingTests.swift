@@ -113,7 +113,7 @@ private func keepHouse(
         configuration: configuration, machine: MachineFacts(), runtime: runtime, client: MemoryClient(),
         prober: prober, logger: logger)
     let loop = KubeletLoop(executor: executor, relistEvery: .seconds(1), logger: logger)
-    loop.tell(.all(pods))
+    loop.submit(.all(pods))
     let running = Task { await loop.run() }
     // Its first look at the runtime must not meet the work.
     while loop.polledAt == nil { await Task.yield() }
@@ -232,8 +232,8 @@ struct LeftoverTests {
                 configuration: configuration, machine: MachineFacts(), runtime: runtime, client: MemoryClient(),
                 prober: prober, logger: logger)
             let loop = KubeletLoop(executor: executor, relistEvery: .seconds(1), logger: logger)
-            for _ in 0..<KubeletLoop.mailboxMax { loop.look() }
-            let question = Task { await loop.ask { _ in true } }
+            for _ in 0..<KubeletLoop.mailboxMax { loop.requestPoll() }
+            let question = Task { await loop.query { _ in true } }
             try await Task.sleep(for: .milliseconds(50))
             let running = Task { await loop.run() }
             #expect(await question.value == true)

@@ -19,7 +19,7 @@ struct IPv6TrafficTests {
     init() throws { node = try TestNode(isDual: true) }
 
     private func apply(_ services: [JSON], _ slices: [JSON]) throws {
-        let (state, place) = (Sample.state(services, slices, .v6), try Sample.place(ReservedPlaces(), .v6))
+        let (state, place) = (Sample.state(services, slices, .v6), try Sample.place(ReservedAddresses(), .v6))
         try node.inside {
             try RuleKeeper(place: place, logger: Logger(label: "test")).apply(state, changed: state.keys)
         }

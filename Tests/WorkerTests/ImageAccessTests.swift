@@ -120,7 +120,7 @@ struct ImageAccessTests {
 
 struct ImageUseTests {
     @Test func `an image that a container is about to be made of stays, also right after`() {
-        var uses = ImageUses()
+        var uses = ImageUsageTracker()
         var found = [uses.protect("r/a:1", for: "pod")]
         let look = uses.beginScan()
         found.append(uses.beginRemoval(["r/b:1", "r/a:1"], unusedInScan: look))
@@ -177,11 +177,11 @@ struct ImageUseTests {
     }
 
     @Test func `no more pulls run at a time than the node allows`() async {
-        let (places, counter) = (Places(2), Counter())
+        let (places, counter) = (AsyncSemaphore(2), Counter())
         await withTaskGroup(of: Void.self) { group in
             for _ in 0..<20 {
                 group.addTask {
-                    await places.pass {
+                    await places.withPermit {
                         counter.begin()
                         await Task.yield()
                         counter.end()

@@ -14,9 +14,9 @@ struct JoinTests {
     }
 
     @Test func `a certificate is renewed between seven and nine tenths of its life`() {
-        #expect(CertificateLife.renewAt(notBefore: 1000, notAfter: 2000, chance: 0) == 1700)
-        #expect(CertificateLife.renewAt(notBefore: 1000, notAfter: 2000, chance: 1) == 1900)
-        #expect(CertificateLife.renewAt(notBefore: 2000, notAfter: 1000, chance: 0.5) == 2000)
+        #expect(CertificateLifetime.renewAt(notBefore: 1000, notAfter: 2000, jitter: 0) == 1700)
+        #expect(CertificateLifetime.renewAt(notBefore: 1000, notAfter: 2000, jitter: 1) == 1900)
+        #expect(CertificateLifetime.renewAt(notBefore: 2000, notAfter: 1000, jitter: 0.5) == 2000)
     }
 
     @Test func `a request names the signer of its purpose, and a refusal ends the wait`() {
@@ -47,15 +47,15 @@ struct JoinTests {
     }
 
     @Test func `a machine named localhost needs another name`() throws {
-        #expect(try NodeName.ofMachine("DB-7") == "db-7")
+        #expect(try NodeName.normalizedMachineName("DB-7") == "db-7")
         for name in ["localhost", "localhost.localdomain"] {
-            #expect(throws: WorkerError.self, "\(name)") { try NodeName.ofMachine(name) }
+            #expect(throws: WorkerError.self, "\(name)") { try NodeName.normalizedMachineName(name) }
         }
     }
 
     @Test func `a token that the masters do not take has a way to another one`() {
         for code in [401, 403] {
-            let text = NodeJoin.refusedToken(Status.failure("Unauthorized", "Unauthorized", code: code))
+            let text = NodeJoin.rejectedTokenMessage(Status.failure("Unauthorized", "Unauthorized", code: code))
             #expect(text.contains("tern token create --join worker"), "\(text)")
         }
     }

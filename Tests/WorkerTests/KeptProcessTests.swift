@@ -24,10 +24,10 @@ import Worker
 
     /// Keeps the program running until it fulfils `isFine`; then the keeper is gone and the program goes on.
     private func keep(_ folder: String, _ flag: String, _ isFine: @escaping (pid_t) -> Bool) async throws -> pid_t {
-        let kept = KeptProcess(
+        let kept = SupervisedProcess(
             "program", ["\(folder)/program", flag], pidFile: "\(folder)/pid", logger: Logger(label: "test"))
         let keeping = Task { await kept.keepRunning() }
-        let process = OwnedProcess(pidFile: "\(folder)/pid")
+        let process = TrackedProcess(pidFile: "\(folder)/pid")
         try await eventually("the program runs") { process.pid.map(isFine) == true }
         keeping.cancel()
         await keeping.value
@@ -38,14 +38,14 @@ import Worker
     func `the next keeper takes over the program, unless it has other flags or is another program`() async throws {
         try await inFolder { folder in
             let first = try await keep(folder, "1000") { _ in true }
-            #expect(OwnedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1000"]))
+            #expect(TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1000"]))
             #expect(try await keep(folder, "1000") { _ in true } == first)
             let second = try await keep(folder, "1001") { $0 != first }
             #expect(try Files.text("/proc/\(second)/cmdline").contains("1001"))
             try install(folder)
             let third = try await keep(folder, "1001") { $0 != second }
-            #expect(!OwnedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program"]))
-            #expect(OwnedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1001"]))
+            #expect(!TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program"]))
+            #expect(TrackedProcess(pidFile: "\(folder)/pid").runs(["\(folder)/program", "1001"]))
             kill(third, SIGKILL)
             #expect(Subprocess.wait(for: third) == 128 + SIGKILL)
         }

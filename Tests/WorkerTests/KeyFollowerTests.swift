@@ -121,11 +121,11 @@ struct KeyFollowerTests {
                 node: "n", addresses: [], files: node.files, client: node.client, clientTLS: node.clientTLS,
                 servingTLS: node.servingTLS, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             var renewal = Renewal(.client)
-            await rotation.advance(&renewal, chance: 0, now: node.start, patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: node.start, signingWait: .zero)
             #expect(node.client.all(.certificateSigningRequests).isEmpty)
             try PrivateFile.write(node.new.certificatePEM + node.old.certificatePEM, to: node.files.authority)
             renewal = Renewal(.client)
-            await rotation.advance(&renewal, chance: 0, now: node.start, patience: .zero)
+            await rotation.advance(&renewal, jitter: 0, now: node.start, signingWait: .zero)
             #expect(node.client.all(.certificateSigningRequests).count == 1)
         }
     }
@@ -135,9 +135,9 @@ struct KeyFollowerTests {
             try CertificateAuthority.make(commonName: "a"), try CertificateAuthority.make(commonName: "b")
         )
         let hash = try NodeJoin.hash(ofAuthority: mine.certificatePEM)
-        let found = try #require(try NodeJoin.pinned(other.certificatePEM + mine.certificatePEM, hash))
+        let found = try #require(try NodeJoin.pinnedChain(other.certificatePEM + mine.certificatePEM, hash))
         #expect(try pemCertificates(found) == pemCertificates(mine.certificatePEM))
-        #expect(try NodeJoin.pinned(other.certificatePEM, hash) == nil)
+        #expect(try NodeJoin.pinnedChain(other.certificatePEM, hash) == nil)
     }
 
     @Test func `a machine that joins also trusts who signed the authority, and nobody else of that name`() throws {
@@ -146,7 +146,7 @@ struct KeyFollowerTests {
         let foreign = try CertificateAuthority.make(commonName: "root")
         let hash = try NodeJoin.hash(ofAuthority: mine)
         let text = mine + foreign.certificatePEM + root.certificatePEM
-        let found = try #require(try NodeJoin.pinned(text, hash))
+        let found = try #require(try NodeJoin.pinnedChain(text, hash))
         #expect(try pemCertificates(found) == pemCertificates(mine + root.certificatePEM))
     }
 }

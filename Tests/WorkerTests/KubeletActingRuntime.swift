@@ -32,10 +32,10 @@ final class ActingRuntime: ContainerRuntime {
         /// The file systems of an image, for mounts of it.
         var imageFiles: [SnapshotMount] = []
         var version = (name: "containerd", version: "1.6.20")
-        var abilities = RuntimeAbilities()
+        var abilities = RuntimeCapabilities()
         var entries: [ContainerEntry] = []
         var sandboxConfigs: [SandboxConfig] = []
-        var groupDriver: GroupDriver? = .cgroupfs
+        var groupDriver: CgroupDriver? = .cgroupfs
         /// Images that are there; nil: every one.
         var images: [Image]?
     }
@@ -57,8 +57,8 @@ final class ActingRuntime: ContainerRuntime {
         return version
     }
     func conditions() async throws(RuntimeError) -> [RuntimeCondition] { [] }
-    func abilities() async throws(RuntimeError) -> RuntimeAbilities { state.withLock { $0.abilities } }
-    func groupDriver() async throws(RuntimeError) -> GroupDriver? { state.withLock { $0.groupDriver } }
+    func abilities() async throws(RuntimeError) -> RuntimeCapabilities { state.withLock { $0.abilities } }
+    func groupDriver() async throws(RuntimeError) -> CgroupDriver? { state.withLock { $0.groupDriver } }
     func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String {
         try note("runSandbox", config.metadata.name)
         state.withLock { state in

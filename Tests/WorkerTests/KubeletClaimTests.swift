@@ -88,7 +88,7 @@ struct KubeletClaimTests {
 
     @Test func `names that lead to other directories are refused`() {
         for name in ["../x", "pvc-../../x", "etc", "pvc-a/b", ""] {
-            #expect(throws: VolumeError.self) { try LocalVolumeKeeper.path(name, below: "/root") }
+            #expect(throws: VolumeError.self) { try LocalVolumeCleaner.path(name, below: "/root") }
         }
     }
 
@@ -101,7 +101,7 @@ struct KubeletClaimTests {
         client.put(.nodes, ["metadata": ["name": "w1", "annotations": [LocalStorage.removalList: "pvc-1,pvc-2"]]])
         var configuration = KubeletConfiguration(nodeName: "w1", nodeIPs: ["10.0.0.1"])
         configuration.rootDirectory = root
-        let keeper = LocalVolumeKeeper(configuration, client: client, logger: Logger(label: "test"))
+        let keeper = LocalVolumeCleaner(configuration, client: client, logger: Logger(label: "test"))
         let task = Task { await keeper.run() }
         defer { task.cancel() }
         try await eventually { client.object(.nodes, "", "w1").map(LocalStorage.removals) == [] }

@@ -161,7 +161,7 @@ struct KubeletEffectTests {
             _ = await start(bench, wanted)
             bench.runtime.state.withLock { $0.refused["remove"] = RuntimeError(code: 2, message: "busy") }
             let remove = PodAction.removeContainer(name: "c", id: "id-c")
-            #expect(await bench.executor.run(remove, bench.context(wanted)) == .recordStays(id: "id-c"))
+            #expect(await bench.executor.run(remove, bench.context(wanted)) == .removalFailed(id: "id-c"))
             var sandbox = Sandbox()
             sandbox.id = "s"
             sandbox.metadata.uid = "u1"
@@ -174,7 +174,7 @@ struct KubeletEffectTests {
             let kept = try bench.executor.records.uids()
             #expect(kept == ["u1"])
             bench.runtime.state.withLock { $0.refused = [:] }
-            #expect(await bench.executor.run(.removeRemains, bench.context(wanted)) == .cleaned)
+            #expect(await bench.executor.run(.removeLeftoverSandboxes, bench.context(wanted)) == .cleaned)
             let left = try bench.executor.records.uids()
             #expect(left.isEmpty)
         }

@@ -27,9 +27,9 @@ private func usage(
     change(&pod)
     var container = ContainerUsage(name: "c", id: "id")
     container.group.memoryBytes = memory
-    container.rootBytes = disk
+    container.writableLayerBytes = disk
     container.logBytes = 0
-    var usage = PodUsage(spec: PodSpec(pod), groupPath: "/kubepods/pod\(name)", startedAt: 0)
+    var usage = PodUsage(spec: PodSpec(pod), cgroupPath: "/kubepods/pod\(name)", startedAt: 0)
     usage.containers = [container]
     return usage
 }
@@ -84,7 +84,7 @@ struct KubeletEvictionTests {
 
     @Test func `short of processes the pod with the most goes, and no image`() throws {
         func pod(_ name: String, processes: Int64) -> PodUsage {
-            var (pod, group) = (usage(name), GroupUsage())
+            var (pod, group) = (usage(name), CgroupUsage())
             group.processes = processes
             pod.group = group
             return pod
@@ -95,7 +95,7 @@ struct KubeletEvictionTests {
         let decision = eviction.decide(node, mayFreeImages: true, now: 1)
         #expect(decision.pressures == ["PIDPressure"])
         #expect(decision.victims.map(\.pod.name) == ["many"])
-        #expect(!decision.wantsFewerImages)
+        #expect(!decision.shouldRemoveImages)
     }
 
     @Test func `there is one victim at a time, and pressure stays for five minutes`() {
@@ -123,7 +123,7 @@ struct KubeletEvictionTests {
         }
         var whole = container
         whole.spec.name = "whole"
-        whole.containers[0].rootBytes = 21 << 20
+        whole.containers[0].writableLayerBytes = 21 << 20
         let decision = decide(stats([volume, container, whole, usage("free", disk: gigabyte)]))
         #expect(
             decision.victims.map(\.verdict.message) == [

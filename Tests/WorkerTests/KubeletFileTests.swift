@@ -34,7 +34,7 @@ struct KubeletFileTests {
                 "--reserved-memory=1:memory=2Gi", "--seccomp-default", "--max-parallel-image-pulls=1",
                 "--system-reserved=cpu=500m,memory=1Gi,pid=1000"
             ])
-        #expect(file.withoutEffect == ["evictionHard.containerfs.available"])
+        #expect(file.ignoredFields == ["evictionHard.containerfs.available"])
     }
 
     /// As kubeadm writes it: zero stands for the default.
@@ -63,7 +63,7 @@ struct KubeletFileTests {
             file.settings.map(\.argument) == [
                 "--cgroup-driver=systemd", "--cluster-domain=cluster.local", "--rotate-certificates"
             ])
-        #expect(file.withoutEffect == ["authentication.x509.clientCAFile", "maxPodz", "readOnlyPort"])
+        #expect(file.ignoredFields == ["authentication.x509.clientCAFile", "maxPodz", "readOnlyPort"])
     }
 
     @Test(arguments: [

@@ -28,7 +28,7 @@ struct PodEndingTests {
     @Test func `a pod that was deleted by force holds its devices until its containers have ended`() {
         var stage = PodStage(testPod(simple))
         stage.settle()
-        stage.life.vanish()
+        stage.life.markGone()
         #expect(stage.life.holdsClaims)
         stage.settle()
         #expect(!stage.life.holdsClaims)
@@ -89,7 +89,7 @@ struct PodEndingTests {
     }
 
     @Test func `a wall clock that jumps changes no pause before a restart`() {
-        var stage = PodStage(testPod(simple), wallAhead: .seconds(3600))
+        var stage = PodStage(testPod(simple), wallClockOffset: .seconds(3600))
         stage.settle()
         func crash(_ stage: inout PodStage) {
             stage.exit("c", code: 1, tells: false)
@@ -100,7 +100,7 @@ struct PodEndingTests {
         crash(&stage)
         crash(&stage)
         #expect(stage.container(0)["state", "waiting", "reason"] == "CrashLoopBackOff")
-        stage.life.wallAhead = 0
+        stage.life.wallClockOffset = 0
         _ = stage.takeLog()
         stage.pass(seconds: 9)
         #expect(stage.takeLog().isEmpty)
@@ -114,9 +114,9 @@ struct PodEndingTests {
         var pod = testPod(spec)
         let wall: Nanoseconds = .seconds(7200)
         pod["status"] = ["startTime": .string(TimeText.text(.seconds(1_700_000_000) + wall - .seconds(60)))]
-        var stage = PodStage(pod, wallAhead: wall)
+        var stage = PodStage(pod, wallClockOffset: wall)
         stage.settle()
-        stage.life.wallAhead = 0
+        stage.life.wallClockOffset = 0
         stage.pass(seconds: 39)
         #expect(stage.status["phase"] == "Running")
         stage.pass(seconds: 1)

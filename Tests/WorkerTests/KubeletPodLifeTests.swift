@@ -10,7 +10,7 @@ struct PodStage {
     var now: Nanoseconds = .seconds(1_700_000_000)
     var log: [String] = []
     var sandboxes: [Sandbox] = []
-    var containers: [SeenContainer] = []
+    var containers: [ObservedContainer] = []
     /// Outcome by container name for starts that shall fail.
     var failures: [String: (reason: String, message: String)] = [:]
     var probeAnswer: [ProbeKind: Bool] = [:]
@@ -23,10 +23,10 @@ struct PodStage {
     var keepsRecords = false
     private var serial = 0
 
-    init(_ pod: JSON, wallAhead: Nanoseconds = 0, allocation: PodAllocation? = nil) {
+    init(_ pod: JSON, wallClockOffset: Nanoseconds = 0, allocation: PodAllocation? = nil) {
         life = PodLife(
-            pod: pod, hostIPs: ["10.89.0.11"], now: now, wallAhead: wallAhead, allocation: allocation)
-        life.observe(PodSeen())
+            pod: pod, hostIPs: ["10.89.0.11"], now: now, wallClockOffset: wallClockOffset, allocation: allocation)
+        life.observe(ObservedPod())
     }
 
     /// Decides and obeys until nothing more is to be done at this moment.
@@ -61,7 +61,7 @@ struct PodStage {
             log.append("kill \(name) grace \(grace) \(reason)")
             exit(name, code: 137, tells: false)
             finish(.containerKilled(name: name, id: id, containers.first { $0.status.id == id }), nil)
-        case .removeContainer(_, let id) where keepsRecords: finish(.recordStays(id: id), "\(id) stays")
+        case .removeContainer(_, let id) where keepsRecords: finish(.removalFailed(id: id), "\(id) stays")
         case .removeContainer(let name, let id):
             containers.removeAll { $0.status.id == id }
             finish(.containerRemoved(name: name, id: id), "remove \(name)")
@@ -71,7 +71,7 @@ struct PodStage {
                 .probed(name: name, id: id, kind: kind, isSuccess: isSuccess, message: "no"),
                 "probe \(kind.rawValue) \(isSuccess)")
         case .cleanUp: finish(remains.isEmpty ? .cleaned : .cleanedPartly(message: remains), "clean up")
-        case .removeRemains:
+        case .removeLeftoverSandboxes:
             finish(remains.isEmpty ? .cleaned : .cleanedPartly(message: remains), "remove remains")
         case .resize(let updates): resize(updates)
         case .deleteFromAPI: finish(.deleted, "delete")
@@ -102,7 +102,7 @@ struct PodStage {
         sandbox.metadata.attempt = attempt
         sandbox.annotations[PodLabels.groupDriver] = life.groupDriver?.rawValue
         sandboxes.insert(sandbox, at: 0)
-        finish(.sandboxRuns(sandbox, ips: ["10.244.1.5"]), "sandbox \(attempt)")
+        finish(.sandboxStarted(sandbox, ips: ["10.244.1.5"]), "sandbox \(attempt)")
     }
 
     private mutating func start(_ name: String, _ attempt: UInt32, _ sandboxID: String) {
@@ -122,7 +122,7 @@ struct PodStage {
         let spec = life.spec.containers.first { $0.name == name }
         status.resources = Resources.container(spec?.json ?? .null, life.pod, nodeMemoryBytes: 0)
         status.annotations[PodLabels.hash] = spec?.hash
-        let seen = SeenContainer(status: status, sandboxID: sandboxID)
+        let seen = ObservedContainer(status: status, sandboxID: sandboxID)
         containers.append(seen)
         finish(.containerStarted(name: name, seen), "start \(name)#\(attempt)")
     }
@@ -140,7 +140,7 @@ struct PodStage {
 
     mutating func observe() {
         let ips = sandboxes.contains(where: \.isReady) ? ["10.244.1.5"] : []
-        life.observe(PodSeen(sandboxes: sandboxes, ips: ips, containers: containers))
+        life.observe(ObservedPod(sandboxes: sandboxes, ips: ips, containers: containers))
     }
 
     mutating func takeLog() -> [String] {
@@ -438,7 +438,7 @@ struct PodLifeTests {
         var life = PodLife(pod: pod, hostIPs: [], now: 0)
         var stage = PodStage(pod)
         stage.settle()
-        life.observe(PodSeen(sandboxes: stage.sandboxes, ips: ["10.244.1.5"], containers: stage.containers))
+        life.observe(ObservedPod(sandboxes: stage.sandboxes, ips: ["10.244.1.5"], containers: stage.containers))
         pod["metadata", "deletionTimestamp"] = .string(TimeText.text(.seconds(30)))
         pod["metadata", "deletionGracePeriodSeconds"] = 30
         life.update(pod, now: 0)
@@ -468,7 +468,7 @@ struct PodLifeTests {
         var stage = PodStage(testPod(simple))
         stage.settle()
         _ = stage.takeLog()
-        stage.life.vanish()
+        stage.life.markGone()
         stage.settle()
         #expect(stage.takeLog() == ["kill c grace 30 podEnds", "stop sandbox", "clean up"])
         #expect(stage.life.isOver)

@@ -72,7 +72,7 @@ struct PodStatusTests {
         stage.settle()
         stage.observe()
         func look() -> Bool {
-            let seen = PodSeen(sandboxes: stage.sandboxes, ips: ["10.244.1.5"], containers: stage.containers)
+            let seen = ObservedPod(sandboxes: stage.sandboxes, ips: ["10.244.1.5"], containers: stage.containers)
             return stage.life.observe(seen)
         }
         let before = look()

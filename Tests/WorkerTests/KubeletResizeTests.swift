@@ -21,8 +21,8 @@ private func pod(_ cpu: String, _ memory: String, policy: JSON = [], uid: String
     return pod
 }
 
-private func room(milliCPU: Int64) -> NodeRoom {
-    var room = NodeRoom()
+private func room(milliCPU: Int64) -> NodeAdmissionInfo {
+    var room = NodeAdmissionInfo()
     room.allocatable.milliCPU = milliCPU
     room.allocatable.memoryBytes = 8 << 30
     room.allocatable.storageBytes = 8 << 30
@@ -63,7 +63,7 @@ struct NodeStage {
         case .runSandbox:
             var sandbox = Sandbox()
             sandbox.id = "s-\(uid)"
-            outcome = .sandboxRuns(sandbox, ips: ["10.244.0.2"])
+            outcome = .sandboxStarted(sandbox, ips: ["10.244.0.2"])
         case .startContainer(let name, let attempt, let sandboxID):
             var status = ContainerStatus()
             (status.id, status.name, status.attempt, status.state) = (
@@ -72,7 +72,7 @@ struct NodeStage {
             let life = pods.life(uid)
             status.resources = Resources.container(
                 life?.spec.containers.first?.json ?? .null, life?.pod ?? .null, nodeMemoryBytes: 0)
-            outcome = .containerStarted(name: name, SeenContainer(status: status, sandboxID: sandboxID))
+            outcome = .containerStarted(name: name, ObservedContainer(status: status, sandboxID: sandboxID))
         case .killContainer where holdsKills:
             held.append((action, uid))
             return
@@ -309,7 +309,7 @@ struct KubeletResizeTests {
 
     @Test func `no quota holds back a container with processors of its own`() {
         var stage = PodStage(pod("2", "64Mi"))
-        stage.life.hasExclusiveProcessors = true
+        stage.life.hasExclusiveCPUs = true
         stage.settle()
         // An earlier kubelet set one.
         #expect(stage.takeLog().contains("resize [c 2048/67108864]"))
@@ -323,7 +323,7 @@ struct KubeletResizeTests {
 
     @Test func `resources that a container has for itself, and memory with swap, do not change`() {
         func answer(
-            _ change: (inout NodeRoom) -> Void, _ cpu: String, _ memory: String, isSwapping: Bool = false
+            _ change: (inout NodeAdmissionInfo) -> Void, _ cpu: String, _ memory: String, isSwapping: Bool = false
         ) -> JSON? {
             var node = room(milliCPU: 4000)
             change(&node)
@@ -346,14 +346,14 @@ struct KubeletResizeTests {
         }
         let owner = "Resize is infeasible for Guaranteed Pods alongside "
         #expect(
-            answer({ $0.hasExclusiveProcessors = true }, "2", "64Mi")
+            answer({ $0.hasExclusiveCPUs = true }, "2", "64Mi")
                 == .string(owner + #"CPU Manager policy "static""#))
-        #expect(answer({ $0.hasExclusiveProcessors = true }, "1", "65Mi") == nil)
+        #expect(answer({ $0.hasExclusiveCPUs = true }, "1", "65Mi") == nil)
         #expect(
             answer({ $0.hasExclusiveMemory = true }, "1", "65Mi") == .string(owner + #"Memory Manager policy "Static""#)
         )
         #expect(answer({ $0.hasExclusiveMemory = true }, "2", "64Mi") == nil)
-        func swaps(_ room: inout NodeRoom) {
+        func swaps(_ room: inout NodeAdmissionInfo) {
             (room.settings.swapBytes, room.settings.swapBehavior) = (1 << 30, .limitedSwap)
             room.settings.memoryBytes = 8 << 30
         }

@@ -16,9 +16,9 @@ struct KubeletRightsTests {
     }
 
     @Test func `a command without a stream runs only by POST`() throws {
-        #expect(try !route("/run/default/p/c").takes("GET"))
-        #expect(try route("/run/default/p/c").takes("POST"))
-        #expect(try !route("/exec/default/p/c").takes("PUT"))
+        #expect(try !route("/run/default/p/c").accepts("GET"))
+        #expect(try route("/run/default/p/c").accepts("POST"))
+        #expect(try !route("/exec/default/p/c").accepts("PUT"))
     }
 
     @Test(arguments: [

@@ -47,10 +47,10 @@ struct KubeletSecurityTests {
             try Files.makeDirectory(Files.parent(of: file))
             try Files.write("max", to: file)
             var resources = ContainerResources()
-            _ = try Cgroups(mount: mount).limit("/kubepods/pod1", resources)
+            _ = try Cgroups(mount: mount).setLimits("/kubepods/pod1", resources)
             #expect(try Files.text(file) == "max")
             resources.processesMax = 8192
-            _ = try Cgroups(mount: mount).limit("/kubepods/pod1", resources)
+            _ = try Cgroups(mount: mount).setLimits("/kubepods/pod1", resources)
             #expect(try Files.text(file) == "8192")
         }
     }

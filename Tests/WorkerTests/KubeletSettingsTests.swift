@@ -220,9 +220,9 @@ struct KubeletSettingsTests {
             $0.string(1, "kata")
             $0.message(2) { $0.bool(2, true) }
         }
-        #expect(try !RuntimeAbilities(proto: writer.bytes).hasStrictGroups)
+        #expect(try !RuntimeCapabilities(proto: writer.bytes).hasStrictGroups)
         writer.message(4) { $0.bool(1, true) }
-        let abilities = try RuntimeAbilities(proto: writer.bytes)
+        let abilities = try RuntimeCapabilities(proto: writer.bytes)
         #expect(abilities.hasStrictGroups && abilities.of("kata").hasUserNamespaces)
     }
 }

@@ -14,7 +14,7 @@ private func sample() -> NodeStats {
     stats.facts.memoryBytes = 8 << 30
     stats.memoryAvailableBytes = 6 << 30
     var container = ContainerUsage(name: "c", id: "abc")
-    container.groupPath = "/kubepods/podu1/abc"
+    container.cgroupPath = "/kubepods/podu1/abc"
     container.image = "example/web:1"
     container.startedAt = .seconds(1_699_999_000)
     container.group.cpuNanoseconds = 1_250_000_000
@@ -24,7 +24,7 @@ private func sample() -> NodeStats {
     container.limits.cpuQuota = 50_000
     container.limits.memoryLimitBytes = 64 << 20
     var pod = PodUsage(
-        spec: PodSpec(testPod(["containers": [["name": "c", "image": "i"]]])), groupPath: "/kubepods/podu1",
+        spec: PodSpec(testPod(["containers": [["name": "c", "image": "i"]]])), cgroupPath: "/kubepods/podu1",
         startedAt: .seconds(1_699_999_000))
     pod.group = container.group
     pod.sandbox = ContainerUsage(name: "POD", id: "box")
@@ -39,7 +39,7 @@ struct KubeletStatsTests {
     @Test func `a volume may name any size`() {
         var found = statvfs()
         (found.f_frsize, found.f_blocks, found.f_files) = (4096, .max, .max)
-        let room = FileSystemRoom(found)
+        let room = FileSystemStats(found)
         #expect(room.disk == Disk(totalBytes: .max, freeBytes: 0) && room.inodes == .max)
     }
 
@@ -134,7 +134,7 @@ struct KubeletStatsTests {
         #expect(StatsSummary.json(stats, nodeName: "n")["pods"]?[0]?["io"] == nil)
         let text =
             "some avg10=1.50 avg60=0.00 avg300=0.25 total=2500000\nfull avg10=0.00 avg60=0.00 avg300=0.00 total=7\n"
-        stats.pods[0].containers[0].group.memoryPressure = GroupPressure(text)
+        stats.pods[0].containers[0].group.memoryPressure = CgroupPressure(text)
         let lines = ContainerMetrics.text(stats).split(separator: "\n").filter { $0.hasPrefix("container_pressure_") }
         #expect(
             lines.map { $0.prefix { $0 != "{" } }
@@ -143,7 +143,7 @@ struct KubeletStatsTests {
         let memory = StatsSummary.json(stats, nodeName: "n")["pods"]?[0]?["containers"]?[0]?["memory", "psi"]
         #expect(memory?["some"] == ["total": 2_500_000, "avg10": 1.5, "avg60": 0.0, "avg300": 0.25])
         for text in ["", "full avg10=1 total=1", "some avg10", "Operation not supported"] {
-            #expect(GroupPressure(text) == nil, "\(text)")
+            #expect(CgroupPressure(text) == nil, "\(text)")
         }
     }
 

@@ -16,7 +16,7 @@ struct KubeletTunnelTests {
         var sandbox = Sandbox()
         sandbox.id = "s1"
         sandbox.isReady = isReady
-        var seen = PodSeen()
+        var seen = ObservedPod()
         seen.sandboxes = [sandbox]
         seen.ips = ips
         pods.observe(["u1": seen], epochs: [:], now: .seconds(2))

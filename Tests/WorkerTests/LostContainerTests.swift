@@ -11,9 +11,9 @@ struct LostContainerTests {
         var status = ContainerStatus()
         (status.id, status.name, status.state) = ("c0", "c", .running)
         var life = PodLife(pod: pod, hostIPs: ["10.0.0.1"], now: 1)
-        life.observe(PodSeen(containers: [SeenContainer(status: status, sandboxID: "s")]))
+        life.observe(ObservedPod(containers: [ObservedContainer(status: status, sandboxID: "s")]))
         #expect(life.decide(now: 2).actions.contains { if case .killContainer = $0 { true } else { false } })
-        life.observe(PodSeen())
+        life.observe(ObservedPod())
         _ = life.finished(.containerKilled(name: "c", id: "c0", nil), now: 3)
         #expect(life.decide(now: 4).actions == [.cleanUp])
     }
@@ -24,8 +24,8 @@ struct LostContainerTests {
         var status = ContainerStatus()
         (status.id, status.name, status.state, status.exitCode) = ("c0", "c", .exited, exitCode)
         var life = PodLife(pod: pod, hostIPs: ["10.0.0.1"], now: 1)
-        life.observe(PodSeen(containers: [SeenContainer(status: status, sandboxID: "s")]))
-        life.observe(PodSeen())
+        life.observe(ObservedPod(containers: [ObservedContainer(status: status, sandboxID: "s")]))
+        life.observe(ObservedPod())
         #expect(life.decide(now: 2).actions.isEmpty)
         #expect(life.phase == (exitCode == 0 ? "Succeeded" : "Failed"))
     }

@@ -122,10 +122,10 @@ struct CredentialPluginTests {
     @Test func `a plugin is asked about its registries only, once for each registry`() async throws {
         let programs = answer("Registry")
         let plugins = try plugins(programs)
-        #expect(await plugins.servers(for: "nginx").isEmpty)
+        #expect(await plugins.credentials(for: "nginx").isEmpty)
         for image in ["eu.registry.example/a:1", "eu.registry.example/b"] {
             var keyring = RegistryKeyring()
-            for servers in await plugins.servers(for: image) { keyring.add(servers) }
+            for credentials in await plugins.credentials(for: image) { keyring.add(credentials) }
             #expect(keyring.credentials(for: image).map(\.username) == ["u"])
         }
         let calls = programs.calls.withLock { $0 }
@@ -143,7 +143,7 @@ struct CredentialPluginTests {
         let plugins = CredentialPlugins(
             try CredentialPluginSettings.read(settings), directory: "/plugins", programs: programs.runner,
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
-        _ = await plugins.servers(for: "nginx:1.27")
+        _ = await plugins.credentials(for: "nginx:1.27")
         let request = try JSON.parse(programs.calls.withLock { $0 }.first?.input ?? [])
         #expect(request["image"] == "docker.io/library/nginx")
     }
@@ -152,12 +152,12 @@ struct CredentialPluginTests {
         let programs = answer("Image")
         let plugins = try plugins(programs)
         for image in ["a.registry.example/a", "a.registry.example/b", "a.registry.example/a"] {
-            _ = await plugins.servers(for: image)
+            _ = await plugins.credentials(for: image)
         }
         #expect(programs.calls.withLock { $0.count } == 2)
         for broken in [Programs(.init(status: 1)), Programs(.init(status: 0, output: [1, 2])), answer("Other")] {
             let plugins = try self.plugins(broken)
-            #expect(await plugins.servers(for: "a.registry.example/a").isEmpty)
+            #expect(await plugins.credentials(for: "a.registry.example/a").isEmpty)
         }
     }
 
@@ -178,7 +178,7 @@ struct CredentialPluginTests {
     }
 
     @Test func `a program reads its input, and its output is kept apart from its errors`() throws {
-        let found = try Subprocess.converse(
+        let found = try Subprocess.runWithInput(
             ["sh", "-c", "cat; echo $WHO >&2; exit 3"], input: Array("question".utf8), variables: ["WHO": "me"],
             timeoutSeconds: 20)
         #expect(found.status == 3)

@@ -42,7 +42,7 @@ struct MachineSettingTests {
         for (count, wanted) in [(6, [["modprobe", "nf_conntrack"]]), (7, [])] {
             try await inKernel(Array(repeating: "1", count: count)) { folder in
                 var commands: [[String]] = []
-                NetworkSettings.loadTracking(in: folder, logger) { commands.append($0) }
+                NetworkSettings.loadConntrackModule(in: folder, logger) { commands.append($0) }
                 #expect(commands == wanted)
             }
         }

@@ -23,7 +23,7 @@ private struct StaticStage {
     }
 
     mutating func set(_ manifests: [JSON]) {
-        pods.setStatics(manifests, from: .file, now: now)
+        pods.setStaticPods(manifests, from: .file, now: now)
         settle()
     }
 
@@ -76,15 +76,15 @@ private struct StaticStage {
         case .runSandbox:
             var sandbox = Sandbox()
             (sandbox.id, sandbox.isReady) = ("s-\(spec.uid)", true)
-            outcome = .sandboxRuns(sandbox, ips: ["10.244.0.2"])
+            outcome = .sandboxStarted(sandbox, ips: ["10.244.0.2"])
         case .startContainer(let name, let attempt, let sandboxID):
             log.append("start \(spec.containers.first?.image ?? "")")
             outcome = .containerStarted(
-                name: name, SeenContainer(status: status(name, attempt, .running), sandboxID: sandboxID))
+                name: name, ObservedContainer(status: status(name, attempt, .running), sandboxID: sandboxID))
         case .killContainer(let name, let id, _, _):
             log.append("end \(spec.containers.first?.image ?? "")")
             outcome = .containerKilled(
-                name: name, id: id, SeenContainer(status: status(name, 0, .exited), sandboxID: "s-\(spec.uid)"))
+                name: name, id: id, ObservedContainer(status: status(name, 0, .exited), sandboxID: "s-\(spec.uid)"))
         case .stopSandbox(let id): outcome = .sandboxStopped(id: id)
         case .cleanUp:
             log.append("clean up")
@@ -205,14 +205,14 @@ struct MirrorPodTests {
         #expect(stage.pods.holdBack([pod.uid, "x"]) == [pod.uid, "x"])
         stage.set([pod])
         #expect(stage.takeLog() == [])
-        stage.pods.letGo([pod.uid, "x"])
+        stage.pods.endHoldBack([pod.uid, "x"])
         stage.settle()
         #expect(stage.takeLog().contains("start img"))
         #expect(stage.pods.holdBack([pod.uid]) == [])
     }
 
     @Test func `a kubelet that starts again ends static pods without a manifest, also without the API`() throws {
-        var seen = PodSeen()
+        var seen = ObservedPod()
         var sandbox = Sandbox()
         (sandbox.id, sandbox.isReady) = ("s", true)
         sandbox.metadata.name = "old-n1"
@@ -224,7 +224,7 @@ struct MirrorPodTests {
         stage.pods.observe(["old": seen, "other": ofAPI], epochs: [:], now: stage.now)
         stage.settle()
         #expect(stage.pods.uids == [])
-        stage.pods.setStatics([], from: .file, now: stage.now)
+        stage.pods.setStaticPods([], from: .file, now: stage.now)
         #expect(stage.pods.uids == ["old"])
         stage.settle()
         #expect(stage.takeLog() == ["clean up"])
@@ -268,10 +268,10 @@ struct MirrorPodTests {
             let loop = KubeletLoop(
                 executor: bench.executor, relistEvery: .second / 100, logger: Logger(label: "test"))
             let running = Task { await loop.run() }
-            loop.tell(.all([]))
+            loop.submit(.all([]))
             let plain = "apiVersion: v1\nkind: Pod\nspec: {containers: [{name: c, image: i}]}\nmetadata: "
             let pods = try ["{name: web}", "{name: other}"].map { try staticPod(plain + $0, node: "n") }
-            loop.tell(.manifests(pods, .file))
+            loop.submit(.manifests(pods, .file))
             while bench.client.object(.pods, "default", "web-n") == nil { await Task.yield() }
             let owner = bench.client.object(.pods, "default", "web-n")?.ownerReferences.first
             #expect(

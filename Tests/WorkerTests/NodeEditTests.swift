@@ -81,7 +81,7 @@ struct NodeEditTests {
 
     @Test func `reserved amounts are the machine's, not the pods'`() throws {
         let amounts = try #require(ReservedAmounts("cpu=500m,memory=1Gi,ephemeral-storage=2Gi,pid=100"))
-        #expect(amounts.shown == ["cpu": "500m", "memory": "1Gi", "ephemeral-storage": "2Gi", "pid": "100"])
+        #expect(amounts.json == ["cpu": "500m", "memory": "1Gi", "ephemeral-storage": "2Gi", "pid": "100"])
         #expect((amounts + amounts).memoryBytes == 2 << 30)
         for text in ["cpu", "cpu=", "cpu=-1", "disk=1", "memory=1Gi,", "memory=9E", "cpu=1=2"] {
             #expect(ReservedAmounts(text) == nil, "\(text)")

@@ -27,7 +27,7 @@ struct NodeLeaseTests {
             if done == count { throw CancellationError() }
             try await between(done)
         }
-        await lease.keep { nodeUID(pauses.all.withLock { $0.count }) }
+        await lease.run { nodeUID(pauses.all.withLock { $0.count }) }
         return pauses.all.withLock { $0 }
     }
 

@@ -20,8 +20,8 @@ struct NodeNameTests {
         let issued = try authority.issue(
             CertificateSpec(commonName: "system:node:DB-7", organizations: ["system:nodes"], usages: [.client]))
         try PrivateFile.write(issued.certificatePEM, to: files.certificate)
-        #expect(try !files.removeCertificates(inOtherLettersThan: "db-8"))
-        #expect(try files.removeCertificates(inOtherLettersThan: "db-7"))
+        #expect(try !files.removeCertificates(differingInCaseFrom: "db-8"))
+        #expect(try files.removeCertificates(differingInCaseFrom: "db-7"))
         #expect(!Files.exists(files.certificate))
     }
 }

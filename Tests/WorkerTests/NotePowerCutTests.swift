@@ -40,10 +40,10 @@ struct NotePowerCutTests {
         let notes = ["pods/u1/tern-pod.json", "pods/u1/userns"]
         let found = try await whole(notes) { root in
             try PodRecords(rootDirectory: root, nodeName: "n").write("u1", PodAllocation(testPod(["containers": []])))
-            var (abilities, handler) = (RuntimeAbilities(), HandlerAbilities())
+            var (abilities, handler) = (RuntimeCapabilities(), HandlerCapabilities())
             handler.hasUserNamespaces = true
             abilities.handlers = [handler]
-            let users = UserNamespaces(rootDirectory: root, ids: UserRanges.everything, logger: logger)
+            let users = UserNamespaces(rootDirectory: root, ids: UserRanges.defaultPool, logger: logger)
             _ = try users.assign("u1", handler: "", abilities)
         }
         #expect(found == notes)
@@ -59,13 +59,13 @@ struct NotePowerCutTests {
                         ["name": "c", "image": "i", "resources": ["requests": amounts, "limits": amounts]]
                     ]
                 ]))
-            let places = (0..<4).map { ($0, CPUTopology.Place(core: $0, socket: 0, node: 0)) }
+            let places = (0..<4).map { ($0, CPUTopology.Location(core: $0, socket: 0, node: 0)) }
             let processors = CPULedger(CPUTopology(Dictionary(uniqueKeysWithValues: places)), reserved: [0])
             try await ExclusiveCPUs(
                 processors, rootDirectory: root, runtime: ActingRuntime(), nodeName: "n", logger: logger
             ).assign(spec)
             let memory = MemoryLedger(MachineMemory([0: ["memory": 1 << 30]]), reserved: [:])
-            try MemoryKeeper(memory, rootDirectory: root, logger: logger).assign(spec, near: [:])
+            try MemoryManager(memory, rootDirectory: root, logger: logger).assign(spec, near: [:])
         }
         #expect(found == notes)
     }

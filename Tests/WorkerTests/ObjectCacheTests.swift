@@ -23,7 +23,7 @@ struct ObjectCacheTests {
         cache.onChange { tell.yield($0) }
         put(client, "one")
         #expect(text(try await cache.get(name)) == "one")
-        cache.follow([name])
+        cache.watchOnly([name])
         // Until the watch is there a change shows in its first list.
         put(client, "two")
         for await changed in changes {
@@ -32,7 +32,7 @@ struct ObjectCacheTests {
         }
         client.setAway(true)
         #expect(text(try await cache.get(name)) == "two")
-        cache.follow([])
+        cache.watchOnly([])
     }
 
     @Test func `an object that was never read cannot be read while the API is unreachable`() async {
@@ -51,7 +51,7 @@ struct ObjectCacheTests {
             ]
         ])
         #expect(
-            PodSpec(pod).shownObjects == [
+            PodSpec(pod).projectedObjects == [
                 name, ObjectName(.secret, "default", "s"), ObjectName(.configMap, "default", "root"),
                 ObjectName(.secret, "default", "t")
             ])
@@ -65,14 +65,14 @@ struct ObjectCacheTests {
         stage.settle()
         var isRefreshing: Bool { stage.life.decide(now: stage.now).actions.contains(.refreshVolumes) }
         #expect(!isRefreshing)
-        let isOther = stage.life.changed(ObjectName(.secret, "default", "cm"))
+        let isOther = stage.life.refreshIfProjected(ObjectName(.secret, "default", "cm"))
         #expect(!isOther)
         #expect(!isRefreshing)
-        let isOwn = stage.life.changed(name)
+        let isOwn = stage.life.refreshIfProjected(name)
         #expect(isOwn)
         #expect(isRefreshing)
         // A change during the refresh brings another one.
-        _ = stage.life.changed(name)
+        _ = stage.life.refreshIfProjected(name)
         #expect(!isRefreshing)
         _ = stage.life.finished(.refreshed, now: stage.now)
         #expect(isRefreshing)

@@ -21,7 +21,7 @@ struct OriginTests {
         try node.inside {
             try LocalAddresses.add(services.map(\.address.description))
             try NFTables().run(NodeTable.text(services))
-            try NFTables().run(NodeTable.origins(services))
+            try NFTables().run(NodeTable.antiSpoofingScript(services))
         }
     }
 

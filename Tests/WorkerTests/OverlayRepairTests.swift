@@ -31,7 +31,7 @@ struct OverlayRepairTests {
         let (node, peers) = (try TestNode(pods: []), try peers())
         let ends = try node.inside {
             try Overlay(me: peers[0], backend: backend).reconcile(peers)
-            return try Overlay.tunnelEnds().map(\.gateway.description)
+            return try Overlay.tunnelRoutes().map(\.gateway.description)
         }
         #expect(ends == wanted)
     }
@@ -42,15 +42,15 @@ struct OverlayRepairTests {
     ) throws {
         let (node, peers) = (try TestNode(pods: []), try peers())
         try node.inside {
-            let losses = try LinkLosses()
+            let losses = try LinkLossMonitor()
             let overlay = try Overlay(me: peers[0], backend: backend)
             try overlay.reconcile(peers)
             let devices = Set(overlay.devices.values)
-            #expect(!losses.happened(on: [4711]), "no device has this number")
+            #expect(!losses.hasLoss(on: [4711]), "no device has this number")
             let before = try Self.ways()
             try Subprocess.run(["ip", "route", "replace", "blackhole", "10.244.3.0/24"])
             try Subprocess.run(["ip", "route", "delete", "10.244.2.0/24"])
-            #expect(losses.happened(on: devices))
+            #expect(losses.hasLoss(on: devices))
             #expect(try overlay.restore() == .restored)
             #expect(try overlay.restore() == .whole)
             let after = try Self.ways()
@@ -69,13 +69,13 @@ struct OverlayRepairTests {
     ) throws {
         let (node, peers) = (try TestNode(pods: []), try peers())
         try node.inside {
-            let losses = try LinkLosses()
+            let losses = try LinkLossMonitor()
             var overlay = try Overlay(me: peers[0], backend: backend)
             try overlay.reconcile(peers)
             let before = try Self.ways()
             try Subprocess.run(["sh", "-c", loss])
             #expect(try Self.ways() == [])
-            #expect(losses.happened(on: Set(overlay.devices.values)))
+            #expect(losses.hasLoss(on: Set(overlay.devices.values)))
             let found = try overlay.restore()
             #expect(found == wanted)
             if found == .gone {

@@ -13,7 +13,7 @@ struct PodAddressTests {
         var sandbox = Sandbox()
         sandbox.id = "s"
         sandbox.isReady = true
-        pods.observe(["u1": PodSeen(sandboxes: [sandbox], ips: seen)], epochs: pods.epochs, now: 2)
+        pods.observe(["u1": ObservedPod(sandboxes: [sandbox], ips: seen)], epochs: pods.epochs, now: 2)
         return pods
     }
 
@@ -49,10 +49,10 @@ struct PodAddressTests {
 
     @Test func `a worker's flags take one value, or one of each family`() throws {
         let dual = try network("10.89.0.1,fd89::1", "fd00::/56,10.244.0.0/16", "fd00:1::a,10.96.0.10")
-        #expect(dual.families == [.v6, .v4] && dual.everyAddress == "::" && dual.dnsAddresses.count == 2)
-        #expect(try network("10.89.0.1", "10.244.0.0/16").everyAddress == "0.0.0.0")
-        #expect(dual.lackingFamilies.isEmpty)
-        #expect(try network("10.89.0.1", "fd00::/56,10.244.0.0/16").lackingFamilies == [.v6])
+        #expect(dual.families == [.v6, .v4] && dual.wildcardAddress == "::" && dual.dnsAddresses.count == 2)
+        #expect(try network("10.89.0.1", "10.244.0.0/16").wildcardAddress == "0.0.0.0")
+        #expect(dual.familiesWithoutAddress.isEmpty)
+        #expect(try network("10.89.0.1", "fd00::/56,10.244.0.0/16").familiesWithoutAddress == [.v6])
         for (node, pods) in [
             ("", "10.244.0.0/16"), ("10.89.0.1,10.89.0.2", "10.244.0.0/16"), ("10.89.0.1,", "10.244.0.0/16"),
             ("10.89.0.1", "10.244.0.0"), ("10.89.0.1", "10.244.0.0/16,10.245.0.0/16"), ("fe80::1", "fd00::/56"),

@@ -18,17 +18,17 @@ struct PodGroupTests {
         let resources: [JSON] = [[:], ["requests": ["cpu": "1"]], ["requests": amounts, "limits": amounts]]
         let pods = resources.map(Self.pod)
         #expect(
-            pods.map { PodGroups(driver: .cgroupfs).path(of: $0) } == [
+            pods.map { PodCgroupPaths(driver: .cgroupfs).path(of: $0) } == [
                 "/kubepods/besteffort/pod0a1b-2c", "/kubepods/burstable/pod0a1b-2c", "/kubepods/pod0a1b-2c"
             ])
         #expect(
-            pods.map { PodGroups(driver: .systemd).path(of: $0) } == [
+            pods.map { PodCgroupPaths(driver: .systemd).path(of: $0) } == [
                 "/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-pod0a1b_2c.slice",
                 "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod0a1b_2c.slice",
                 "/kubepods.slice/kubepods-pod0a1b_2c.slice"
             ])
-        #expect(PodGroups(root: "/a-b/c.slice", driver: .systemd).top == "/a_b.slice/a_b-c.slice/a_b-c-kubepods.slice")
-        #expect(PodGroups(root: "/a-b", driver: .cgroupfs).top == "/a-b/kubepods")
+        #expect(PodCgroupPaths(root: "/a-b/c.slice", driver: .systemd).top == "/a_b.slice/a_b-c.slice/a_b-c-kubepods.slice")
+        #expect(PodCgroupPaths(root: "/a-b", driver: .cgroupfs).top == "/a-b/kubepods")
     }
 
     @Test func `a sandbox notes who made its group, whatever the pod says`() {
@@ -39,9 +39,9 @@ struct PodGroupTests {
         let config = SandboxSettings.sandbox(pod, attempt: 0, node)
         #expect(config.cgroupParent.hasSuffix("/kubepods-besteffort-pod0a1b_2c.slice"))
         var sandbox = Sandbox()
-        #expect(GroupDriver(ofSandbox: sandbox) == .cgroupfs)
+        #expect(CgroupDriver(ofSandbox: sandbox) == .cgroupfs)
         sandbox.annotations = config.annotations
-        #expect(GroupDriver(ofSandbox: sandbox) == .systemd)
+        #expect(CgroupDriver(ofSandbox: sandbox) == .systemd)
     }
 
     // MARK: limits
@@ -89,7 +89,7 @@ struct PodGroupTests {
         let pod = Self.pod([:])
         for isWhole in [true, false] {
             var node = NodeSettings()
-            node.endsWholeContainers = isWhole
+            node.oomKillsAllProcesses = isWhole
             let config = try ContainerSettings.container(
                 PodSpec(pod).containers[0], pod,
                 .init(attempt: 0, image: Image(), imageName: "img", environment: [], mounts: []), node)
@@ -125,15 +125,15 @@ struct GroupDriverTests {
         // An empty message: 0 stands for systemd, 1 for the runtime itself.
         let nothing = containerd("{}", type: "io.containerd.runsc.v1")
         for (answer, driver) in [
-            ([0x0a, 0x00], GroupDriver.systemd), ([0x0a, 0x02, 0x08, 0x01], .cgroupfs), ([0x0a, 0x02, 0x08, 0x05], nil),
+            ([0x0a, 0x00], CgroupDriver.systemd), ([0x0a, 0x02, 0x08, 0x01], .cgroupfs), ([0x0a, 0x02, 0x08, 0x05], nil),
             ([], nil)
-        ] as [([UInt8], GroupDriver?)] {
+        ] as [([UInt8], CgroupDriver?)] {
             #expect(try await runtime(answer, status: nothing).groupDriver() == driver)
         }
     }
 
     @Test func `containerd before version 2 says it in its configuration`() async throws {
-        let texts: [(String, GroupDriver?)] = [
+        let texts: [(String, CgroupDriver?)] = [
             (containerd("{\"SystemdCgroup\":true}"), .systemd),
             (containerd("{\"BinaryName\":\"\",\"SystemdCgroup\":false}"), .cgroupfs), (containerd("null"), .cgroupfs),
             (containerd("{}", type: "io.containerd.kata.v2"), nil),
@@ -146,54 +146,54 @@ struct GroupDriverTests {
     }
 
     @Test func `a runtime that says nothing keeps its driver, at first cgroupfs`() {
-        var finding = DriverFinding(configured: nil, hasSystemd: true)
+        var finding = CgroupDriverDetection(configured: nil, hasSystemd: true)
         #expect(finding.problem(now: 0) == nil && finding.isDue(now: 0))
-        finding.answered(nil, now: 0)
+        finding.recordAnswer(nil, now: 0)
         #expect(finding.driver == .cgroupfs && finding.problem(now: 0) == nil)
-        finding.refused("slice:prefix:name, got /kubepods/pod1", group: "/kubepods/pod1", now: 0)
-        finding.answered(nil, now: 0)
+        finding.recordSandboxError("slice:prefix:name, got /kubepods/pod1", group: "/kubepods/pod1", now: 0)
+        finding.recordAnswer(nil, now: 0)
         #expect(finding.problem(now: 0)?.contains("start the worker with --cgroup-driver systemd") == true)
-        #expect(!finding.isDue(now: DriverFinding.askEvery - 1) && finding.isDue(now: DriverFinding.askEvery))
-        finding.answered(.systemd, now: 0)
+        #expect(!finding.isDue(now: CgroupDriverDetection.queryInterval - 1) && finding.isDue(now: CgroupDriverDetection.queryInterval))
+        finding.recordAnswer(.systemd, now: 0)
         #expect(finding.driver == .systemd && finding.problem(now: 0) == nil)
-        finding.answered(nil, now: 0)
+        finding.recordAnswer(nil, now: 0)
         #expect(finding.driver == .systemd)
-        finding.wasAway()
+        finding.recordUnreachable()
         #expect(finding.isDue(now: 0))
     }
 
     @Test func `the operator's word and a machine without systemd count where the runtime says nothing`() {
-        func driver(_ answer: GroupDriver?, _ configured: GroupDriver?, hasSystemd: Bool = true) -> GroupDriver? {
-            var finding = DriverFinding(configured: configured, hasSystemd: hasSystemd)
-            finding.answered(answer, now: 0)
+        func driver(_ answer: CgroupDriver?, _ configured: CgroupDriver?, hasSystemd: Bool = true) -> CgroupDriver? {
+            var finding = CgroupDriverDetection(configured: configured, hasSystemd: hasSystemd)
+            finding.recordAnswer(answer, now: 0)
             return finding.driver
         }
         #expect(driver(nil, .systemd) == .systemd)
         #expect(driver(.cgroupfs, .systemd) == .cgroupfs)
         #expect(driver(nil, nil, hasSystemd: false) == .cgroupfs)
-        var finding = DriverFinding(configured: nil, hasSystemd: false)
-        finding.answered(.systemd, now: 0)
+        var finding = CgroupDriverDetection(configured: nil, hasSystemd: false)
+        finding.recordAnswer(.systemd, now: 0)
         #expect(finding.problem(now: 0)?.contains("does not run on this machine") == true)
     }
 
     @Test func `a pod that runc refuses for its group puts the reason into the node's condition`() {
-        var finding = DriverFinding(configured: .cgroupfs, hasSystemd: true)
-        finding.answered(nil, now: 0)
+        var finding = CgroupDriverDetection(configured: .cgroupfs, hasSystemd: true)
+        finding.recordAnswer(nil, now: 0)
         let message =
             "OCI runtime create failed: runc create failed: expected cgroupsPath to be of format \"slice:prefix:name\" "
             + "for systemd cgroups, got \"/kubepods/pod1/abc\" instead: unknown"
-        finding.refused("no space left: slice:prefix:name", group: "/kubepods/pod1", now: 1)
-        finding.refused(message, group: "/kubepods/pod2", now: 1)
+        finding.recordSandboxError("no space left: slice:prefix:name", group: "/kubepods/pod1", now: 1)
+        finding.recordSandboxError(message, group: "/kubepods/pod2", now: 1)
         #expect(finding.problem(now: 1) == nil)
-        finding.refused(message, group: "/kubepods/pod1", now: 1)
+        finding.recordSandboxError(message, group: "/kubepods/pod1", now: 1)
         #expect(finding.isDue(now: 1))
-        finding.answered(nil, now: 1)
+        finding.recordAnswer(nil, now: 1)
         #expect(finding.problem(now: 1)?.hasSuffix("--cgroup-driver says cgroupfs: \(message)") == true)
-        #expect(finding.problem(now: 1 + DriverFinding.refusalCounts) == nil)
-        finding.accepted()
+        #expect(finding.problem(now: 1 + CgroupDriverDetection.sandboxErrorLifetime) == nil)
+        finding.recordSandboxSuccess()
         #expect(finding.problem(now: 1) == nil)
-        finding.refused(message, group: "/kubepods/pod1", now: 1)
-        finding.answered(.systemd, now: 1)
+        finding.recordSandboxError(message, group: "/kubepods/pod1", now: 1)
+        finding.recordAnswer(.systemd, now: 1)
         #expect(finding.problem(now: 1) == nil)
     }
 }

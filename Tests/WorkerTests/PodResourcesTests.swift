@@ -46,7 +46,7 @@ import Testing
             try Files.makeDirectory("\(root)/pods/\(pod.uid)")
             try Files.write(record, to: "\(root)/pods/\(pod.uid)/tern-devices.json")
             try bench.executor.devices.restore([pod.uid])
-            bench.loop.tell(.all([pod]))
+            bench.loop.submit(.all([pod]))
             let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
             let resources = PodResources(
                 executor: bench.executor, loop: bench.loop, group: group, logger: bench.logger)

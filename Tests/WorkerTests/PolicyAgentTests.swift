@@ -115,10 +115,10 @@ struct LocalPolicyTests {
         #expect(pods.networked.isEmpty)
         var sandbox = Sandbox()
         (sandbox.id, sandbox.isReady) = ("s", true)
-        pods.observe(["u1": PodSeen(sandboxes: [sandbox], ips: ["10.244.1.5"])], epochs: pods.epochs, now: 2)
+        pods.observe(["u1": ObservedPod(sandboxes: [sandbox], ips: ["10.244.1.5"])], epochs: pods.epochs, now: 2)
         #expect(pods.networked.map(\.addresses) == [["10.244.1.5"]])
         sandbox.isReady = false
-        pods.observe(["u1": PodSeen(sandboxes: [sandbox])], epochs: pods.epochs, now: 3)
+        pods.observe(["u1": ObservedPod(sandboxes: [sandbox])], epochs: pods.epochs, now: 3)
         #expect(pods.networked.map(\.addresses) == [["10.244.1.5"]])
         _ = pods.finished("u1", .sandboxStopped(id: "s"), now: 4)
         #expect(pods.networked.isEmpty)
@@ -189,7 +189,7 @@ struct PolicyAgentTests {
         let server = try node.serve(.pod(one), "0.0.0.0", 80, as: "one")
         client.put(.networkPolicies, closing)
         try await running {
-            while !agent.knowsPolicies { await Task.yield() }
+            while !agent.hasSyncedPolicies { await Task.yield() }
             client.setAway(true)
             try await agent.admit(local("new", one, labels: ["app": "db"]))
             #expect(try !isOpen())

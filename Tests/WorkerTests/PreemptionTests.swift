@@ -22,7 +22,7 @@ private let critical: Int64 = 2_000_000_000
 
 struct PreemptionTests {
     private func victims(_ missing: Int64, _ pods: [JSON]) -> [String]? {
-        let shortage = Shortage(resource: .cpu, wanted: missing, used: 0, most: 0)
+        let shortage = Shortage(resource: .cpu, requested: missing, used: 0, capacity: 0)
         return Preemption.victims(
             for: PodSpec(pod("new", cpu: 500, priority: critical)), among: pods.map { PodSpec($0) }, [shortage])?
             .map(\.uid)
@@ -101,7 +101,7 @@ struct PlacementTests {
         try await ExecutorBench.with { bench in
             let wanted = testPod(["nodeSelector": ["disk": "fast"], "containers": [["name": "c", "image": "i"]]])
             func node(_ disk: String) -> JSON { ["metadata": ["name": "n", "labels": ["disk": .string(disk)]]] }
-            bench.executor.note(node: node("slow"))
+            bench.executor.cache(node: node("slow"))
             guard case .refused(let refusal) = await bench.executor.run(.prepare, bench.context(wanted)) else {
                 Issue.record("the pod is prepared")
                 return

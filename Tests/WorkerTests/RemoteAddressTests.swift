@@ -6,7 +6,7 @@ import Testing
 struct RemoteAddressTests {
     private func remote(_ host: String, own: [String] = []) throws -> [String] {
         let own = Set(own.compactMap { IPAddress($0) })
-        return RemoteAddresses.among(try RemoteAddresses.resolve(host), own: own).map(\.description)
+        return RemoteAddresses.excludingLocal(try RemoteAddresses.resolve(host), own: own).map(\.description)
     }
 
     @Test(arguments: [

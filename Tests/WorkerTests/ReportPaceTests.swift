@@ -5,13 +5,13 @@ import Testing
 
 struct ReportPaceTests {
     @Test func `a refused report is repeated less and less often, one without an answer soon`() {
-        var pace = ReportPace()
-        for _ in 0..<20 { pace.note(.refused) }
-        #expect(pace.pause == ReportPace.refusedMost)
-        pace.note(.written)
-        for _ in 0..<5 { pace.note(.missed) }
-        #expect(pace.pause < .second / 2)
-        for _ in 0..<100 { pace.note(.missed) }
-        #expect(pace.pause == ReportPace.missedMost)
+        var pace = StatusRetryDelay()
+        for _ in 0..<20 { pace.record(.refused) }
+        #expect(pace.delay == StatusRetryDelay.maxAfterRefusal)
+        pace.record(.written)
+        for _ in 0..<5 { pace.record(.missed) }
+        #expect(pace.delay < .second / 2)
+        for _ in 0..<100 { pace.record(.missed) }
+        #expect(pace.delay == StatusRetryDelay.maxAfterMiss)
     }
 }

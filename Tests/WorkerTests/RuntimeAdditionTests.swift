@@ -19,7 +19,7 @@ struct RuntimeAdditionTests {
         defer { do { try Files.removeTree(folder) } catch { Issue.record(error) } }
         try Files.makeDirectory(folder)
         for (name, text) in files { try Files.write(text, to: "\(folder)/\(name)") }
-        found = RuntimeAdditions(folder: folder).merged(into: Self.own)
+        found = ContainerdDropIns(folder: folder).merged(into: Self.own)
         return found
     }
 

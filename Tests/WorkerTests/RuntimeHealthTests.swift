@@ -18,11 +18,11 @@ struct RuntimeHealthTests {
 
     @Test func `a runtime that is silent for less than thirty seconds leaves the node ready`() {
         var health = RuntimeHealth()
-        health.answered(good, now: start)
+        health.recordConditions(good, now: start)
         #expect(health.problem(polledAt: start, now: start + .seconds(30)) == nil)
         #expect(
             health.problem(polledAt: start, now: start + .seconds(31)) == "container runtime is down")
-        health.answered(good, now: start + .seconds(40))
+        health.recordConditions(good, now: start + .seconds(40))
         #expect(health.problem(polledAt: start, now: start + .seconds(40)) == nil)
     }
 
@@ -35,33 +35,33 @@ struct RuntimeHealthTests {
 
     @Test func `a network that is not ready counts at once, until it is`() {
         var health = RuntimeHealth()
-        health.answered([Self.condition("RuntimeReady", true), Self.condition("NetworkReady", false)], now: start)
+        health.recordConditions([Self.condition("RuntimeReady", true), Self.condition("NetworkReady", false)], now: start)
         #expect(
             health.problem(polledAt: start, now: start)
                 == "container runtime network not ready: NetworkReady=false reason:NotYet "
                 + "message:cni plugin not initialized")
-        health.answered(good, now: start + 1)
+        health.recordConditions(good, now: start + 1)
         #expect(health.problem(polledAt: start, now: start + 1) == nil)
     }
 
     @Test func `a runtime without a place for pods' groups makes the node unready`() {
         var health = RuntimeHealth()
-        health.answered(good, groupProblem: "no driver", now: start)
+        health.recordConditions(good, groupProblem: "no driver", now: start)
         #expect(health.problem(polledAt: start, now: start) == "container runtime not ready: no driver")
-        health.answered(good, now: start)
+        health.recordConditions(good, now: start)
         #expect(health.problem(polledAt: start, now: start) == nil)
     }
 
     @Test func `a runtime's other conditions leave the node ready`() {
         var health = RuntimeHealth()
-        health.answered(good + [Self.condition("ContainerdHasNoDeprecationWarnings", false)], now: start)
+        health.recordConditions(good + [Self.condition("ContainerdHasNoDeprecationWarnings", false)], now: start)
         #expect(health.problem(polledAt: start, now: start) == nil)
     }
 
     @Test func `pods that were not seen for three minutes make the node unready`() {
         var health = RuntimeHealth()
         let later = start + .seconds(185)
-        health.answered(good, now: later)
+        health.recordConditions(good, now: later)
         #expect(
             health.problem(polledAt: start, now: later)
                 == "PLEG is not healthy: pleg was last seen active 3m5s ago; threshold is 3m0s")

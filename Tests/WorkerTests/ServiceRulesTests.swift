@@ -37,9 +37,9 @@ enum Sample {
     }
 
     static func place(
-        _ reserved: ReservedPlaces = ReservedPlaces(), _ family: IPFamily = .v4
-    ) throws -> ProxyPlace {
-        ProxyPlace(
+        _ reserved: ReservedAddresses = ReservedAddresses(), _ family: IPFamily = .v4
+    ) throws -> ProxySettings {
+        ProxySettings(
             node: "w1", nodeAddress: IPAddress(family == .v4 ? TestNode.address : TestNode.addressV6),
             podNetwork: try #require(CIDR(family == .v4 ? pods : podsV6)), reserved: reserved)
     }
@@ -54,7 +54,7 @@ enum Sample {
     }
 
     static func rules(
-        _ service: JSON, _ slices: [JSON], _ reserved: ReservedPlaces = ReservedPlaces()
+        _ service: JSON, _ slices: [JSON], _ reserved: ReservedAddresses = ReservedAddresses()
     ) throws -> ServiceRules {
         let state = state([service], slices)
         return try state.service("default/\(service.name)").map { ServiceRules($0, state, try place(reserved)) }
@@ -74,7 +74,7 @@ struct ServiceRulesTests {
     @Test func `a service without endpoints refuses, with endpoints it spreads connections over them`() throws {
         let service = Sample.service("web", ip: "10.96.0.50")
         let empty = try Sample.rules(service, [])
-        #expect(empty.elements[try key(.silentServices, "10.96.0.50", 80)] == .verdict(.goto("refuse")))
+        #expect(empty.elements[try key(.noEndpointServices, "10.96.0.50", 80)] == .verdict(.goto("refuse")))
         let served = try Sample.rules(
             service, [Sample.slice("web", [Sample.endpoint("10.244.1.5"), Sample.endpoint("10.244.2.5", node: "w2")])])
         let targets = [try target("10.244.1.5"), try target("10.244.2.5")]
@@ -106,10 +106,10 @@ struct ServiceRulesTests {
     {
         func targets(_ names: [String]) throws -> [ServiceTarget] { try names.map { try target("10.244.1.\($0)") } }
         let (before, after) = (try targets(old), try targets(new))
-        let placed = after.placed(like: before)
-        #expect(placed.sorted() == after.sorted())
+        let reordered = after.reordered(like: before)
+        #expect(reordered.sorted() == after.sorted())
         for (at, target) in before.prefix(after.count).enumerated() where after.contains(target) {
-            #expect(placed[at] == target)
+            #expect(reordered[at] == target)
         }
     }
 
@@ -119,7 +119,7 @@ struct ServiceRulesTests {
         let silent = ProxyEndpoint(try target("10.244.1.3"), isReady: false, isServing: false, isTerminating: true)
         #expect(EndpointChoice([ready, ending, silent], node: "w1", zone: "").cluster == [ready])
         #expect(EndpointChoice([ending, silent], node: "w1", zone: "").cluster == [ending])
-        #expect(EndpointChoice([silent], node: "w1", zone: "").isServedSomewhere == false)
+        #expect(EndpointChoice([silent], node: "w1", zone: "").hasEndpointOnAnyNode == false)
     }
 
     @Test func `hints keep traffic on the node, else in the zone, and count only when every ready endpoint has one`()
@@ -147,7 +147,7 @@ struct ServiceRulesTests {
             "web", ip: "10.96.0.50",
             ["type": "LoadBalancer", "externalTrafficPolicy": "Local", "externalIPs": ["192.0.2.7"]])
         let rules = try Sample.rules(service, [Sample.slice("web", [Sample.endpoint("10.244.2.5", node: "w2")])])
-        #expect(rules.elements[try key(.silentServices, "192.0.2.7", 80)] == .verdict(.drop))
+        #expect(rules.elements[try key(.noEndpointServices, "192.0.2.7", 80)] == .verdict(.drop))
         let cluster = "cluster/default/web/tcp/http"
         let pods = try #require(CIDR(Sample.pods))
         #expect(
@@ -160,7 +160,7 @@ struct ServiceRulesTests {
         "127.0.0.1", "169.254.169.254", "0.0.0.0", "224.0.0.1", "10.96.0.10", "010.0.0.1", "+1.2.3.4", "1.2.3"
     ])
     func `an address that no Service may have gets into no rule`(_ address: String) throws {
-        let reserved = ReservedPlaces(addresses: [try #require(IPAddress("10.96.0.10"))])
+        let reserved = ReservedAddresses(addresses: [try #require(IPAddress("10.96.0.10"))])
         let service = Sample.service(
             "web", ip: "10.96.0.50",
             ["type": "NodePort", "externalIPs": [.string(address)], "clusterIPs": ["10.96.0.50", .string(address)]])
@@ -176,7 +176,7 @@ struct ServiceRulesTests {
     }
 
     @Test func `no Service takes over the ports of masters or of the node itself`() throws {
-        let reserved = ReservedPlaces(places: [try target("10.89.0.11", 6443)], nodePorts: [10250])
+        let reserved = ReservedAddresses(places: [try target("10.89.0.11", 6443)], nodePorts: [10250])
         let service = Sample.service(
             "web", ip: "10.96.0.50",
             ports: [
@@ -184,9 +184,9 @@ struct ServiceRulesTests {
             ],
             ["type": "NodePort", "externalIPs": ["10.89.0.11"]])
         let rules = try Sample.rules(service, [], reserved)
-        #expect(rules.elements[try key(.silentServices, "10.89.0.11", 6443)] == nil)
-        #expect(rules.elements[try key(.silentServices, "10.89.0.11", 80)] != nil)
-        #expect(Set(rules.elements.keys.filter { $0.map == .silentNodePorts }.map(\.port)) == [30080])
+        #expect(rules.elements[try key(.noEndpointServices, "10.89.0.11", 6443)] == nil)
+        #expect(rules.elements[try key(.noEndpointServices, "10.89.0.11", 80)] != nil)
+        #expect(Set(rules.elements.keys.filter { $0.map == .noEndpointNodePorts }.map(\.port)) == [30080])
     }
 
     @Test func `addresses behind None, and a second one of the same family, are ignored`() {
@@ -266,7 +266,7 @@ struct ServiceRulesTests {
                 Sample.slice("there", [Sample.endpoint("10.244.2.2", node: "w2")])
             ])
         let master = ServiceTarget(address: try #require(IPAddress("192.0.2.9")), port: 6443)
-        let found = state.announcedAddresses(except: ReservedPlaces(places: [master]))
+        let found = state.announcedAddresses(except: ReservedAddresses(places: [master]))
         let texts = Dictionary(uniqueKeysWithValues: found.map { ($0.key.description, $0.value) })
         #expect(texts == ["192.0.2.1": true, "192.0.2.2": true, "192.0.2.3": false])
     }

@@ -17,7 +17,7 @@ struct ServiceTrafficTests {
     init() throws { node = try TestNode() }
 
     /// Has the node's kernel agree with these.
-    func apply(_ services: [JSON], _ slices: [JSON], _ reserved: ReservedPlaces = ReservedPlaces()) throws {
+    func apply(_ services: [JSON], _ slices: [JSON], _ reserved: ReservedAddresses = ReservedAddresses()) throws {
         let (state, place) = (Sample.state(services, slices), try Sample.place(reserved))
         try node.inside {
             try RuleKeeper(place: place, logger: Logger(label: "test")).apply(state, changed: state.keys)

@@ -90,8 +90,8 @@ struct ShutdownGuardTests {
             try await NodeBench.with(StillRuntime()) { node in
                 var critical = testPod(["priority": 2_000_000_000, "containers": [["name": "c", "image": "i"]]])
                 critical["metadata", "uid"] = "critical"
-                node.loop.tell(.all([testPod(["containers": [["name": "c", "image": "i"]]]), critical]))
-                let shutdown = ShutdownGuard(
+                node.loop.submit(.all([testPod(["containers": [["name": "c", "image": "i"]]]), critical]))
+                let shutdown = ShutdownManager(
                     plan, logind: Logind(bus: root + "/bus", settings: root + "/logind.conf.d"),
                     executor: node.executor, loop: node.loop, logger: node.logger)
                 let task = Task { await shutdown.run() }
@@ -100,9 +100,9 @@ struct ShutdownGuardTests {
                 kill(logind, SIGUSR1)
                 try await eventually("the shutdown goes on") { try delays(root) == "0" }
                 #expect(node.loop.isShuttingDown)
-                let verdicts = await node.loop.ask { pods in pods.uids.map { pods.life($0)?.verdict?.reason } }
+                let verdicts = await node.loop.query { pods in pods.uids.map { pods.life($0)?.terminationCause?.reason } }
                 #expect(verdicts == ["Terminated", "Terminated"])
-                #expect(await node.loop.ask { $0.active } == [])
+                #expect(await node.loop.query { $0.active } == [])
                 kill(logind, SIGUSR2)
                 try await eventually("the next shutdown is held back") { try delays(root) == "1" }
                 #expect(!node.loop.isShuttingDown)

@@ -32,7 +32,7 @@ import Worker
     }
 
     private func service(
-        _ places: [ListeningPlace], _ keeper: SocketKeeper, _ port: Int, _ group: MultiThreadedEventLoopGroup
+        _ places: [ListenEndpoint], _ keeper: SocketKeeper, _ port: Int, _ group: MultiThreadedEventLoopGroup
     ) async throws -> DNSService {
         let service = DNSService(
             configuration: DNSConfiguration(host: "127.0.0.1", port: port, upstreams: []),
@@ -45,7 +45,7 @@ import Worker
     @Test(arguments: [false, true])
     func `a query that arrives while no server runs is answered by the next one`(overTCP: Bool) async throws {
         let port = try await freePort()
-        let places = try [.udp, .tcp].map { try ListeningPlace($0, host: "127.0.0.1", port: port) }
+        let places = try [.udp, .tcp].map { try ListenEndpoint($0, host: "127.0.0.1", port: port) }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         try await withFolder { folder in
             let keeper = SocketKeeper(file: "\(folder)/sockets.pid", logger: logger)
@@ -68,7 +68,7 @@ import Worker
 
     @Test func `other addresses, and a file that names a foreign process, get new sockets`() async throws {
         let ports = [try await freePort(), try await freePort()]
-        let places = try ports.map { try ListeningPlace(.udp, host: "127.0.0.1", port: $0) }
+        let places = try ports.map { try ListenEndpoint(.udp, host: "127.0.0.1", port: $0) }
         try await withFolder { folder in
             let keeper = SocketKeeper(file: "\(folder)/sockets.pid", logger: logger)
             for socket in try keeper.open([places[0]]).values { close(socket) }

@@ -191,9 +191,9 @@ struct HostileManifestTests {
             } catch { continue }
             accepted += 1
             _ = SandboxSettings.sandbox(pod, attempt: 0, NodeSettings())
-            var pods = NodePods(hostIPs: ["10.0.0.1"], room: NodeRoom(), awaiting: [.file])
+            var pods = NodePods(hostIPs: ["10.0.0.1"], room: NodeAdmissionInfo(), awaiting: [.file])
             pods.observe([:], epochs: [:], now: 0)
-            pods.setStatics([pod], from: .file, now: 0)
+            pods.setStaticPods([pod], from: .file, now: 0)
             for second in 0..<3 { _ = pods.decide(now: .seconds(Int64(second))) }
             #expect(pods.uids == [pod.uid])
         }
@@ -224,16 +224,16 @@ struct HostileManifestTests {
     }
 }
 
-struct ManifestShelfTests {
-    private func look(_ shelf: inout ManifestShelf, _ files: [String: String]) -> ManifestShelf.Outcome {
+struct ManifestTrackerTests {
+    private func look(_ shelf: inout ManifestTracker, _ files: [String: String]) -> ManifestTracker.Outcome {
         let found = files.sorted { $0.key < $1.key }.map { ManifestFile(name: $0.key, .bytes(Array($0.value.utf8))) }
-        return shelf.take(found) { file, bytes in
+        return shelf.applyScan(found) { file, bytes in
             Result { () throws(ManifestError) in try staticPod(String(decoding: bytes, as: UTF8.self), at: file) }
         }
     }
 
     @Test func `content counts once two looks have found it, and the pod of the earlier one runs until then`() throws {
-        var shelf = ManifestShelf()
+        var shelf = ManifestTracker()
         #expect(look(&shelf, ["a": webManifest]).pods == nil)
         let first = try #require(look(&shelf, ["a": webManifest]).pods?.first)
         let half = String(webManifest.prefix(webManifest.count / 2))
@@ -250,7 +250,7 @@ struct ManifestShelfTests {
     }
 
     @Test func `one bad file harms no other and is named once`() {
-        var shelf = ManifestShelf()
+        var shelf = ManifestTracker()
         let files = ["a": "a: [", "b": webManifest, "c": webManifest]
         #expect(look(&shelf, files).pods == nil)
         let outcome = look(&shelf, files)
@@ -263,7 +263,7 @@ struct ManifestShelfTests {
     }
 
     @Test func `an empty folder is an answer at the first look`() {
-        var shelf = ManifestShelf()
+        var shelf = ManifestTracker()
         #expect(look(&shelf, [:]).pods == [])
     }
 }
@@ -290,7 +290,7 @@ struct ManifestSourceTests {
             try Files.makeDirectory(root + "/folder")
             #expect(mkfifo(root + "/pipe", 0o600) == 0)
             #expect(symlink("/nowhere", root + "/dangling") == 0)
-            let files = try ManifestFolder.look(root)
+            let files = try ManifestFolder.scan(root)
             #expect(files.map(\.name) == ["dangling", "folder", "huge.yaml", "pipe", "web.yaml", ".hidden.yaml"])
             let (reports, tell) = AsyncStream.makeStream(of: [JSON].self)
             let folder = ManifestFolder(
@@ -301,7 +301,7 @@ struct ManifestSourceTests {
                 path: root + "/web.yaml", nodeName: "n2", every: .milliseconds(5), logger: Logger(label: "test")
             ) { tell.yield($0) }
             try await wait(for: ["web-n2"], reports, one.run)
-            #expect(try ManifestFolder.look(root + "/absent").isEmpty)
+            #expect(try ManifestFolder.scan(root + "/absent").isEmpty)
         }
     }
 

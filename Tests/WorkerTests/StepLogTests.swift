@@ -12,25 +12,25 @@ import Testing
 import Tracing
 
 struct StepLogTests {
-    private func parts(_ tree: JSON?) -> [String] { (tree?["steps"]?.elements ?? []).compactMap { $0["part"]?.string } }
+    private func parts(_ json: JSON?) -> [String] { (json?["steps"]?.elements ?? []).compactMap { $0["part"]?.string } }
 
     @Test func `a start leaves one step for volumes, image, creation and start, with its time`() async throws {
         try await ExecutorBench.with { bench in
             let pod = testPod(["containers": [["name": "c", "image": "img", "imagePullPolicy": "IfNotPresent"]]])
             let steps = bench.executor.steps
-            steps.meet(pod)
-            steps.meet(pod)
+            steps.recordArrival(pod)
+            steps.recordArrival(pod)
             let context = bench.context(pod)
             _ = await bench.executor.run(.prepare, context)
             _ = await bench.executor.run(.runSandbox(attempt: 0), context)
             _ = await bench.executor.run(.startContainer(name: "c", attempt: 0, sandboxID: "s"), context)
-            let tree = steps.tree(pod.uid)
+            let json = steps.json(pod.uid)
             #expect(
-                parts(tree) == ["kubelet", "volumes", "sandbox", "network", "image", "container", "container"])
-            let times = (tree?["steps"]?.elements ?? []).compactMap { $0["at"]?.double }
+                parts(json) == ["kubelet", "volumes", "sandbox", "network", "image", "container", "container"])
+            let times = (json?["steps"]?.elements ?? []).compactMap { $0["at"]?.double }
             #expect(times == times.sorted())
             #expect(times.allSatisfy { $0 > 1.7e9 })
-            #expect(steps.tree("other") == nil)
+            #expect(steps.json("other") == nil)
         }
     }
 
@@ -39,7 +39,7 @@ struct StepLogTests {
             bench.runtime.state.withLock { $0.refused["runSandbox"] = RuntimeError(code: 2, message: "no network") }
             let pod = testPod(["containers": [["name": "c", "image": "img"]]])
             _ = await bench.executor.run(.runSandbox(attempt: 0), bench.context(pod))
-            let step = bench.executor.steps.tree(pod.uid)?["steps"]?[0]
+            let step = bench.executor.steps.json(pod.uid)?["steps"]?[0]
             #expect(step?["failed"] == true)
             #expect(step?["text"]?.string?.contains("no network") == true)
         }
@@ -61,8 +61,8 @@ struct StepLogTests {
         let log = StepLog(nodeName: "n", tracer: tracer)
         let header = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
         let annotations: JSON = [TraceContext.annotation: .string(header)]
-        log.note("sandbox", "runs", ["metadata": ["uid": "u1", "annotations": annotations]], StepBegin())
-        log.note("hidden", "not traced", ["metadata": ["uid": "u2"]], StepBegin())
+        log.record("sandbox", "runs", ["metadata": ["uid": "u1", "annotations": annotations]], StepStartTime())
+        log.record("hidden", "not traced", ["metadata": ["uid": "u2"]], StepStartTime())
         await tracer.stop()
         await collector.stop(grace: .milliseconds(100))
         let report = received.withLock { $0 }
@@ -76,15 +76,15 @@ struct StepLogTests {
     @Test func `memory is limited by pods, and by steps of one pod, of which the first stay`() {
         let log = StepLog(nodeName: "n")
         func pod(_ uid: String) -> JSON { ["metadata": ["uid": .string(uid)]] }
-        for number in 0..<100 { log.note("\(number)", "", pod("many"), StepBegin()) }
-        let kept = parts(log.tree("many"))
+        for number in 0..<100 { log.record("\(number)", "", pod("many"), StepStartTime()) }
+        let kept = parts(log.json("many"))
         #expect(kept.count == StepLog.stepsMax)
         #expect(kept.first == "0" && kept.last == "99")
-        for number in 0..<StepLog.podsMax { log.note("x", "", pod("\(number)"), StepBegin()) }
-        #expect(log.tree("many") == nil)
-        #expect(log.tree("0") != nil)
-        log.note("x", "", pod("new"), StepBegin())
-        #expect(log.tree("0") == nil)
-        #expect(log.tree("1") != nil)
+        for number in 0..<StepLog.podsMax { log.record("x", "", pod("\(number)"), StepStartTime()) }
+        #expect(log.json("many") == nil)
+        #expect(log.json("0") != nil)
+        log.record("x", "", pod("new"), StepStartTime())
+        #expect(log.json("0") == nil)
+        #expect(log.json("1") != nil)
     }
 }

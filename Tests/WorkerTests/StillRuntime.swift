@@ -19,8 +19,8 @@ final class StillRuntime: ContainerRuntime {
 
     func version() async throws(RuntimeError) -> RuntimeVersion { RuntimeVersion() }
     func conditions() async throws(RuntimeError) -> [RuntimeCondition] { [] }
-    func abilities() async throws(RuntimeError) -> RuntimeAbilities { RuntimeAbilities() }
-    func groupDriver() async throws(RuntimeError) -> GroupDriver? { .cgroupfs }
+    func abilities() async throws(RuntimeError) -> RuntimeCapabilities { RuntimeCapabilities() }
+    func groupDriver() async throws(RuntimeError) -> CgroupDriver? { .cgroupfs }
     func runSandbox(_ config: SandboxConfig, handler: String) async throws(RuntimeError) -> String { throw nothing() }
     func stopSandbox(_ id: String) async throws(RuntimeError) { throw nothing() }
     func removeSandbox(_ id: String) async throws(RuntimeError) { throw nothing() }

@@ -42,8 +42,8 @@ struct SystemdUnitTests {
             // A kubelet that was started again finds the slice.
             try Files.makeDirectory(root + group)
             resources.memoryLimitBytes = -1
-            _ = try await cgroups.wait(group) { [resources] in try $0.make(group, resources) }
-            _ = try cgroups.limit(group, resources)
+            _ = try await cgroups.runBlocking(group) { [resources] in try $0.make(group, resources) }
+            _ = try cgroups.setLimits(group, resources)
             for slice in ["/kubepods.slice", group] { try Files.write("", to: "\(root)\(slice)/cgroup.procs") }
             // The kernel removes a group with its files, which are plain ones here.
             #expect(throws: FileError.self) { try cgroups.removeIfUnused("/kubepods.slice") }
@@ -61,7 +61,7 @@ struct SystemdUnitTests {
             let error = #expect(throws: BusError.self) { try cgroups.make("/bad.slice", ContainerResources()) }
             #expect(error?.description.contains("bad.slice: the job ended with \"failed\"") == true)
         }
-        let nowhere = Cgroups(units: SystemdUnits(bus: "/nowhere/bus", ownSocket: "/nowhere/private"))
+        let nowhere = Cgroups(units: SystemdUnits(bus: "/nowhere/bus", privateSocket: "/nowhere/private"))
         #expect(throws: FileError.self) { try nowhere.make("/tern-test.slice", ContainerResources()) }
     }
 }

@@ -215,7 +215,7 @@ struct ClaimedDirectoryTests {
             client.put(.nodes, ["metadata": ["name": "w1", "annotations": [LocalStorage.removalList: "pvc-1,pvc-2"]]])
             var configuration = KubeletConfiguration(nodeName: "w1", nodeIPs: ["10.0.0.1"])
             configuration.rootDirectory = root
-            let keeper = LocalVolumeKeeper(configuration, client: client, logger: Logger(label: "test"))
+            let keeper = LocalVolumeCleaner(configuration, client: client, logger: Logger(label: "test"))
             let task = Task { await keeper.run() }
             defer { task.cancel() }
             try await eventually {

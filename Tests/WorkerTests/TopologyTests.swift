@@ -5,15 +5,15 @@ import Pods
 import System
 import Testing
 
-private func mask(_ numbers: Int...) -> NodeMask { NodeMask(numbers) }
+private func mask(_ numbers: Int...) -> NUMAMask { NUMAMask(numbers) }
 
 private func hint(_ isPreferred: Bool, _ numbers: Int...) -> TopologyHint {
-    TopologyHint(NodeMask(numbers), isPreferred: isPreferred)
+    TopologyHint(NUMAMask(numbers), isPreferred: isPreferred)
 }
 
 /// `nodes` NUMA nodes with two processors and 1 GiB each, of which 64 MiB are huge pages.
 private func machine(_ nodes: Int) -> (CPUTopology, MachineMemory) {
-    let places = (0..<(nodes * 2)).map { ($0, CPUTopology.Place(core: $0, socket: $0 / 2, node: $0 / 2)) }
+    let places = (0..<(nodes * 2)).map { ($0, CPUTopology.Location(core: $0, socket: $0 / 2, node: $0 / 2)) }
     let memory = (0..<nodes).map { ($0, ["memory": Int64(1 << 30), "hugepages-2Mi": Int64(64 << 20)]) }
     return (
         CPUTopology(Dictionary(places, uniquingKeysWith: { $1 })),
@@ -56,21 +56,21 @@ struct TopologyPolicyTests {
         let cpus = [hint(true, 0), hint(true, 1), hint(false, 0, 1)]
         let card = [hint(true, 1), hint(false, 0, 1)]
         for policy in TopologyPolicy.allCases {
-            #expect(policy.join([cpus, card], all: all).hint == hint(true, 1))
-            #expect(policy.join([], all: all).isAdmitted)
+            #expect(policy.merge([cpus, card], all: all).hint == hint(true, 1))
+            #expect(policy.merge([], all: all).isAdmitted)
         }
         let apart = [[hint(true, 0)], [hint(true, 1)]]
-        #expect(TopologyPolicy.bestEffort.join(apart, all: all).isAdmitted)
-        #expect(TopologyPolicy.bestEffort.join(apart, all: all).hint == hint(false, 0, 1))
-        #expect(!TopologyPolicy.restricted.join(apart, all: all).isAdmitted)
+        #expect(TopologyPolicy.bestEffort.merge(apart, all: all).isAdmitted)
+        #expect(TopologyPolicy.bestEffort.merge(apart, all: all).hint == hint(false, 0, 1))
+        #expect(!TopologyPolicy.restricted.merge(apart, all: all).isAdmitted)
         let wide = [[hint(true, 0, 1)]]
-        #expect(TopologyPolicy.restricted.join(wide, all: all).isAdmitted)
-        #expect(!TopologyPolicy.singleNode.join(wide, all: all).isAdmitted)
-        #expect(!TopologyPolicy.restricted.join([TopologyHint.impossible, cpus], all: all).isAdmitted)
+        #expect(TopologyPolicy.restricted.merge(wide, all: all).isAdmitted)
+        #expect(!TopologyPolicy.singleNode.merge(wide, all: all).isAdmitted)
+        #expect(!TopologyPolicy.restricted.merge([TopologyHint.impossible, cpus], all: all).isAdmitted)
     }
 
     /// The definition: every combination of hints, and the best of their intersections.
-    private static func slow(_ lists: [[TopologyHint]], _ all: NodeMask) -> TopologyHint {
+    private static func slow(_ lists: [[TopologyHint]], _ all: NUMAMask) -> TopologyHint {
         var rows: [[TopologyHint]] = [[]]
         for list in lists { rows = rows.flatMap { row in list.map { row + [$0] } } }
         let wanted = lists.compactMap { $0.compactMap(\.nodes?.count).min() }.max() ?? 0
@@ -94,15 +94,15 @@ struct TopologyPolicyTests {
 
     @Test(arguments: 0..<300 as Range<UInt64>) func `the result is the best of all combinations`(seed: UInt64) {
         var dice = Dice(state: seed)
-        let all = NodeMask(0..<Int.random(in: 1...4, using: &dice))
+        let all = NUMAMask(0..<Int.random(in: 1...4, using: &dice))
         let lists = (0..<Int.random(in: 1...4, using: &dice)).map { _ in
             (0..<Int.random(in: 1...4, using: &dice)).map { _ in
                 let bits = UInt64.random(in: 0...all.bits, using: &dice)
-                return TopologyHint(bits == 0 ? nil : NodeMask(bits: bits), isPreferred: Bool.random(using: &dice))
+                return TopologyHint(bits == 0 ? nil : NUMAMask(bits: bits), isPreferred: Bool.random(using: &dice))
             }
         }
         #expect(
-            TopologyPolicy.bestEffort.join(lists, all: all).hint == Self.slow(lists, all), "seed \(seed): \(lists)")
+            TopologyPolicy.bestEffort.merge(lists, all: all).hint == Self.slow(lists, all), "seed \(seed): \(lists)")
     }
 }
 
@@ -158,7 +158,7 @@ struct PodAlignmentTests {
 
     @Test func `a plugin that names nodes which the machine lacks does no harm`() {
         var alignment = alignment(2, .restricted)
-        alignment.devices.set("example.com/card", ["a": true], near: ["a": NodeMask(0...63)])
+        alignment.devices.set("example.com/card", ["a": true], near: ["a": NUMAMask(0...63)])
         let amounts: JSON = ["example.com/card": "1"]
         let wish = PodSpec(testPod(["containers": [["name": "c", "resources": ["limits": amounts]]]]))
         #expect(nodes(alignment, wish) == ["c": "0"])

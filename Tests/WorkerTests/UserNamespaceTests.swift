@@ -56,8 +56,8 @@ struct UserNamespaceTests {
         "volumes": [["name": "d", "emptyDir": [:]]]
     ])
 
-    private func abilities() -> RuntimeAbilities {
-        var (abilities, handler) = (RuntimeAbilities(), HandlerAbilities())
+    private func abilities() -> RuntimeCapabilities {
+        var (abilities, handler) = (RuntimeCapabilities(), HandlerCapabilities())
         handler.hasUserNamespaces = true
         abilities.handlers = [handler]
         return abilities
@@ -67,7 +67,7 @@ struct UserNamespaceTests {
         try await ExecutorBench.with { bench in
             bench.runtime.state.withLock { $0.abilities = abilities() }
             _ = await bench.executor.run(.prepare, bench.context(pod))
-            guard case .sandboxRuns = await bench.executor.run(.runSandbox(attempt: 0), bench.context(pod)) else {
+            guard case .sandboxStarted = await bench.executor.run(.runSandbox(attempt: 0), bench.context(pod)) else {
                 Issue.record("no sandbox")
                 return
             }
@@ -79,7 +79,7 @@ struct UserNamespaceTests {
                 #expect(state.configs["id-c"]?.mounts.allSatisfy { $0.users == range } == true)
             }
             let later = UserNamespaces(
-                rootDirectory: bench.root + "/lib", ids: UserRanges.everything, logger: Logger(label: "test"))
+                rootDirectory: bench.root + "/lib", ids: UserRanges.defaultPool, logger: Logger(label: "test"))
             later.restore(["u1"])
             #expect(later.range(of: "u1") == range)
             let next = try later.assign("u2", handler: "", abilities())

@@ -34,6 +34,6 @@ struct WorkerRemainsTests {
 
     @Test func `only tables of the worker are removed`() {
         let listing = "table ip tern-proxy\ntable ip filter\ntable ip6 tern-node\ntable inet ternary\n\n"
-        #expect(WorkerRemains.ownTables(listing) == ["table ip tern-proxy", "table ip6 tern-node"])
+        #expect(WorkerTeardown.ownTables(listing) == ["table ip tern-proxy", "table ip6 tern-node"])
     }
 }

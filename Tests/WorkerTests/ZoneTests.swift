@@ -48,7 +48,7 @@ import Testing
     static func zone() throws -> Zone {
         var zone = try #require(Zone(domain: "cluster.local", servers: ["10.96.0.10", "fd00:10:96::a"]))
         for service in services { zone.set(ServiceRecord(service), key: "prod/\(service.name)") }
-        for slice in slices { zone.set(slice: SliceRecord(slice), instead: nil, key: "prod/\(slice.name)") }
+        for slice in slices { zone.set(slice: SliceRecord(slice), replacing: nil, key: "prod/\(slice.name)") }
         return zone
     }
 
@@ -127,7 +127,7 @@ import Testing
 
     @Test func `an endpoint that goes takes its reverse name along`() throws {
         var zone = try Self.zone()
-        zone.set(slice: nil, instead: SliceRecord(Self.slices[0]), key: "prod/\(Self.slices[0].name)")
+        zone.set(slice: nil, replacing: SliceRecord(Self.slices[0]), key: "prod/\(Self.slices[0].name)")
         let question = DNSQuestion(name: try name("5.1.244.10.in-addr.arpa"), type: DNSType.ptr)
         #expect(zone.answer(question) == .notInZone)
     }

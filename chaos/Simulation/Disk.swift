@@ -40,11 +40,11 @@ struct Disk {
     /// The durable log of the present life, or of the last one.
     private var log: LogStore
     /// The log as it was opened, while the state is still to be read.
-    private var openedLog: LogStore.Found?
+    private var openedLog: LogStore.Contents?
     /// The log ended below its mark when it was read.
     private(set) var isDamageKnown = false
     /// Its mark was lost: the log may lack entries, so the host must catch up like one that lost its disk.
-    private(set) var isNewborn = false
+    private(set) var mayHaveLostItsDisk = false
     /// The end of the log before it was damaged, whether or not its owner knows of the damage.
     private(set) var lost: LogIndex?
     /// The end of the log before the directory was emptied: acknowledgements up to there may still be under way.
@@ -63,7 +63,7 @@ struct Disk {
         self.planted = planted
     }
 
-    private static func open(_ twin: LogTwin) -> (log: LogStore, found: LogStore.Found) {
+    private static func open(_ twin: LogTwin) -> (log: LogStore, found: LogStore.Contents) {
         do throws(DiskError) { return try LogStore.open(twin) } catch {
             preconditionFailure("a log that cannot be opened: \(error)")
         }
@@ -148,7 +148,7 @@ extension Disk {
         if planted == .commitsTornEntries { tornCommit = batch.last?.raft.hardState.commit ?? .zero }
         try log.save(batch.map(\.raft))
         tornCommit = .zero
-        if let index = lost, hardState.commit >= index, !isNewborn { (lost, isDamageKnown) = (nil, false) }
+        if let index = lost, hardState.commit >= index, !mayHaveLostItsDisk { (lost, isDamageKnown) = (nil, false) }
         logQueue.removeFirst(batch.count)
         if crash == .afterSave { return .crashed }
         do throws(DiskError) { try log.prepare() } catch {
@@ -291,7 +291,7 @@ extension Disk {
         // As in `ReplicaFolder`: recorded before the new mark replaces the old one.
         let isMarkLost = twin.isMarkUnreadable
         if isMarkLost {
-            isNewborn = true
+            mayHaveLostItsDisk = true
             twin.replaceMark()
         }
         let opened = try LogStore.open(twin)
@@ -311,18 +311,18 @@ extension Disk {
 
     private mutating func take(_ restored: inout Restored) {
         mistake(&restored)
-        restored.isNewborn = isNewborn
-        isDamageKnown = restored.voteMark != nil || isNewborn
+        restored.mayHaveLostItsDisk = mayHaveLostItsDisk
+        isDamageKnown = restored.lostThroughIndex != nil || mayHaveLostItsDisk
     }
 
     /// Reads the state after the start; nil when the process ended meanwhile.
-    mutating func readState(isStruck: Bool) throws(DiskError) -> FoundState? {
+    mutating func readState(isStruck: Bool) throws(DiskError) -> LoadedState? {
         guard let opened = openedLog else { return nil }
         openedLog = nil
         return try read(opened, isStruck: isStruck)
     }
 
-    private mutating func read(_ log: LogStore.Found, isStruck: Bool) throws(DiskError) -> FoundState? {
+    private mutating func read(_ log: LogStore.Contents, isStruck: Bool) throws(DiskError) -> LoadedState? {
         do throws(DiskError) { return try state.read(log, isStruck: isStruck) } catch {
             guard isStruck, state.isEnded else { throw error }
             return nil
@@ -330,16 +330,16 @@ extension Disk {
     }
 
     private mutating func mistake(_ restored: inout Restored) {
-        if planted == .corruptIsShort || (planted == .forgetsDamage && isDamageKnown) { restored.voteMark = nil }
+        if planted == .corruptIsShort || (planted == .forgetsDamage && isDamageKnown) { restored.lostThroughIndex = nil }
         if planted == .commitsTornEntries { restored.hardState.commit = max(restored.hardState.commit, tornCommit) }
         tornCommit = .zero
     }
 
     /// The disk is empty, and its owner treats that as a loss, as a witness does.
-    mutating func expectLoss(upTo index: LogIndex) { (isNewborn, isDamageKnown, lost) = (true, true, index) }
+    mutating func expectLoss(upTo index: LogIndex) { (mayHaveLostItsDisk, isDamageKnown, lost) = (true, true, index) }
 
     /// To be called when the host has caught up and that is durable.
-    mutating func forgetNewborn() { (isNewborn, isDamageKnown, lost) = (false, false, nil) }
+    mutating func forgetNewborn() { (mayHaveLostItsDisk, isDamageKnown, lost) = (false, false, nil) }
 
     /// The owner has read its log and found nothing missing.
     mutating func forgetLoss() { lost = nil }

@@ -157,11 +157,11 @@ struct Host {
         let core = ReplicaCore(
             id: id, settings: settings, limits: limits, restored: restored, state: machine,
             initialMembers: initialMembers, seed: seed, now: clock, isStateDamaged: isDamaged,
-            awaitsState: found.state == nil, understands: planted == .guessesVersions ? 9 : understands)
+            isLoadingState: found.state == nil, understands: planted == .guessesVersions ? 9 : understands)
         let life = Life(core: core, clockBase: clock - shown(now), watched: machine.revision)
         if planted == .forgetsPromises { forgetPromises(life, clock) }
         let start = Start(
-            isLogDamaged: restored.voteMark != nil || restored.isNewborn,
+            isLogDamaged: restored.lostThroughIndex != nil || restored.mayHaveLostItsDisk,
             state: found.state.map { meet($0, isDamaged: isDamaged, life) })
         if mustAsk(restored) {
             foundingDecision = FoundingDecision(
@@ -175,7 +175,7 @@ struct Host {
     }
 
     /// The state is read: from now on its changes are watched.
-    private func meet(_ found: FoundState, isDamaged: Bool, _ life: Life) -> StartState {
+    private func meet(_ found: LoadedState, isDamaged: Bool, _ life: Life) -> StartState {
         let isFlipped = found.machine.isFlipped
         if isDamaged || isFlipped { life.flippedAt = life.core.statesInstalled }
         life.watched = life.core.state.revision
@@ -187,7 +187,7 @@ struct Host {
     mutating func readState(isStruck: Bool) throws(DiskError) -> StartState? {
         guard let life, let found = try disk.readState(isStruck: isStruck) else { return nil }
         if found.damage == nil {
-            life.core.stateRead(found.machine, found.configuration)
+            life.core.stateLoaded(found.machine, found.configuration)
         } else {
             life.core.stateUnreadable()
         }
@@ -195,7 +195,7 @@ struct Host {
     }
 
     /// It takes part, and does not serve clients yet.
-    var isReadingState: Bool { life?.core.awaitsState == true }
+    var isReadingState: Bool { life?.core.isLoadingState == true }
 
     /// Some starts use other settings; promises given before are kept.
     private mutating func chooseLeases(_ seed: UInt64) {

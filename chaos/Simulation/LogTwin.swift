@@ -21,9 +21,9 @@ package final class LogTwin: LogMedium {
         /// The disk cannot read this range.
         fileprivate var unreadable: Range<Int>?
 
-        func read() throws(DiskError) -> [UInt8] { try readable().bytes }
+        func read() throws(DiskError) -> [UInt8] { try readAllowingLoss().bytes }
 
-        func readable() throws(DiskError) -> (bytes: [UInt8], lost: Int) {
+        func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int) {
             guard let unreadable else { return (bytes, 0) }
             if twin.takesErrorForEnd() { return (Array(bytes.prefix(unreadable.lowerBound)), 0) }
             var found = bytes

@@ -91,10 +91,10 @@ struct Plan {
         settings.readRoundsMax = Int(pick(1...4))
         settings.saveStallTicks = Int(pick(20...60))
         limits.logTailEntries = pick(1...40)
-        limits.hashEntries = pick(3...40)
+        limits.entriesPerStateHash = pick(3...40)
         limits.compaction = .age(milliseconds: Int64(pick(500...20_000)))
         limits.holdMilliseconds = Int64(pick(200...2_000))
-        limits.answerMilliseconds = limits.holdMilliseconds + Int64(pick(100...3_000))
+        limits.requestTimeoutMilliseconds = limits.holdMilliseconds + Int64(pick(100...3_000))
         limits.resendMilliseconds = Int64(pick(100...1_000))
         settings.promotionLagMax = pick(2...100)
         settings.appliesBeforeSave = pick(0...2) == 0
@@ -125,7 +125,7 @@ struct Plan {
     mutating func drawSessions(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 0x1d1e_1d1e_1d1e_1d1e)
         guard UInt64.random(in: 0...2, using: &random) == 0 else { return }
-        limits.sessionIdleMilliseconds = 2 * limits.answerMilliseconds + Int64.random(in: 0...5_000, using: &random)
+        limits.sessionIdleMilliseconds = 2 * limits.requestTimeoutMilliseconds + Int64.random(in: 0...5_000, using: &random)
     }
 
     /// With its own random numbers, too: bits that flip in memory.
@@ -140,7 +140,7 @@ struct Plan {
     mutating func drawPieces(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 0x0b17_50f1_70b1_7e5e)
         guard UInt64.random(in: 0...3, using: &random) > 0 else { return }
-        limits.snapshotPieceBytes = Int.random(in: 40...1_000, using: &random)
+        limits.snapshotChunkBytes = Int.random(in: 40...1_000, using: &random)
     }
 
     /// With its own random numbers, too: a small window of recent changes, so that watches and reads need the database.

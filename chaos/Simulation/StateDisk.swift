@@ -195,8 +195,8 @@ extension StateDisk {
 
     /// Reads the state, at start or while the replica already takes part. Damage that this does not find is undone:
     /// otherwise it would add to the one fault that is allowed. `log`: as it was opened.
-    mutating func read(_ log: LogStore.Found, isStruck: Bool) throws(DiskError) -> FoundState {
-        let found: FoundState
+    mutating func read(_ log: LogStore.Contents, isStruck: Bool) throws(DiskError) -> LoadedState {
+        let found: LoadedState
         do throws(DiskError) { found = try open(log, isStruck: isStruck) } catch {
             // Another state may be installed already.
             isCondemned = false
@@ -216,15 +216,15 @@ extension StateDisk {
         return isAltered ? try open(log, isStruck: isStruck) : found
     }
 
-    private mutating func open(_ log: LogStore.Found, isStruck: Bool) throws(DiskError) -> FoundState {
+    private mutating func open(_ log: LogStore.Contents, isStruck: Bool) throws(DiskError) -> LoadedState {
         if planted == .forgetsUnfolded { twin.forgetUnfolded() }
-        let found = try FoundState(
+        let found = try LoadedState(
             try twin.open(isStruck: isStruck), log, initial: initial,
             anew: { [twin] () throws(DiskError) in try twin.openAnew() })
         if twin.files.isEnded { throw .failed("the process has ended") }
         twin.files.stepsLeft = nil
         written = found.machine.counters
-        if found.isRemade {
+        if found.isRebuilt {
             remakings += 1
             if isCondemned { condemnedRemakings += 1 }
             (isRotten, isCondemned, alteration) = (false, false, nil)

@@ -34,11 +34,11 @@ extension World {
     /// Tells followers to commit everything that a majority holds, whatever its term.
     private mutating func commitByCounting(_ position: Int, _ raft: RaftCore, _ members: Configuration) {
         let followers = raft.followers.filter { $0.id != members.witness }
-        let reached = members.reached { peer in
+        let quorumValue = members.quorumValue { peer in
             peer == raft.id ? raft.durableIndex : followers.first { $0.id == peer }?.match ?? .zero
         }
-        guard let reached, reached > raft.commitIndex else { return }
-        for follower in followers where follower.match >= reached { tell(follower.id, reached, position, raft) }
+        guard let quorumValue, quorumValue > raft.commitIndex else { return }
+        for follower in followers where follower.match >= quorumValue { tell(follower.id, quorumValue, position, raft) }
     }
 
     private mutating func tell(_ peer: PeerID, _ commit: LogIndex, _ position: Int, _ raft: RaftCore) {

@@ -82,14 +82,14 @@ extension World {
         guard let raft = hosts[position].life?.raft else { return nil }
         let host = hosts[position]
         guard let forgot = host.forgot else {
-            return raft.isAmnesiac && host.disk.lost == nil
+            return raft.hasLostItsLog && host.disk.lost == nil
                 ? "host \(raft.id): was told of a loss that did not happen" : nil
         }
-        if raft.isAmnesiac, !host.hasNoticed {
+        if raft.hasLostItsLog, !host.hasNoticed {
             report.count(.noticedCopies)
             hosts[position].hasNoticed = true
         }
-        if !raft.isAmnesiac, host.disk.last >= forgot.index { hosts[position].forgot = nil }
+        if !raft.hasLostItsLog, host.disk.last >= forgot.index { hosts[position].forgot = nil }
         return nil
     }
 }

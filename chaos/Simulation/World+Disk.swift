@@ -188,7 +188,7 @@ extension World {
         let isLow = hosts[position].lowUntil > now
         guard life.isLow != isLow else { return }
         life.isLow = isLow
-        life.core.diskRoomChanged(isLow: isLow)
+        life.core.diskSpaceChanged(isLow: isLow)
     }
 
     mutating func compact(_ position: Int, to index: LogIndex) {

@@ -163,7 +163,7 @@ extension World {
         hosts[position].jumpedAt = now
         if plan.leases != nil { drain(position) }
         guard jump > 0, life.raft.isLeader else { return }
-        checker.oracle.leases.clockJumped(by: UInt64(min(jump, ReplicaCore.silenceMillisecondsMax)) * 1000)
+        checker.oracle.leases.clockJumped(by: UInt64(min(jump, ReplicaCore.clockStepMillisecondsMax)) * 1000)
     }
 
     /// Flips one bit in the memory of a host, if the others are a majority with the right state; members do not change
@@ -173,10 +173,10 @@ extension World {
         let isSafe = hosts.allSatisfy {
             $0.life?.isFlipped != true && !$0.disk.isStateRotten && $0.disk.lost == nil && $0.forgot == nil
                 && !$0.isWithoutDisk && !($0.life?.raft.configuration.isJoint ?? false)
-                && ($0.life?.raft.configuration.withData.voters.count ?? 3) >= 3
+                && ($0.life?.raft.configuration.withoutWitness.voters.count ?? 3) >= 3
         }
         guard isSafe, plan.voters >= 3, let life = hosts[position].life,
-            life.raft.configuration.withData.contains(life.core.id)
+            life.raft.configuration.withoutWitness.contains(life.core.id)
         else { return false }
         // Clients never read the record that a flipped bit changes, and an unreadable state begins anew without keys: only
         // an altered one shows this planted bug.

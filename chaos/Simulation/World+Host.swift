@@ -127,7 +127,7 @@ extension World {
         }
         if isPaused(position, .executed(host: position, life: life, done)) { return nil }
         if planted == .takesOldExecutions {
-            hosts[position].life?.core.executedBlindly(done)
+            hosts[position].life?.core.executedWithoutCheck(done)
             return position
         }
         hosts[position].life?.core.executed(done)
@@ -177,7 +177,7 @@ extension World {
                     hosts[position].life?.core.saved(save.raft.id)
                 }
             }
-            if output.condemnsState {
+            if output.invalidatesStateDatabase {
                 hosts[position].withDisk { $0.noteWrongState() }
                 begin(.distrust, position)
             }
@@ -193,11 +193,11 @@ extension World {
         if planted != nil { mistakeCommit(position) }
         endNewborn(position)
         checkVersion(position)
-        if hosts[position].life?.core.restsTooLong == true { rest(position) }
+        if hosts[position].life?.core.mustWakeEarlier == true { rest(position) }
     }
 
     private mutating func endNewborn(_ position: Int) {
-        guard hosts[position].disk.isNewborn, let raft = hosts[position].life?.raft, !raft.isNewborn, !raft.hasUnsaved
+        guard hosts[position].disk.mayHaveLostItsDisk, let raft = hosts[position].life?.raft, !raft.mayHaveLostItsDisk, !raft.hasUnsaved
         else { return }
         hosts[position].withDisk { $0.forgetNewborn() }
     }

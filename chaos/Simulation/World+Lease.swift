@@ -57,7 +57,7 @@ extension World {
 
     /// Counts the leases of a process that ends.
     mutating func noteLeases(_ position: Int) {
-        guard let figures = hosts[position].life?.raft.leaseFigures else { return }
+        guard let figures = hosts[position].life?.raft.leaseCounters else { return }
         report.count(.readsByLease, Int(clamping: figures.reads))
         report.count(.leasesGivenAway, Int(clamping: figures.endedByTransfer))
         report.count(.promisesKept, Int(clamping: figures.refusals))
@@ -78,7 +78,7 @@ extension Host {
     /// Acts as if the time of all possible promises had passed.
     func forgetPromises(_ life: Life, _ clock: Int64) {
         let step = Int64(settings.tickUnits)
-        for tick in 0...Int64(settings.electionTicksMin + 1) { life.core.tell(clock + tick * step) }
+        for tick in 0...Int64(settings.electionTicksMin + 1) { life.core.updateClock(clock + tick * step) }
         life.clockBase += Int64(settings.electionTicksMin + 1) * step
     }
 }

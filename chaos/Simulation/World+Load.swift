@@ -12,7 +12,7 @@ extension Plan {
         (diskMin, diskMax) = (100, 2_000)
         quality = Network.Quality(delayMin: 50, delayMax: 500)
         settings = RaftSettings()
-        if planted == .ignoresLateness { settings.patienceTicksMax = 0 }
+        if planted == .ignoresLateness { settings.extraTimeoutTicksMax = 0 }
         stallMax = 400_000
     }
 }

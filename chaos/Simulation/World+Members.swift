@@ -32,7 +32,7 @@ extension World {
             let answer = hosts[position].life?.core.request(change)
         else { return .noLeader }
         if keepsTrace { note("\(change) at \(hosts[position].id): \(answer)") }
-        if answer == .begun || answer == .passedOn { report.count(counter) }
+        if answer == .begun || answer == .forwarded { report.count(counter) }
         drain(position)
         return answer
     }

@@ -58,7 +58,7 @@ extension World {
             return nil
         }
         if isPaused(to, .deliver(delivery)) { return nil }
-        hosts[to].life?.core.tell(hosts[to].clock(at: now))
+        hosts[to].life?.core.updateClock(hosts[to].clock(at: now))
         report.count(.messagesDelivered)
         do throws(DecodeError) {
             var message = try PeerMessage(decoding: delivery.bytes)
@@ -96,7 +96,7 @@ extension World {
         case (.countsStaleVotes, .voteResponse(granted: true)):
             if let raft = hosts[position].life?.raft, raft.leadership.role == .candidate { message.term = raft.term }
         case (.countsEchoes, .heartbeatResponse(let round)):
-            message.body = .heartbeatResponse(round: ReadRound.giving(round))
+            message.body = .heartbeatResponse(round: ReadRound.grantingPromise(round))
         case (.readsBeforeApplied, .readIndexResponse(let context, _)):
             message.body = .readIndexResponse(context: context, index: .zero)
         case (.trustsOldCopies, .heartbeat(let commit, let round)):

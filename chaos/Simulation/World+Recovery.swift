@@ -64,7 +64,7 @@ extension World {
 
     private func isLevel(_ host: Host, with leader: Host.Life) -> Bool {
         guard leader.raft.configuration.contains(host.id), host.id != gone.map({ hosts[$0].id }) else { return true }
-        guard let life = host.life, !life.raft.isAmnesiac, !life.core.isQuarantined, !host.isReadingState,
+        guard let life = host.life, !life.raft.hasLostItsLog, !life.core.isQuarantined, !host.isReadingState,
             life.core.state.appliedIndex == leader.core.state.appliedIndex
         else { return false }
         return host.isWitness

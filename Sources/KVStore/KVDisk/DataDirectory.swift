@@ -63,7 +63,7 @@ package final class DataDirectory: Sendable {
     /// A marker file that exists from a start with an empty disk until the member has caught up. Such a member may have
     /// lost an earlier disk.
     private var newbornPath: String { path + "/newborn" }
-    var isNewborn: Bool { access(newbornPath, F_OK) == 0 }
+    var mayHaveLostItsDisk: Bool { access(newbornPath, F_OK) == 0 }
 
     /// Creates the marker file of a member that started with an empty disk. Call it before the log has any entry.
     func createNewbornMarker() throws(DiskError) {

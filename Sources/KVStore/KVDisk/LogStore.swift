@@ -329,7 +329,7 @@ extension LogStore {
         let snapshot = SnapshotMetadata(index: applied.index, term: applied.term, configuration: configuration)
         var restored = Restored(
             hardState: contents.hardState, snapshot: snapshot, base: contents.base, entries: contents.entries,
-            voteMark: unreachedMark?.index)
+            lostThroughIndex: unreachedMark?.index)
         guard term(at: applied.index) != applied.term else {
             // Replace the old mark now. If a power cut undid this state, that mark would make the log look damaged.
             if isRepaired { try writeMark(index: last.index, checksum: entryInfos.last?.checksum ?? 0, isSynced: true) }

@@ -57,6 +57,6 @@ package struct ReplicaDisk: Sendable {
         loadedState = state
         restored = try log.restored(
             opened.found, applied: state.machine.counters.applied, configuration: state.configuration)
-        restored.isNewborn = directory?.isNewborn ?? false
+        restored.mayHaveLostItsDisk = directory?.mayHaveLostItsDisk ?? false
     }
 }

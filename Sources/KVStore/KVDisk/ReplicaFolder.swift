@@ -35,7 +35,7 @@ package struct ReplicaFolder: Sendable {
         guard !isMarkUnreadable, let copy = MembersCopy(members, cluster: cluster),
             var start = try ReplicaStart(log, logContents, copy)
         else { return ReplicaStart(try loadDisk()) }
-        start.restored.isNewborn = directory.isNewborn
+        start.restored.mayHaveLostItsDisk = directory.mayHaveLostItsDisk
         return start
     }
 

@@ -98,7 +98,7 @@ extension StateStore {
             try r.list { (r: inout ByteReader) throws(DecodeError) in try r.member() }
         }
         let configuration = meta.bytes(2).isEmpty ? Configuration.empty : Configuration(decoding: meta.bytes(2))
-        guard let configuration, counters.isPossible else { throw .damaged("state.sqlite: configuration") }
+        guard let configuration, counters.isPlausible else { throw .damaged("state.sqlite: configuration") }
         return Metadata(counters: counters, hash: hash, members: members, configuration: configuration)
     }
 

@@ -114,7 +114,7 @@ package final class EtcdServer: Sendable {
         for server in monitors { _ = try await server.start() }
         // Publishes this member's name and client URLs in the member directory, in the background.
         if !advertisedURLs.isEmpty || replica.status.isWitness {
-            Task { [replica, advertisedURLs] in await replica.settleIn(clientURLs: advertisedURLs) }
+            Task { [replica, advertisedURLs] in await replica.completeJoin(clientURLs: advertisedURLs) }
         }
         return ports
     }

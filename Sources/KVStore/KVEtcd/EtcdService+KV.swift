@@ -131,7 +131,7 @@ extension EtcdService {
         try checkRequestSize(message)
         let txn = try EtcdRequests.txn(
             ProtobufReader(message), operationsMax: configuration.operationsMax)
-        if txn.readsPresentOnly { return read(call, txn) }
+        if txn.onlyReadsCurrentRevision { return read(call, txn) }
         try propose(call, txn) { writer, result in writer.txn(result) }
     }
 

@@ -150,11 +150,11 @@ package struct StoreMetrics {
     }
 
     private func registerDiskMetrics(_ replica: Replica) {
-        let syncs = replica.figures.logSyncs
+        let syncs = replica.metrics.logSyncs
         let log = registry.histogram(
             "etcd_disk_wal_fsync_duration_seconds", help: "Durations of saves of the log, each with its sync.",
             buckets: syncs.bounds)
-        let commits = replica.figures.stateSyncs
+        let commits = replica.metrics.stateSyncs
         let state = registry.histogram(
             "etcd_disk_backend_commit_duration_seconds",
             help: "Durations of checkpoints of the state, each with its sync.", buckets: commits.bounds)
@@ -182,7 +182,7 @@ package struct StoreMetrics {
         // The peers that had series at the last scrape.
         let reportedPeers = Mutex<Set<PeerID>>([])
         registry.onCollect {
-            let peers = replica.figures.peers
+            let peers = replica.metrics.peers
             let departed = reportedPeers.withLock { reportedPeers in
                 defer { reportedPeers = Set(peers.map(\.id)) }
                 return reportedPeers.subtracting(peers.map(\.id))

@@ -49,7 +49,7 @@ final class PeerTransport: @unchecked Sendable {
     private var links: [PeerID: PeerLink] = [:]
     private var inbound: [ObjectIdentifier: any Channel] = [:]
     private var server: (any Channel)?
-    private let connectionLimiter = ConnectionPlaces(PeerTransport.inboundMax)
+    private let connectionLimiter = ConnectionLimiter(PeerTransport.inboundMax)
     private var isClosed = false
 
     init(
@@ -187,7 +187,7 @@ final class PeerTransport: @unchecked Sendable {
             channel.close(promise: nil)
         }
         let session = InboundPeer()
-        var verdict: PeerVerdict?
+        var verdict: PeerVerification?
         if let serverTLS, let names = configuration.tls?.names {
             let (handler, handshakeVerdict) = serverTLS.makeHandler()
             try channel.pipeline.syncOperations.addHandler(handler)
@@ -216,10 +216,10 @@ final class PeerTransport: @unchecked Sendable {
     /// Throws unless the peer's certificate has one of the allowed names. The TLS handshake has checked only that the
     /// peer CA signed the certificate; see `docs/decisions/0018`.
     private static func checkCertificate(
-        _ verdict: PeerVerdict, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
+        _ verdict: PeerVerification, _ handler: NIOSSLServerHandler, _ tls: ServerTLS, _ names: AllowedNames
     ) throws {
         guard !names.isEmpty else { return }
-        tls.completeVerdict(verdict, handler)
+        tls.completeVerification(verdict, handler)
         guard let certificate = verdict.certificate, names.admit(certificate) else {
             let name = verdict.certificate?.commonName ?? ""
             throw PeerProtocolError.rejected("the certificate of '\(name)' is not one of a member's")

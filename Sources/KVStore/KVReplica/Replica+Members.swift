@@ -86,7 +86,7 @@ extension Replica {
             guard let answer else { return await waitUntilPublished() }
             // `ProposeError` has no case for a refused change, so `noLeader` stands for "not executed" here.
             if answer == .impossible { throw loop.isMailboxClosed ? .stopped : .noLeader }
-            if answer == .begun || answer == .passedOn { wasRequested = true }
+            if answer == .begun || answer == .forwarded { wasRequested = true }
             for _ in 0..<(Self.changeRetryMilliseconds / Self.changePollMilliseconds) {
                 do { try await Task.sleep(for: .milliseconds(Self.changePollMilliseconds)) } catch {
                     throw wasRequested ? .unknownOutcome : .noLeader

@@ -89,7 +89,7 @@ package final class Replica: Sendable {
     package func propose(
         _ txn: Txn, fence: Term?, _ done: @escaping @Sendable (Result<TxnResult, ProposeError>) -> Void
     ) {
-        guard txn.hasRanges, !txn.pastRanges.isEmpty else { return proposeUnchanged(txn, fence: fence, done) }
+        guard txn.mayReadPastRevision, !txn.pastRanges.isEmpty else { return proposeUnchanged(txn, fence: fence, done) }
         Task { done(await proposeWithPastReads(txn, fence: fence)) }
     }
 

@@ -38,6 +38,6 @@ extension ReplicaConfiguration {
         raft.electionTicksMax = 2 * raft.electionTicksMin
         raft.saveStallTicks = raft.electionTicksMax * defaults.saveStallTicks / defaults.electionTicksMax
         // Lets requests wait for a leader long enough to survive an election.
-        holdMilliseconds = min(ReplicaLimits().answerMilliseconds, max(holdMilliseconds, Int64(3 * election)))
+        holdMilliseconds = min(ReplicaLimits().requestTimeoutMilliseconds, max(holdMilliseconds, Int64(3 * election)))
     }
 }

@@ -27,7 +27,7 @@ extension ReplicaLoop {
         let hasChanged = diskSpaceMonitor.update(space, reusableBytes: reusable)
         status.withLock { ($0.diskFreeBytes, $0.isDiskLow) = (space.freeBytes, diskSpaceMonitor.isLow) }
         guard hasChanged else { return }
-        core.diskRoomChanged(isLow: diskSpaceMonitor.isLow)
+        core.diskSpaceChanged(isLow: diskSpaceMonitor.isLow)
         let details: Logger.Metadata = [
             "free": "\(space.freeBytes)", "threshold": "\(diskSpaceMonitor.bytesMin(of: space))", "freeInDatabase": "\(reusable)",
             "path": "\(configuration.dataDirectory)"

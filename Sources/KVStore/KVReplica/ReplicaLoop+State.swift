@@ -48,7 +48,7 @@ extension ReplicaLoop {
         case .success(let loaded):
             core.wake(at: Clock.milliseconds())
             if loaded.damage == nil {
-                core.stateRead(loaded.machine, loaded.configuration)
+                core.stateLoaded(loaded.machine, loaded.configuration)
             } else {
                 core.stateUnreadable()
             }

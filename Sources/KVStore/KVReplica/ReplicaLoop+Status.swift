@@ -16,7 +16,7 @@ extension ReplicaLoop {
         if numbers.leader != nil { leaderlessSince = nil } else if leaderlessSince == nil { leaderlessSince = .now }
         counters.appliedTotal = numbers.appliedIndex.rawValue
         counters.changes = core.changes
-        counters.readsByLeaseTotal = core.raft.leaseFigures.reads
+        counters.readsByLeaseTotal = core.raft.leaseCounters.reads
         status.withLock { status in
             if status.leader != numbers.leader || hasNewMembers { updateMembers(&status, numbers.leader) }
             copy(numbers, of: &core, into: &status)
@@ -45,7 +45,7 @@ extension ReplicaLoop {
         status.leaderlessSince = leaderlessSince
         status.stateTroubles = core.stateTroubles
         // `lag` is the number of entries by which this replica trails the leader's commit index.
-        status.isBehind = core.isQuarantined || core.awaitsState || core.lag > 1000
+        status.isBehind = core.isQuarantined || core.isLoadingState || core.lag > 1000
         status.keyCount = numbers.keyCount
         status.stateBytes = numbers.stateBytes
         status.logBytes = core.raft.logBytes
@@ -57,7 +57,7 @@ extension ReplicaLoop {
         status.isWitnessCounting = core.raft.isWitnessEngaged
         // A "newborn" member started with an empty disk and has not caught up yet.
         status.hasJoined =
-            numbers.appliedIndex > .zero && !(configuration.joins && core.raft.isNewborn)
+            numbers.appliedIndex > .zero && !(configuration.joins && core.raft.mayHaveLostItsDisk)
             && core.raft.configuration.contains(configuration.id)
         status.counters = counters
     }

@@ -63,7 +63,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// The next round is scheduled, and continues with the waiting work.
     var isNextRoundScheduled = false
     /// Whether the data directory still has the marker of a member that started empty and has not caught up.
-    private var isNewborn: Bool
+    private var mayHaveLostItsDisk: Bool
     /// Whether this member has an empty disk and is still asking the others whether it has taken part before.
     private(set) var awaitsFoundingCheck: Bool
     /// The data directory's founding mark; nil if it was created without one.
@@ -93,7 +93,7 @@ final class ReplicaLoop: @unchecked Sendable {
             path: configuration.dataDirectory, initial: voters, cluster: configuration.clusterID,
             mayHaveLostDisk: configuration.raft.isWitness || configuration.joins)
         let start = try folder.start()
-        isNewborn = start.restored.isNewborn
+        mayHaveLostItsDisk = start.restored.mayHaveLostItsDisk
         (directory, openedStorage) = (folder.directory, (folder, start.state))
         stateStore = Mutex(start.state?.store)
         let settings = try PromiseMark.settings(configuration.raft, in: configuration.dataDirectory)
@@ -101,7 +101,7 @@ final class ReplicaLoop: @unchecked Sendable {
             id: configuration.id, settings: settings, limits: configuration.limits, restored: start.restored,
             state: start.machine, initialMembers: configuration.initialPeers.map(\.member),
             seed: UInt64.random(in: .min ... .max), now: Clock.milliseconds(),
-            isStateDamaged: start.state?.damage != nil, awaitsState: start.state == nil)
+            isStateDamaged: start.state?.damage != nil, isLoadingState: start.state == nil)
         awaitsFoundingCheck = FoundingDecision.mustAsk(
             start.restored, isWitness: configuration.raft.isWitness, members: configuration.initialPeers.count,
             joins: configuration.joins)
@@ -114,7 +114,7 @@ final class ReplicaLoop: @unchecked Sendable {
             configuration.logger.error(
                 "a part of the log cannot be read from the disk", metadata: ["bytes": "\(folder.log.unreadableBytes)"])
         }
-        if let mark = start.restored.voteMark {
+        if let mark = start.restored.lostThroughIndex {
             configuration.logger.error(
                 "the log is damaged: this peer does not vote until it has caught up", metadata: ["mark": "\(mark)"])
         }
@@ -140,7 +140,7 @@ final class ReplicaLoop: @unchecked Sendable {
                 guard !awaitsFoundingCheck else { return }
                 counters.messagesReceivedTotal += 1
                 let now = Clock.milliseconds()
-                if configuration.raft.leaseReads { core.tell(now) }
+                if configuration.raft.leaseReads { core.updateClock(now) }
                 core.wake(at: now)
                 core.receive(message, from: peer)
             },
@@ -252,7 +252,7 @@ extension ReplicaLoop {
             reads[Ticket(rawValue: lastTicket)] = done
             core.read(Ticket(rawValue: lastTicket))
         case .ping(let done): done(nil)
-        case .watch where core.awaitsState: watchesAwaitingState.append(input)
+        case .watch where core.isLoadingState: watchesAwaitingState.append(input)
         case .watch(let id, let range, let after, let deliver, let fromDisk):
             // Memory may have dropped the revision since the watcher checked.
             if let after, let fromDisk, isOnlyOnDisk(after) { return fromDisk() }
@@ -315,19 +315,19 @@ extension ReplicaLoop {
         evictStalePastViews(now)
         checkDiskSpace(now)
         if let fault = readCore({ $0.fault }) { fatal("cannot go on: \(fault)") }
-        if isNewborn { removeNewbornMarker() }
+        if mayHaveLostItsDisk { removeNewbornMarker() }
         transport?.flush()
         stateWriter?.writeIfDue(&core)
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
         publishStatus(&core)
         isProcessingOutputs = false
-        if readCore({ $0.restsTooLong }) { ticker?.restart() }
+        if readCore({ $0.mustWakeEarlier }) { ticker?.restart() }
         if isRoundUsedUp { scheduleNextRound() }
     }
 
     private func removeNewbornMarker() {
-        guard !core.raft.isNewborn, !core.raft.hasUnsaved, let directory else { return }
-        isNewborn = false
+        guard !core.raft.mayHaveLostItsDisk, !core.raft.hasUnsaved, let directory else { return }
+        mayHaveLostItsDisk = false
         do throws(DiskError) { try directory.removeNewbornMarker() } catch {
             configuration.logger.warning(
                 "this member will have to catch up again after a restart", metadata: ["error": "\(error)"])
@@ -341,7 +341,7 @@ extension ReplicaLoop {
             forgeResponses(to: output.messages)
         #endif
         // Marks the state as corrupt before queueing the save, which may carry the replacement state.
-        if output.condemnsState { logWriter?.distrustState() }
+        if output.invalidatesStateDatabase { logWriter?.distrustState() }
         if let save = output.save {
             transport?.flush()
             if save.state != nil { counters.snapshotsReceivedTotal += 1 }

@@ -89,6 +89,6 @@ package struct StoreIdentity: Hashable, Sendable {
         let pending = "\(directory)/\(Self.pendingFileName)"
         try Files.write(text, to: pending, mode: 0o600, isDurable: true)
         try making()
-        try Files.keep(pending, as: path)
+        try Files.renameDurably(pending, as: path)
     }
 }

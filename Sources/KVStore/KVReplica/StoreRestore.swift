@@ -95,7 +95,7 @@ package struct StoppedStore: Sendable {
             if entry.kind == .configuration { configuration = Configuration(decoding: entry.data) ?? configuration }
         }
         uncommitted = machine.appliedIndex.distance(after: disk.restored.hardState.commit)
-        isDamaged = disk.restored.voteMark != nil
+        isDamaged = disk.restored.lostThroughIndex != nil
         self.disk = disk
         self.machine = machine
         self.configuration = configuration

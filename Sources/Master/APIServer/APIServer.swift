@@ -104,7 +104,7 @@ package final class APIServer: HTTPService {
     ) {
         self.configuration = configuration
         let catalogue = LiveCatalogue(
-            Catalogue(schema, version: configuration.gitVersion), schemaCache: SchemaShelf(SchemaExpressions()))
+            Catalogue(schema, version: configuration.gitVersion), schemaCache: SchemaCache(SchemaExpressions()))
         self.catalogue = catalogue
         self.policy = policy
         self.logger = logger
@@ -181,11 +181,11 @@ package final class APIServer: HTTPService {
 
     /// Builds the Status response for a request that the HTTP server itself refuses as too large, malformed or too
     /// slow.
-    @Sendable package static func answer(to error: HTTPServerError) -> HTTPAnswer {
+    @Sendable package static func answer(to error: HTTPServerError) -> HTTPServerResponse {
         let status = Status.failure(Status.reason(of: error.status), error.message, code: error.status).status
         let isTooManyRequests = error.status == 429
         let retryHeaders = isTooManyRequests ? [("retry-after", "1")] : []
-        return HTTPAnswer(
+        return HTTPServerResponse(
             status: error.status, headers: [("content-type", "application/json")] + retryHeaders,
             body: ByteBuffer(bytes: status.serialized()))
     }

@@ -11,7 +11,7 @@ import Objects
 /// Answers requests below `MasterPageRequest.root`.
 package protocol MasterPages: Sendable {
     /// The response for a page; nil if there is no such page.
-    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer?
+    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPServerResponse?
 }
 
 /// An authorized GET for a dashboard page, with the API operations that the page may use.
@@ -83,7 +83,7 @@ extension APIServer {
             let parts = path.split(separator: "/").dropFirst().map(String.init)
             let request = MasterPageRequest(
                 exchange: exchange, server: self, path: parts, objects: objects.reader(await latestView()))
-            let page = try await policy.access.consulted(waiting: { () async throws(StatusError) in
+            let page = try await policy.access.runWithWebhooks(waiting: { () async throws(StatusError) in
                 try await pages.answer(request)
             })
             guard let answer = page else {

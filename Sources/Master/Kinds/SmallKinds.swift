@@ -79,7 +79,7 @@ package struct PriorityClassKind: StoredKind {
             issues.forbidden("value", "maximum allowed value of a user defined priority is \(Self.userPriorityMax)")
         }
         if object.has("preemptionPolicy") {
-            issues.needOneOf(object, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: .root)
+            issues.requireOneOf(object, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: .root)
         }
     }
 

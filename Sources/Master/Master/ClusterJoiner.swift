@@ -76,7 +76,7 @@ struct ClusterJoiner: Sendable {
         } else {
             let reentryRequest = PeerReentry(cluster: cluster, member: registered?.id ?? me.id)
             switch try await reentryRequest.ask(host: peer.host, port: peer.port, tls: tls, group: group) {
-            case .taken(let id): memberID = id
+            case .accepted(let id): memberID = id
             case .refused(let reason): throw MasterError(reason)
             }
         }

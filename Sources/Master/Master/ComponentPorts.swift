@@ -64,7 +64,7 @@ struct ComponentService: HTTPService {
                     where: { component.exposes($0) },
                     then: { Self.send(response, 200, $0, MetricsRegistry.contentType) })
             case "/metrics/slis":
-                health.note("leaderElection", of: "healthz", isGood: hasLeader())
+                health.record("leaderElection", of: "healthz", isGood: hasLeader())
                 Self.send(response, 200, health.registry.render(), MetricsRegistry.contentType)
             default: Self.send(response, 404, "404 page not found\n")
             }

@@ -3,10 +3,10 @@ import Controllers
 import NetHTTP
 
 final class ControllerMetrics: Sendable {
-    private let families: [Measure.Name: MetricFamily]
+    private let families: [MetricObservation.Name: MetricFamily]
 
     init(_ registry: MetricsRegistry) {
-        let all = Measure.Name.allCases.map { name in
+        let all = MetricObservation.Name.allCases.map { name in
             // A measure with buckets is a histogram; any other is a counter.
             let family =
                 name.buckets.map {
@@ -23,7 +23,7 @@ final class ControllerMetrics: Sendable {
         let adds = registry.counter("workqueue_adds_total", help: "Keys that came into a queue.", labels: ["name"])
         let waits = registry.histogram(
             "workqueue_queue_duration_seconds", help: "Seconds that keys wait in a queue.", labels: ["name"],
-            buckets: QueueFigures.seconds)
+            buckets: WorkQueueStatistics.seconds)
         registry.onCollect { [weak group] in
             for (name, queue) in group?.queues ?? [] {
                 depth.set(Double(queue.depth), [name])
@@ -33,7 +33,7 @@ final class ControllerMetrics: Sendable {
         }
     }
 
-    func record(_ measure: Measure) {
+    func record(_ measure: MetricObservation) {
         if measure.name.buckets == nil {
             families[measure.name]?.add(measure.value, measure.labels)
         } else {

@@ -79,7 +79,7 @@ package final class MasterNode: Sendable {
         self.logger = logger
         identity = try ClusterIdentity(directory: configuration.identityDirectory)
         let keys = try KeyService(directory: configuration.identityDirectory, restart: configuration.restart)
-        replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.part("etcd")))
+        replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.forComponent("etcd")))
         encryption = try ValueEncryption(configuration, replica, group: group, logger: logger)
         let schema = SchemaTable()
         let metrics = MetricsRegistry()
@@ -109,7 +109,7 @@ package final class MasterNode: Sendable {
         server = APIServer(
             settings, store: encryption?.store ?? replica, schema: schema, policy: policy, metrics: metrics,
             group: group,
-            logger: logger.part("kube-apiserver"))
+            logger: logger.forComponent("kube-apiserver"))
         StoreMetrics(metrics).follow(replica)
         serving = try ServingCertificate(configuration, identity, logger)
         http = Self.httpServer(
@@ -117,7 +117,7 @@ package final class MasterNode: Sendable {
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
                 configuration: configuration, keys: keys, keyCheck: keyCheck), group, logger)
-        etcd = try Self.etcdServer(configuration, identity, replica, group, logger.part("etcd"))
+        etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
         let controllerClient = AggregatedClient(local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
@@ -158,7 +158,7 @@ package final class MasterNode: Sendable {
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
-        if replica.configuration.joins { Task { [replica] in await replica.settleIn(clientURLs: []) } }
+        if replica.configuration.joins { Task { [replica] in await replica.completeJoin(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
             switch leadership {
             case .leading(let fence): startLeading(fence)
@@ -171,7 +171,7 @@ package final class MasterNode: Sendable {
         for component in ComponentPort.all(configuration) {
             let service = ComponentService(component, server, metrics) { [replica] in replica.leaderlessSince == nil }
             let http = await ComponentPort.serve(
-                service, host: configuration.listenHost, serving.tls, group, logger.part(component.name))
+                service, host: configuration.listenHost, serving.tls, group, logger.forComponent(component.name))
             if let http { componentServers.withLock { $0.append(http) } }
         }
     }
@@ -211,7 +211,7 @@ package final class MasterNode: Sendable {
     /// Starts the leader tasks, with clients whose writes are valid only during the term `fence`.
     private func startLeading(_ fence: Term) {
         logger.info("leading", metadata: ["term": "\(fence.rawValue)"])
-        for loop in ["kube-controller-manager", "kube-scheduler"] { logger.part(loop).info("active on this master") }
+        for loop in ["kube-controller-manager", "kube-scheduler"] { logger.forComponent(loop).info("active on this master") }
         let client = server.client(fence: fence)
         let aggregated = AggregatedClient(local: client, remote: loopbackClient, catalogue: server.catalogue)
         leaderTasks.begin(LeaderTerm(fence, client: client, aggregatedClient: aggregated))
@@ -249,7 +249,7 @@ package final class MasterNode: Sendable {
         }
         // Write the record when this master bootstraps the cluster, and also when the others refuse it as a founder. In
         // the second case, the record makes it join at its next start.
-        (result.willFound, result.wasRefused) = (writeRecord, writeRecord)
+        (result.willBootstrap, result.wasRefused) = (writeRecord, writeRecord)
         return result
     }
 
@@ -259,7 +259,7 @@ package final class MasterNode: Sendable {
     ) throws -> APIServerConfiguration {
         var settings = APIServerConfiguration(name: configuration.name)
         settings.build = configuration.build
-        settings.urgent = UrgentLoop()
+        settings.leaseExecutor = UrgentLoop()
         configuration.access.apply(to: &settings)
         let kubelet = try identity.kubeletClientCertificate()
         settings.kubelet = KubeletAccess(
@@ -270,7 +270,7 @@ package final class MasterNode: Sendable {
                 HTTPEndpoint(host: $0.host, port: port, isSecure: true)
             }
         }
-        settings.kubelet?.formerTLS = try clientTLS(identity, try identity.legacyKubeletClientCertificate())
+        settings.kubelet?.legacyTLS = try clientTLS(identity, try identity.legacyKubeletClientCertificate())
         settings.frontProxy = try TLSIdentity(try identity.frontProxyCertificate())
         return settings
     }
@@ -361,7 +361,7 @@ package final class MasterNode: Sendable {
             ([identity.serviceAccountKey.publicKey] + identity.tokenKeys + configuration.serviceAccounts.keys)
                 .map(\.tokenHeader))
         options.signToken = { [key = identity.serviceAccountKey] claims in try key.sign(claims: claims.serialized()) }
-        options.canTrust = { WebhookPlace($0).problem == nil }
+        options.canTrust = { WebhookClientConfig($0).problem == nil }
         options.checkTypes = { PolicyTypeCheck(catalogue.current.schema).warnings($0) }
         options.podRanges = configuration.podRanges
         options.nodeLifecycle.monitorPeriodMilliseconds = configuration.nodeMonitorPeriodMilliseconds

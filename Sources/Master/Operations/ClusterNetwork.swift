@@ -27,7 +27,7 @@ package struct ClusterNetwork: Hashable, Sendable {
 
         package init(any: Int? = nil, v4: Int? = nil, v6: Int? = nil) { (self.any, self.v4, self.v6) = (any, v4, v6) }
 
-        func of(_ family: IPFamily) -> Int { any ?? (family == .v4 ? v4 : v6) ?? PodRange.usualPrefix(family) }
+        func of(_ family: IPFamily) -> Int { any ?? (family == .v4 ? v4 : v6) ?? PodRange.defaultNodePrefix(family) }
     }
 
     package init(

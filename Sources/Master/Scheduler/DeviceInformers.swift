@@ -13,7 +13,7 @@ struct DeviceInformers: Sendable {
         slices = Informer(client, InformerScope(.resourceSlices)) { DeviceSlice($0) }
     }
 
-    var caches: [any LocalCopy] { [claims, classes, slices] }
+    var caches: [any InformerCache] { [claims, classes, slices] }
 
     func start() {
         classes.start()

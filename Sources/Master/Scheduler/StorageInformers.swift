@@ -19,7 +19,7 @@ struct StorageInformers: Sendable {
         drivers = Informer(client, InformerScope(.csiDrivers)) { $0["spec", "storageCapacity"]?.bool ?? false }
     }
 
-    var caches: [any LocalCopy] { [claims, volumes, classes, limits, capacities, drivers] }
+    var caches: [any InformerCache] { [claims, volumes, classes, limits, capacities, drivers] }
 
     func start() {
         claims.start()

@@ -18,7 +18,7 @@ package struct GRPCMessageDecoder {
     /// read buffers.
     package var capacity: Int { input.capacity }
 
-    package mutating func feed(_ bytes: ByteBuffer) { input.takeIn(bytes) }
+    package mutating func feed(_ bytes: ByteBuffer) { input.compactAndAppend(bytes) }
 
     /// Whether a message began that is not complete.
     var isMidMessage: Bool { input.readableBytes > 0 }

@@ -78,13 +78,13 @@ package final class GRPCServer: Sendable {
     private let service: any GRPCService
     private let group: any EventLoopGroup
     private let state = Mutex(State())
-    private let connectionLimiter: ConnectionPlaces
+    private let connectionLimiter: ConnectionLimiter
 
     package init(configuration: GRPCServerConfiguration, service: any GRPCService, group: any EventLoopGroup) {
         self.configuration = configuration
         self.service = service
         self.group = group
-        connectionLimiter = ConnectionPlaces(configuration.connectionsMax)
+        connectionLimiter = ConnectionLimiter(configuration.connectionsMax)
     }
 
     /// Binds and serves; returns the bound port (0 for a Unix socket).
@@ -141,7 +141,7 @@ package final class GRPCServer: Sendable {
         try channel.pipeline.syncOperations.addHandler(handler)
         try channel.pipeline.syncOperations.addHandler(
             ServerTLSHandshakeHandler(configuration) { [unowned handler] channel, negotiated in
-                tls.completeVerdict(verdict, handler)
+                tls.completeVerification(verdict, handler)
                 if negotiated == "h2" { return try self.install(on: channel, certificate: verdict.certificate) }
                 try self.installOther(on: channel, certificate: verdict.certificate)
             })

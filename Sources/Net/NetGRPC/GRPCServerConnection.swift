@@ -53,7 +53,7 @@ final class GRPCServerConnection: HTTP2Service {
             let channel = context.channel
             (http2, self.channel, outbox) = (connection, channel, GRPCOutbox(context.eventLoop))
             timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
-        case .greeted: timeoutTask.take()?.cancel()
+        case .handshakeCompleted: timeoutTask.take()?.cancel()
         case .failed(let error): configuration.refused(address(of: channel), "\(error.code): \(error.reason)")
         case .user(is Stopping):
             http2?.sendGoAway()

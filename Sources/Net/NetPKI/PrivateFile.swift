@@ -34,7 +34,7 @@ package enum PrivateFile {
 
     /// Renames a file, durably.
     package static func move(_ path: String, to target: String) throws(PKIError) {
-        do throws(FileError) { try Files.keep(path, as: target) } catch {
+        do throws(FileError) { try Files.renameDurably(path, as: target) } catch {
             throw .file(path: error.path, errno: error.code)
         }
     }

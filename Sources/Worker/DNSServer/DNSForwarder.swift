@@ -18,7 +18,7 @@ final class DNSForwarder: Sendable {
     private struct State {
         var servers: [SocketAddress] = []
         /// Shares the limit on concurrent queries among the clients.
-        var slots = FairPlaces(DNSForwarder.pendingQueriesMax)
+        var slots = FairSlots(DNSForwarder.pendingQueriesMax)
         /// The time until which each server that failed is tried last.
         var penalizedUntil: [SocketAddress: NIODeadline] = [:]
     }
@@ -64,7 +64,7 @@ final class DNSForwarder: Sendable {
         guard let serversToTry else { return reply(nil) }
         let exchange = Exchange(question: question, query: query, overTCP: overTCP)
         tryServers(exchange, serversToTry[...], fallback: nil) { [self] answer in
-            state.withLock { $0.slots.leave(client) }
+            state.withLock { $0.slots.release(client) }
             reply(answer)
         }
     }

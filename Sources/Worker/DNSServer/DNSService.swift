@@ -102,7 +102,7 @@ package final class DNSService: Sendable {
             .childChannelInitializer { channel in
                 let client = channel.remoteAddress?.ipAddress ?? ""
                 let isAdmitted = slots.reserve(client)
-                if isAdmitted { channel.closeFuture.whenComplete { _ in slots.leave(client) } }
+                if isAdmitted { channel.closeFuture.whenComplete { _ in slots.release(client) } }
                 return channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([
                         IdleStateHandler(allTimeout: .seconds(10)), ByteToMessageHandler(DNSMessageDecoder()),
@@ -136,10 +136,10 @@ package final class DNSService: Sendable {
 
 /// Limits the number of TCP connections, and shares that limit fairly among clients.
 private final class ConnectionLimiter: Sendable {
-    private let slots: Mutex<FairPlaces>
-    init(_ limit: Int) { slots = Mutex(FairPlaces(limit)) }
+    private let slots: Mutex<FairSlots>
+    init(_ limit: Int) { slots = Mutex(FairSlots(limit)) }
     func reserve(_ client: String) -> Bool { slots.withLock { $0.reserve(client) } }
-    func leave(_ client: String) { slots.withLock { $0.leave(client) } }
+    func release(_ client: String) { slots.withLock { $0.release(client) } }
 }
 
 final class DNSDatagramHandler: ChannelInboundHandler {

@@ -25,7 +25,7 @@ package final class Kubelet: Sendable {
     private let server: HTTPServer?
     private let prober: ProbeExecutor
     private let events: RuntimeEvents
-    private let volumes: LocalVolumeKeeper
+    private let volumes: LocalVolumeCleaner
     /// A separate executor for the Lease, so that a busy kubelet still renews it in time.
     private let urgent: UrgentLoop
     private let leaseClient: any ObjectClient
@@ -51,7 +51,7 @@ package final class Kubelet: Sendable {
         let connection = RuntimeClient.connect(endpoint: configuration.runtimeEndpoint, group: group)
         self.events = events ?? RuntimeEvents(channel: connection.channel, logger: logger)
         self.configuration = configuration
-        volumes = LocalVolumeKeeper(configuration, client: client, logger: logger)
+        volumes = LocalVolumeCleaner(configuration, client: client, logger: logger)
         (self.urgent, self.leaseClient) = (urgent, leaseClient ?? client)
         self.logger = logger
         self.metrics = metrics

@@ -138,7 +138,7 @@ private final class AnnouncerLoop {
     }
 
     func run() {
-        UrgentLoop.preferThread()
+        UrgentLoop.raiseThreadPriority()
         while true {
             let content = mailbox.take()
             if content.isStopped { return handOverAddresses() }
@@ -169,9 +169,9 @@ private final class AnnouncerLoop {
         currentAddresses = wanted
         nextDeviceRefresh = now + Self.deviceRefreshMilliseconds
         do {
-            let addressesByDevice = try NetworkDevices.carrying(wanted.known, nodeAddress: nodeAddress)
+            let addressesByDevice = try NetworkDevices.groupByDevice(wanted.known, nodeAddress: nodeAddress)
             for (device, network) in networks where addressesByDevice[device] == nil {
-                Self.send(network.group.farewell(), network)
+                Self.send(network.group.shutdownBeacons(), network)
                 networks[device] = nil
             }
             for (device, addresses) in addressesByDevice {
@@ -239,6 +239,6 @@ private final class AnnouncerLoop {
     }
 
     private func handOverAddresses() {
-        for network in networks.values { Self.send(network.group.farewell(), network) }
+        for network in networks.values { Self.send(network.group.shutdownBeacons(), network) }
     }
 }

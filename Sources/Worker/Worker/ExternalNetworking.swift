@@ -30,7 +30,7 @@ package struct ExternalNetworking: Sendable {
         if configuration.overlay == .foreign {
             try Overlay.remove()
             try CNIConfigurationFile(in: directory, logger: logger).remove()
-            tables += ["tern-network", "tern-tunnel", NodeTable.originName]
+            tables += ["tern-network", "tern-tunnel", NodeTable.antiSpoofingName]
             if configuration.proxiesServices || configuration.enforcesPolicies { enableBridgeNetfilter() }
         }
         if !configuration.enforcesPolicies { tables.append(PolicyScript.table) }

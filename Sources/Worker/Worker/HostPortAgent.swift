@@ -17,10 +17,10 @@ final class HostPortAgent: Sendable {
     private let wakeUpSignal: AsyncStream<Void>.Continuation
     private let families: [IPFamily]
     /// The addresses and ports that no host port may take over.
-    private let reserved: ReservedPlaces
+    private let reserved: ReservedAddresses
     private let logger: Logger
 
-    init(families: [IPFamily], reserved: ReservedPlaces, logger: Logger) {
+    init(families: [IPFamily], reserved: ReservedAddresses, logger: Logger) {
         self.families = families
         self.reserved = reserved
         self.logger = logger

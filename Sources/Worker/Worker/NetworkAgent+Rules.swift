@@ -10,7 +10,7 @@ extension NetworkAgent {
     /// 96 from the start of the UDP header.
     package static func tunnelScript(
         _ peers: Set<IPAddress>, _ family: IPFamily, others: [CIDR] = [],
-        number: UInt32 = OverlayPeer.usualTunnelNumber
+        number: UInt32 = OverlayPeer.defaultTunnelNumber
     ) -> String {
         let (ip, table) = (family.keyword, "\(family.keyword) tern-tunnel")
         let elements = peers.filter { $0.family == family }.sorted().map(\.description).joined(separator: ", ")

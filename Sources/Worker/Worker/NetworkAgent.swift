@@ -167,10 +167,10 @@ package final class NetworkAgent: Sendable {
 
     private func watchForLostRoutes() async {
         do {
-            let losses = try LinkLosses()
+            let losses = try LinkLossMonitor()
             while !Task.isCancelled {
                 try await Task.sleep(for: Self.checkInterval)
-                guard losses.happened(on: devices.withLock { $0 }) else { continue }
+                guard losses.hasLoss(on: devices.withLock { $0 }) else { continue }
                 isDamaged.withLock { $0 = true }
                 wakeUpSignal.yield()
             }
@@ -184,7 +184,7 @@ package final class NetworkAgent: Sendable {
     /// Publishes this node's VNI in an annotation on its Node, or removes the annotation if the VNI is the default.
     private func publishVNI(_ number: UInt32) async throws(StatusError) {
         guard let listed = nodes.get(configuration.name), listed.tunnelNumber != number else { return }
-        let value: JSON = number == OverlayPeer.usualTunnelNumber ? .null : .string("\(number)")
+        let value: JSON = number == OverlayPeer.defaultTunnelNumber ? .null : .string("\(number)")
         _ = try await client.patch(
             .nodes, namespace: nil, name: configuration.name, subresource: nil, type: .merge,
             ["metadata": ["annotations": .object([OverlayPeer.tunnelAnnotation: value])]])

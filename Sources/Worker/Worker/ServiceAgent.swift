@@ -68,7 +68,7 @@ final class ServiceAgent: Sendable {
     /// The DNS zone, shared with the DNS server. It is unrelated to the node's topology zone.
     private let dnsZone: SharedZone
     /// The proxy's settings, one per IP family.
-    private let places: [ProxyPlace]
+    private let places: [ProxySettings]
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
     private let wakeUpSignal: AsyncStream<Void>.Continuation
@@ -83,7 +83,7 @@ final class ServiceAgent: Sendable {
     /// `places` describes the node `name` in each IP family of the cluster. `announcer` is nil if the node announces no
     /// load balancer addresses.
     init(
-        client: any ObjectClient, node name: String, places: [ProxyPlace], zone: SharedZone,
+        client: any ObjectClient, node name: String, places: [ProxySettings], zone: SharedZone,
         announcer: AddressAnnouncer? = nil, logger: Logger
     ) {
         let families = places.map(\.family)

@@ -72,7 +72,7 @@ package struct WorkerConfiguration: Sendable {
     /// The highest value that `--max-pods` may have.
     package static let podsMax = NodePods.podsMax
     /// The node's provider ID, and whether a cloud controller initialises the node.
-    package var cloud = CloudPlace()
+    package var cloud = CloudProviderSettings()
     /// Labels to add to the Node, unless it already has them.
     package var labels: [String: String] = [:]
     /// The file with the machine's DNS servers, for pods that use them.
@@ -93,7 +93,7 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var topology = TopologySettings()
     package private(set) var swapBehavior = SwapBehavior.noSwap
     /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
-    package private(set) var groupDriver: GroupDriver?
+    package private(set) var groupDriver: CgroupDriver?
     /// Whether an OOM kill ends only one of a container's processes instead of all.
     package var endsSingleProcesses = false
     /// Whether containers without a seccomp profile get `RuntimeDefault`.
@@ -107,7 +107,7 @@ package struct WorkerConfiguration: Sendable {
     /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
     /// The last lines of this process's log.
-    package var log = LogBook()
+    package var log = LogBuffer()
 
     package init(name: String, network: NodeNetwork, dataDirectory: String, masters: [Backend]) {
         self.name = name
@@ -202,7 +202,7 @@ package struct WorkerConfiguration: Sendable {
 
     /// Sets the cgroup driver. Returns false unless it is `systemd` or `cgroupfs`.
     package mutating func setCgroupDriver(_ text: String) -> Bool {
-        groupDriver = GroupDriver(rawValue: text)
+        groupDriver = CgroupDriver(rawValue: text)
         return groupDriver != nil
     }
 
@@ -252,7 +252,7 @@ extension WorkerConfiguration {
     var mastersFile: String { "\(dataDirectory)/masters" }
 
     /// Addresses and ports that no Service and no host port may take over: the masters' and this worker's own.
-    var reservedPlaces: ReservedPlaces {
+    var reservedPlaces: ReservedAddresses {
         let ports = [balancerPort, dnsPort, kubeletPort, kubeletHealthPort, proxyHealthPort, proxyStatusPort]
         let ownPorts = ports.map { UInt16(clamping: $0) }
         var places: Set<ServiceTarget> = []
@@ -266,16 +266,16 @@ extension WorkerConfiguration {
                 places.insert(ServiceTarget(address: address, port: UInt16(clamping: port)))
             }
         }
-        return ReservedPlaces(
+        return ReservedAddresses(
             addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(ownPorts + [Overlay.vxlanPort]))
     }
 
     /// The proxy's settings for each of the cluster's IP families; empty if the proxy is disabled.
-    var proxyPlaces: [ProxyPlace] {
+    var proxyPlaces: [ProxySettings] {
         guard proxiesServices else { return [] }
         let reserved = reservedPlaces
         return network.podNetworks.map { pods in
-            ProxyPlace(
+            ProxySettings(
                 node: name, nodeAddress: network.nodeAddresses.first { $0.family == pods.family }, podNetwork: pods,
                 reserved: reserved)
         }

@@ -73,7 +73,7 @@ package final class WorkerNode: Sendable {
             ? try AddressAnnouncer(nodeAddress: network.nodeAddresses[0], logger: logger) : nil
         services = ServiceAgent(
             client: client, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
-            announcer: announcer, logger: logger.part("kube-proxy"))
+            announcer: announcer, logger: logger.forComponent("kube-proxy"))
         self.network = NetworkAgent(configuration: configuration, client: client, logger: logger)
         hostPorts = HostPortAgent(families: network.families, reserved: configuration.reservedPlaces, logger: logger)
         policies =
@@ -267,8 +267,8 @@ package final class WorkerNode: Sendable {
         client.count(in: metrics)
         leaseClient.count(in: metrics)
         let runtimeMetrics = RuntimeMetrics(metrics)
-        let runtime = RuntimeClient.connect(endpoint: endpoint, group: group).client.noting {
-            runtimeMetrics.note($0, seconds: $1 / .seconds(1), isGood: $2)
+        let runtime = RuntimeClient.connect(endpoint: endpoint, group: group).client.reportingCalls {
+            runtimeMetrics.record($0, seconds: $1 / .seconds(1), isGood: $2)
         }
         let (network, hostPorts, policies) = (network, hostPorts, policies)
         let external = configuration.overlay == .foreign ? externalNetworking : nil
@@ -286,7 +286,7 @@ package final class WorkerNode: Sendable {
         func text(_ path: String) throws(FileError) -> String { Files.exists(path) ? try Files.text(path) : "" }
         do {
             return try UserRanges.delegated(users: try text("/etc/subuid"), groups: try text("/etc/subgid"))
-                ?? UserRanges.everything
+                ?? UserRanges.defaultPool
         } catch {
             logger.error(
                 "invalid /etc/subuid or /etc/subgid: pods cannot use user namespaces", metadata: ["error": "\(error)"])
@@ -299,7 +299,7 @@ package final class WorkerNode: Sendable {
         try NFTables().run(NodeTable.text(configuration.localServices))
         // Skip the anti-spoofing rules if another network plugin creates the pods' links.
         guard configuration.overlay != .foreign else { return }
-        do { try NFTables().run(NodeTable.origins(configuration.localServices)) } catch {
+        do { try NFTables().run(NodeTable.antiSpoofingScript(configuration.localServices)) } catch {
             logger.warning("cannot load the anti-spoofing rules, so pods can use any source address: \(error)")
         }
     }

@@ -54,7 +54,7 @@ final class ExecCredentialPlugin: Sendable {
         variables["KUBERNETES_EXEC_INFO"] = request.text
         let command = program.command.contains("/") ? program.command : Subprocess.find(program.command)
         guard let command else { throw CommandFailure("\(program.command) of the kubeconfig is not on PATH") }
-        let result = try Subprocess.converse(
+        let result = try Subprocess.runWithInput(
             [command] + program.arguments, input: [], variables: variables, timeoutSeconds: timeoutSeconds)
         guard result.status == 0 else {
             throw CommandFailure("\(program.command) of the kubeconfig failed: \(result.errors)")

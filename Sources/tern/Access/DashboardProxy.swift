@@ -22,7 +22,7 @@ struct DashboardProxy: HTTPService {
         gateRequest.cookie = request.header("cookie")
         gateRequest.key = request.query("key")
         gateRequest.isUpgrade = request.isUpgrade != nil
-        switch gate.judge(gateRequest) {
+        switch gate.evaluate(gateRequest) {
         case .enter:
             // The URL has the right key: sets the session cookie, and redirects to a URL without the key.
             response.send(

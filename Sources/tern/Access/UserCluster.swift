@@ -21,7 +21,7 @@ struct UserClusterArguments: ParsableArguments {
     func open() throws -> UserCluster { try UserCluster(try selectedContext()) }
 
     /// Whether the kubeconfig belongs to a development cluster (one that `tern up` wrote) or to real machines.
-    func clusterKind() throws -> ServicePlace {
+    func clusterKind() throws -> RunEnvironment {
         let isDevelopment = try kubeconfigPaths().allSatisfy { ("/" + $0).hasSuffix("/.tern/kubeconfig") }
         return isDevelopment ? .development : .machines
     }

@@ -23,7 +23,7 @@ struct ControlPlaneArguments: ParsableArguments {
     func applied(to names: ControlPlaneNames) throws(ControlPlaneNameError) -> ControlPlaneNames {
         var names = names
         if let controlPlaneEndpoint { try names.use(endpoint: controlPlaneEndpoint) }
-        if !tlsSan.isEmpty { try names.use(further: tlsSan) }
+        if !tlsSan.isEmpty { try names.use(extraNames: tlsSan) }
         return names
     }
 

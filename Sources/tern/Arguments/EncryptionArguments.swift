@@ -28,7 +28,7 @@ struct EncryptionArguments: ParsableArguments {
 
     var settings: EncryptionSettings {
         EncryptionSettings(
-            file: encryptionProviderConfig, isReread: encryptionProviderConfigAutomaticReload,
+            file: encryptionProviderConfig, reloadsAutomatically: encryptionProviderConfigAutomaticReload,
             acceptsUnreadable: acceptUnreadableValues)
     }
 }

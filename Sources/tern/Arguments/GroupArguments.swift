@@ -18,7 +18,7 @@ struct CgroupArguments: ParsableArguments {
     var singleProcessOomKill = false
 
     func apply(to configuration: inout WorkerConfiguration) throws {
-        if let cgroupDriver, !configuration.setGroupDriver(cgroupDriver) {
+        if let cgroupDriver, !configuration.setCgroupDriver(cgroupDriver) {
             throw ValidationError("--cgroup-driver is systemd or cgroupfs, not \(cgroupDriver)")
         }
         configuration.endsSingleProcesses = singleProcessOomKill

@@ -38,8 +38,8 @@ struct KubeletSettings {
         let settings = file.settings.filter { !commandLineNames.contains(Self.flagName("--\($0.flag)")) }
         self.arguments = settings.map(\.argument) + arguments
         flagNamesFromFile = Set(file.settings.map { Self.flagName("--\($0.flag)") })
-        if !file.withoutEffect.isEmpty {
-            warnings.append("\(path): fields without effect here: \(file.withoutEffect.joined(separator: ", "))")
+        if !file.ignoredFields.isEmpty {
+            warnings.append("\(path): fields without effect here: \(file.ignoredFields.joined(separator: ", "))")
         }
         let replaced = Set(file.settings.map(\.field)).subtracting(settings.map(\.field)).sorted()
         if !replaced.isEmpty { warnings.append("\(path): flags replace \(replaced.joined(separator: ", "))") }

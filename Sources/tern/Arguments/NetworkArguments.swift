@@ -23,7 +23,7 @@ struct NetworkArguments: ParsableArguments {
     /// Copies the network settings into the master's configuration, which passes them to workers that join.
     func apply(to configuration: inout MasterConfiguration) {
         configuration.overlay = overlay
-        configuration.hasPolicies = networkPolicy
+        configuration.enforcesNetworkPolicies = networkPolicy
         configuration.hasProxy = proxy
     }
 

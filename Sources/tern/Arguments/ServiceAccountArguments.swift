@@ -44,7 +44,7 @@ struct ServiceAccountArguments: ParsableArguments {
     func ownIssuers(domain: String) -> [String] {
         var settings = ServiceAccountSettings()
         settings.issuers = issuers
-        return settings.accepted(domain: domain) + ["kubernetes/serviceaccount"]
+        return settings.acceptedIssuers(domain: domain) + ["kubernetes/serviceaccount"]
     }
 
     func settings() throws -> ServiceAccountSettings {

@@ -51,7 +51,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func copyIdentity(_ identity: String, to target: String) throws {
         guard mkdir(target, 0o700) == 0 else { throw FileError("mkdir", target) }
-        let optionalFiles = SealedIdentity.furtherFiles.filter { Files.exists("\(identity)/\($0)") }
+        let optionalFiles = SealedIdentity.optionalFiles.filter { Files.exists("\(identity)/\($0)") }
         for file in SealedIdentity.files + optionalFiles { try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target]) }
     }
 
@@ -66,7 +66,7 @@ struct BackupCommand: AsyncParsableCommand {
             guard fchmod(descriptor, 0o600) == 0 else { throw FileError("chmod", partial) }
             try Subprocess.run(
                 ["tar", "-C", workDirectory, "--owner=0", "--group=0", "-czf", partial, "."], timeoutSeconds: 3600)
-            try Files.keep(partial, as: file)
+            try Files.renameDurably(partial, as: file)
         } catch {
             unlink(partial)
             throw error

@@ -103,7 +103,7 @@ struct DoctorCommand: AsyncParsableCommand {
     /// Checks the CA, masters, nodes and pods. `directory` holds the cluster's CAs and keys. `place` selects the
     /// suggested commands: those for real machines or for the development cluster.
     private func checkCluster(
-        _ directory: String, _ servers: [String], at place: ServicePlace = .machines
+        _ directory: String, _ servers: [String], at place: RunEnvironment = .machines
     ) async throws -> [Finding] {
         let connection = try ClusterAccess(identity: directory, servers: servers).open()
         let now = Timestamp.nowSeconds()
@@ -133,7 +133,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let pods = try await connection.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
             // These events show that two machines use the same node name.
             let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
-            findings += Diagnosis.twins(try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
+            findings += Diagnosis.duplicateNodes(try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
             // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
             findings += Diagnosis.pods(pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
         } catch {
@@ -149,7 +149,7 @@ struct DoctorCommand: AsyncParsableCommand {
     ) async throws -> Finding {
         do throws(StatusError) {
             let response = try await connection.client.raw("GET", "/readyz")
-            let reason = Diagnosis.failing(String(buffer: response.body))
+            let reason = Diagnosis.failedChecks(String(buffer: response.body))
             // With `keep: 0`, `surplus` returns all backups, the oldest first.
             let newest = BackupName.surplus(Files.names(in: MachineHealth.backupDirectory), keep: 0).last
             let backup = newest.map { "\(MachineHealth.backupDirectory)/\($0)" } ?? "BACKUP"

@@ -120,7 +120,7 @@ struct JoinCommand: AsyncParsableCommand {
             files: NodeFiles(dataDirectory: directory))
         let existing = try machine.settings(.worker)
         if let existing { try requireSameJoin(existing, join, directory) }
-        let removedExpiredCertificates = try existing != nil && join.files.removeEndedCertificates(now: Timestamp.nowSeconds())
+        let removedExpiredCertificates = try existing != nil && join.files.removeExpiredCertificates(now: Timestamp.nowSeconds())
         if let master = try machine.settings(.master) {
             try await issueCertificateLocally(join, directory, InstalledMaster(master).identity)
         } else {
@@ -134,7 +134,7 @@ struct JoinCommand: AsyncParsableCommand {
     /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join
     /// passes this check.
     private func requireSameJoin(_ existing: ServiceFlags, _ join: NodeJoin, _ directory: String) throws {
-        guard existing["--name"] == join.node, existing.contains(flags), try join.isOfThisCluster() else {
+        guard existing["--name"] == join.node, existing.contains(flags), try join.savedAuthorityMatchesHash() else {
             throw CommandFailure(
                 "this machine is a worker already, of another cluster, with another name or other flags. To join "
                     + "again, stop it (systemctl stop tern-worker) and remove \(machine.settingsFile(.worker)) and "
@@ -145,7 +145,7 @@ struct JoinCommand: AsyncParsableCommand {
     /// Issues the certificate of a worker on a master from the local CA. The masters refuse a join token for a master's
     /// name.
     private func issueCertificateLocally(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
-        guard try NodeJoin.pinned(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
+        guard try NodeJoin.pinnedChain(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
             throw CommandFailure("this machine is a master of another cluster")
         }
         let connection = try ClusterAccess(identity: identity, servers: join.servers.map(\.description)).open()

@@ -25,7 +25,7 @@ extension KVCommand {
         }
         let directory = dataDir ?? "\(name).tern"
         try Files.makeDirectory(directory, mode: 0o700)
-        let ids = try ClusterNumbers(
+        let ids = try ClusterIDs(
             token: initialClusterToken, members: members.map { ($0.name, $0.host, $0.port) }, witness: initialWitness,
             of: name, in: directory)
         guard let ownPeer = ids.peers.first(where: { $0.name == name }) else {
@@ -70,7 +70,7 @@ extension KVCommand {
     /// Prepares the first start of a member of a new cluster: checks the witness setting and writes the identity file.
     private func prepareNewMember(_ configuration: ReplicaConfiguration, _ group: any EventLoopGroup) async throws {
         try configuration.validate()
-        if let reason = await configuration.contradictedWitness(group: group) { throw CommandFailure(reason) }
+        if let reason = await configuration.witnessMismatch(group: group) { throw CommandFailure(reason) }
         // A single founding member gets a random cluster ID, because it cannot ask others whether it has lost its disk.
         // After such a loss, members that were added later then do not mistake the empty member for the old one.
         let isSingleMember = configuration.initialPeers.count == 1
@@ -123,7 +123,7 @@ extension KVCommand {
     func exitOnWitnessMismatch(_ replica: Replica, _ group: any EventLoopGroup, _ logger: Logger) async {
         while replica.status.leader == nil, replica.status.appliedIndex == .zero {
             do { try await Task.sleep(for: .milliseconds(500)) } catch { return }
-            guard let reason = await replica.contradictedWitness(group: group) else { continue }
+            guard let reason = await replica.witnessMismatch(group: group) else { continue }
             logger.critical("exiting: the members disagree about the witness", metadata: ["reason": "\(reason)"])
             await replica.stop()
             Glibc.exit(1)

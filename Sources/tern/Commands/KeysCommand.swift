@@ -66,7 +66,7 @@ struct KeysCommand: AsyncParsableCommand {
                 }
                 guard isReplaceable, wanted.stage != .settled else { continue }
                 notes += try await rollout.problems(plan).map { "\(key.rawValue): node \($0.node): \($0.reason)" }
-                notes += plan.left
+                notes += plan.remainingSteps
             }
             await rollout.close()
             if !notes.isEmpty { printLine("\n" + notes.joined(separator: "\n")) }
@@ -112,7 +112,7 @@ struct KeysCommand: AsyncParsableCommand {
                 case .signing:
                     try rollout.renewKubeconfigs(key)
                     await rollout.close()
-                    return printLine((["", "The new key signs. Left to do:"] + plan.left).joined(separator: "\n"))
+                    return printLine((["", "The new key signs. Left to do:"] + plan.remainingSteps).joined(separator: "\n"))
                 }
                 try files.write(rollout.directory)
             }
@@ -138,7 +138,7 @@ struct KeysCommand: AsyncParsableCommand {
             try await rollout.waitForNodes(plan, seconds: timeout.seconds)
             if plan.wanted.stage == .signing {
                 printLine("3 of 3: only the new key is trusted by")
-                try files.forgetOthers(key)
+                try files.removeOtherKeys(key)
                 try files.write(rollout.directory)
                 try await rollout.updateMasters(KeyPlan(key, wanted: try files.facts(key)))
             }

@@ -20,7 +20,7 @@ struct LogArguments: ParsableArguments {
     var logLevel = "info"
 
     /// A logger at the chosen level. `buffer`, if given, also keeps the most recent lines in memory.
-    func logger(_ label: String, buffer: LogBook? = nil) throws -> Logger {
+    func logger(_ label: String, buffer: LogBuffer? = nil) throws -> Logger {
         guard let level = Logger.Level(rawValue: logLevel) else {
             throw ValidationError("no such log level: \(logLevel)")
         }
@@ -29,7 +29,7 @@ struct LogArguments: ParsableArguments {
         var logger = Logger(label: label) { label -> any LogHandler in
             let output = StreamLogHandler.standardError(label: label, metadataProvider: auditIDProvider)
             guard let buffer else { return output }
-            return MultiplexLogHandler([output, LogBookHandler(buffer, metadataProvider: auditIDProvider)])
+            return MultiplexLogHandler([output, LogBufferHandler(buffer, metadataProvider: auditIDProvider)])
         }
         logger.logLevel = level
         return logger
@@ -200,7 +200,7 @@ struct MasterCommand: AsyncParsableCommand {
         tern_tune_allocator()
         let (members, ownMember) = try initialMembers()
         let pki = pkiDir ?? "\(dataDir)/pki"
-        guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.lastFile)") else {
+        guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.completionMarkerFile)") else {
             throw CommandFailure(
                 "\(pki) has no identity, and the cluster exists: run 'tern join --replace ...' with a new command of "
                     + "'tern init' on another master, or copy the directory from there")
@@ -253,7 +253,7 @@ struct MasterCommand: AsyncParsableCommand {
         access.watchConfigFiles(master, issuers: issuers, logger)
         let localWorker = worker ? try colocatedWorker(configuration, members, pki, logger) : nil
         let supervision = Task { await localWorker?.keepRunning() }
-        ProcessMemory.keepSmall(freeBytesMin: 8 << 20)
+        ProcessMemory.startPeriodicTrimming(freeBytesMin: 8 << 20)
         await Signals.wait()
         ProgramRestart.notifyStopping()
         logger.info("stopping")

@@ -83,7 +83,7 @@ struct MasterJoin {
         let members = try await connection.members(), settings = try await connection.settings()
         guard let former = members.first(where: { $0.name == name && $0.host != address }) else { return }
         let port = settings.masters.compactMap { Backend($0) }.first { $0.host == former.host }?.port
-        let apiAddress = Backend(host: former.host, port: port ?? NodeJoin.usualPort)
+        let apiAddress = Backend(host: former.host, port: port ?? NodeJoin.defaultPort)
         if try await Self.isReachable(apiAddress, try ClientTLS(trustRootsPEM: identityFiles["ca.crt"] ?? "")) {
             throw CommandFailure("a master \(name) runs at \(former.host): stop it first, or choose another --name")
         }
@@ -101,7 +101,7 @@ struct MasterJoin {
         _ former: StoreMember, _ connection: ClusterAccess.Connection, _ identity: String
     ) async throws {
         let others = try await connection.masterFacts(identity: identity, excluding: name)
-        if let observer = others.first(where: { $0.hears(former.id) }) {
+        if let observer = others.first(where: { $0.isConnectedTo(former.id) }) {
             throw CommandFailure(
                 "the master \(name) at \(former.host) runs: \(observer.name) hears it, this machine does not reach it. "
                     + "Stop it first, or choose another --name")
@@ -151,7 +151,7 @@ struct MasterJoin {
                 await http.shutdown()
                 return try SealedIdentity.open(try Base64.decode(text), key: identityKey, ticket: tokenID)
             } catch let error as HTTPClientError {
-                if let trouble = await join.clockTrouble(behind: error, group, logger) { throw trouble }
+                if let trouble = await join.clockSkewError(behind: error, group, logger) { throw trouble }
                 lastError = "\(server): \(error)"
             }
         }

@@ -9,12 +9,12 @@ import Worker
 struct MasterWorker {
     /// The taint that keeps pods off masters unless they tolerate it.
     static let taint = "node-role.kubernetes.io/control-plane=:NoSchedule"
-    private let process: KeptProcess
+    private let process: SupervisedProcess
 
     /// `directory` holds the worker's data, and `flags` are those of `tern worker`.
     init(directory: String, flags: [String], logger: Logger) throws {
         try Files.makeDirectory(directory, mode: 0o700)
-        process = KeptProcess(
+        process = SupervisedProcess(
             "worker", [executablePath(), "worker"] + flags, pidFile: "\(directory)/worker.pid", logger: logger)
     }
 

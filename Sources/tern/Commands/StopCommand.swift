@@ -33,8 +33,8 @@ struct StopCommand: ParsableCommand {
         }
         guard let settings = try machine.settings(.worker)?.withKubeletFile() else { return }
         let directory = settings["--data-dir"] ?? "\(machine.dataDir)/worker"
-        if let program = WorkerRemains.program(directory) {
-            throw CommandFailure("the worker still runs as process \(program): stop it first")
+        if let runningWorker = WorkerTeardown.runningWorker(directory) {
+            throw CommandFailure("the worker still runs as process \(runningWorker): stop it first")
         }
         if let runtime = settings["--container-runtime-endpoint"] {
             // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
@@ -43,7 +43,7 @@ struct StopCommand: ParsableCommand {
         }
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
-        let failures = WorkerRemains(dataDirectory: directory, ownAddresses: addresses).end(graceSeconds: grace.seconds)
+        let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(graceSeconds: grace.seconds)
         // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])

@@ -54,7 +54,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             await connection.client.shutdown()
             throw CommandFailure("nothing of that existed then")
         }
-        let plan = RevivalPlan(past, present: try await existingUIDs(connection.client, past))
+        let plan = UndeletePlan(past, present: try await existingUIDs(connection.client, past))
         if dryRun { printPlan(plan) } else { try await create(plan, connection.client) }
         await connection.client.shutdown()
     }
@@ -88,7 +88,7 @@ struct UndeleteCommand: AsyncParsableCommand {
     /// Reads the selected objects as they were at the target time, from `--from` or from a fresh snapshot of the store.
     private func pastObjects(
         _ connection: ClusterAccess.Connection, _ identity: String, _ selection: Selection, _ schema: SchemaTable
-    ) async throws -> [PastObject] {
+    ) async throws -> [DeletedObject] {
         var template = Array("/tmp/tern-undelete-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else { throw FileError("mkdtemp", "/tmp") }
         let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -116,11 +116,11 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     private static func objects(
         _ contents: SnapshotContents, _ selection: Selection, _ schema: SchemaTable, _ keys: SnapshotKeys
-    ) -> [PastObject] {
+    ) -> [DeletedObject] {
         let served = Dictionary(
             schema.served.filter { $0.verbs.contains("create") }.map { (StoreKey.prefix($0.resource), $0) },
             uniquingKeysWith: { first, _ in first })
-        var found: [PastObject] = []
+        var found: [DeletedObject] = []
         contents.records.forEach(.all) { record in
             // The parts of a key: "", registry, group, plural, and the namespace and name.
             let parts = record.key.text.split(separator: "/", omittingEmptySubsequences: false)
@@ -135,7 +135,7 @@ struct UndeleteCommand: AsyncParsableCommand {
                 return true
             }
             guard let tree = StoredObject(value, revision: record.modRevision)?.tree(kind.kind) else { return true }
-            found.append(PastObject(resource: kind.resource, tree: tree))
+            found.append(DeletedObject(resource: kind.resource, tree: tree))
             return true
         }
         return found
@@ -143,8 +143,8 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     // MARK: - Recreating them
 
-    /// Returns the UIDs of the objects that exist now, by `PastObject.key`, for the resources and namespaces of `past`.
-    private func existingUIDs(_ client: RESTClient, _ past: [PastObject]) async throws -> [String: String] {
+    /// Returns the UIDs of the objects that exist now, by `DeletedObject.key`, for the resources and namespaces of `past`.
+    private func existingUIDs(_ client: RESTClient, _ past: [DeletedObject]) async throws -> [String: String] {
         var found: [String: String] = [:]
         let scopes = Set(past.map { ListScope(resource: $0.resource, namespace: $0.tree.namespace) })
         for scope in scopes {
@@ -152,7 +152,7 @@ struct UndeleteCommand: AsyncParsableCommand {
             var options = ListOptions(limit: 500)
             repeat {
                 let list = try await client.list(scope.resource, namespace: namespace, options)
-                for item in list.items { found[PastObject.key(scope.resource, item.namespace, item.name)] = item.uid }
+                for item in list.items { found[DeletedObject.key(scope.resource, item.namespace, item.name)] = item.uid }
                 options.continueToken = list.continueToken
             } while !options.continueToken.isEmpty
         }
@@ -164,17 +164,17 @@ struct UndeleteCommand: AsyncParsableCommand {
         var namespace: String
     }
 
-    private func printPlan(_ plan: RevivalPlan) {
+    private func printPlan(_ plan: UndeletePlan) {
         if output == .yaml {
             for step in plan.steps { printLine("---\n" + YAML.text(step.object([:], present: plan.present))) }
             return
         }
         for step in plan.steps { printLine("would create  \(step.past.key)" + (step.note.map { "  (\($0))" } ?? "")) }
-        for left in plan.left { printLine("left          \(left.key)  (\(left.why))") }
+        for skipped in plan.skipped { printLine("left          \(skipped.key)  (\(skipped.why))") }
         printLine("\(plan.steps.count) objects would come back; nothing was changed")
     }
 
-    private func create(_ plan: RevivalPlan, _ client: RESTClient) async throws {
+    private func create(_ plan: UndeletePlan, _ client: RESTClient) async throws {
         // Maps the old UID of each recreated object to its new one, so that owner references can be updated.
         var newUIDs: [String: String] = [:]
         var failures = 0
@@ -189,7 +189,7 @@ struct UndeleteCommand: AsyncParsableCommand {
                 printLine("failed   \(step.past.key): \(error.message)")
             }
         }
-        printLine("\(plan.steps.count - failures) objects came back, \(plan.left.count) were left")
+        printLine("\(plan.steps.count - failures) objects came back, \(plan.skipped.count) were left")
         guard failures == 0 else { throw CommandFailure("\(failures) objects did not come back: fix that and repeat") }
     }
 }

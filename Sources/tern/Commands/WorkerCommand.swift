@@ -140,7 +140,7 @@ struct WorkerCommand: AsyncParsableCommand {
     func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
-        ProcessMemory.limitHeaps()
+        ProcessMemory.limitMallocArenas()
         let backends = masters.split(separator: ",").map { Backend(String($0)) }
         guard !backends.isEmpty, !backends.contains(nil) else {
             throw ValidationError("--masters is malformed: \(masters)")
@@ -152,7 +152,7 @@ struct WorkerCommand: AsyncParsableCommand {
         let network = try network(nodeIP)
         let addresses = network.nodeAddresses.map(\.description).joined(separator: ",")
         if token != nil || tokenFile != nil || identityDir != nil {
-            _ = try NodeFiles(dataDirectory: dataDir).removeCertificates(inOtherLettersThan: name)
+            _ = try NodeFiles(dataDirectory: dataDir).removeCertificates(differingInCaseFrom: name)
         }
         if let identityDir {
             try NodeCertificate.ensure(
@@ -171,7 +171,7 @@ struct WorkerCommand: AsyncParsableCommand {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         try await join(configuration, addresses, group, logger)
         if joinOnly { Glibc.exit(0) }
-        ProcessMemory.keepSmall(freeBytesMin: 0)
+        ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)
         let worker = try WorkerNode(configuration, group: group, logger: logger)
         let workerTask = Task { try await worker.run { SystemdNotifier.ready("takes pods") } }
         Task {
@@ -212,8 +212,8 @@ struct WorkerCommand: AsyncParsableCommand {
     private func applyNetworkFlags(to configuration: inout WorkerConfiguration) throws {
         configuration.clusterDomain = clusterDomain
         configuration.overlay = try podNetwork.backend()
-        configuration.hasPolicies = podNetwork.networkPolicy
-        configuration.hasProxy = podNetwork.proxy
+        configuration.enforcesPolicies = podNetwork.networkPolicy
+        configuration.proxiesServices = podNetwork.proxy
         if let overlayVni, OverlayPeer.tunnelNumber("\(overlayVni)") == nil {
             throw ValidationError("--overlay-vni is between 1 and 16777215, not \(overlayVni)")
         }
@@ -227,7 +227,7 @@ struct WorkerCommand: AsyncParsableCommand {
         configuration.tunnelSources = sources.compactMap(\.self)
         configuration.announcesAddresses = announceLoadBalancers
         configuration.egressProxy = getenv("TERN_EGRESS_PROXY").map { String(cString: $0) }
-        configuration.egressDirect = getenv("TERN_EGRESS_DIRECT").map { String(cString: $0) }
+        configuration.egressProxyBypass = getenv("TERN_EGRESS_DIRECT").map { String(cString: $0) }
         configuration.opensFirewall = openFirewall
     }
 
@@ -269,7 +269,7 @@ struct WorkerCommand: AsyncParsableCommand {
         try cgroups.apply(to: &configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
         configuration.podProcessesMax = max(0, podLimits.podMaxPids)
-        guard configuration.setProcessors(policy: cpuManagerPolicy, reserved: reservedCpus) else {
+        guard configuration.setCPUManager(policy: cpuManagerPolicy, reserved: reservedCpus) else {
             throw ValidationError(
                 "--cpu-manager-policy is none or static; --reserved-cpus are some of this machine's processors, which "
                     + "static needs")
@@ -325,8 +325,8 @@ struct GatewayCommand: AsyncParsableCommand {
 
     func run() async throws {
         Signals.installHandlers()
-        ProcessMemory.limitHeaps()
-        ProcessMemory.keepSmall(freeBytesMin: 0)
+        ProcessMemory.limitMallocArenas()
+        ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)
         let exceptions = getenv("TERN_EGRESS_ALLOW").map { String(cString: $0) } ?? ""
         try await GatewayServer(
             layout: Layout(baseDirectory: clone), port: port, egressExceptions: exceptions,

@@ -32,7 +32,7 @@ struct EgressTargets: Sendable {
         threads.runIfActive(eventLoop: loop) { [exceptions] in
             let all = try RemoteAddresses.resolve(target.host)
             let allowed =
-                exceptions.contains(target) ? all : RemoteAddresses.among(all, own: try LocalAddresses.all())
+                exceptions.contains(target) ? all : RemoteAddresses.excludingLocal(all, own: try LocalAddresses.all())
             guard !allowed.isEmpty else { throw Refusal() }
             let addresses = try allowed.map { try SocketAddress(ipAddress: $0.description, port: target.port) }
             return EgressAddresses(loop: loop, addresses: addresses)

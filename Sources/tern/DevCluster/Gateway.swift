@@ -30,7 +30,7 @@ struct Gateway {
         let pidFile = layout.pidFile(Self.name)
         let pid = try Subprocess.launch(
             ["sh", "-c", Self.supervisorScript, binary, layout.baseDirectory, "\(port)", pidFile], log: layout.log(Self.name))
-        let process = OwnedProcess(pidFile: pidFile)
+        let process = TrackedProcess(pidFile: pidFile)
         try process.record(pid)
         let deadline = monotonicMilliseconds() + 10_000
         while !acceptsConnections(port) {
@@ -61,7 +61,7 @@ struct Gateway {
         """
 
     func stop() {
-        let process = OwnedProcess(pidFile: layout.pidFile(Self.name))
+        let process = TrackedProcess(pidFile: layout.pidFile(Self.name))
         if let pid = process.pid { kill(pid, SIGTERM) }
         let deadline = monotonicMilliseconds() + 2000
         while process.pid != nil && monotonicMilliseconds() < deadline { usleep(10_000) }
@@ -71,7 +71,7 @@ struct Gateway {
 
     /// The gateway's port; nil if it is not running.
     var runningPort: Int? {
-        guard OwnedProcess(pidFile: layout.pidFile(Self.name)).pid != nil,
+        guard TrackedProcess(pidFile: layout.pidFile(Self.name)).pid != nil,
             let text = Result(catching: { try Files.text(layout.portFile) }).success
         else { return nil }
         return Int(text.split(separator: "\n").first ?? "")
@@ -142,7 +142,7 @@ struct GatewayServer {
                 zone: SharedZone(zone, isComplete: true), group: switchGroup,
                 forwardGroup: machineGroup, logger: logger)
             let watch = NameServerWatch(file: "/etc/resolv.conf", own: [], dns: dns, logger: logger)
-            watch.look(after: nil)
+            watch.reload(ifChangedFrom: nil)
             try await dns.start()
             Task { await watch.run() }
         }

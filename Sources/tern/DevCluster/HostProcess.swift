@@ -9,7 +9,7 @@ struct HostProcess {
     var layout: Layout
     var host: Host
 
-    private var outerProcess: OwnedProcess { OwnedProcess(pidFile: layout.pidFile(host.name)) }
+    private var outerProcess: TrackedProcess { TrackedProcess(pidFile: layout.pidFile(host.name)) }
 
     /// The PID of the outer process; nil if the host does not run.
     var pid: pid_t? { outerProcess.pid }

@@ -27,7 +27,7 @@ enum NodeReadiness {
 
     /// When a process was started, from its ticks since boot; nil when it does not run.
     static func startTime(of pid: pid_t) -> WallTime? {
-        guard let ticks = OwnedProcess.startTime(of: pid).flatMap(Double.init) else { return nil }
+        guard let ticks = TrackedProcess.startTime(of: pid).flatMap(Double.init) else { return nil }
         let bootTime = Timestamp.nowSeconds() - Double(Clock.sinceBoot()) / 1e9
         let ticksPerSecond = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
         return WallTime(bootTime + ticks / ticksPerSecond)

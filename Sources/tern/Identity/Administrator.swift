@@ -20,7 +20,7 @@ enum Administrator {
         let deadline = monotonicMilliseconds() + timeoutSeconds * 1000
         while true {
             do throws(StatusError) {
-                try await Bootstrap(client: client).administrators()
+                try await Bootstrap(client: client).bindAdministratorsOnce()
                 _ = try await client.get(.clusterRoles, namespace: nil, name: "cluster-admin")
                 return
             } catch {

@@ -6,7 +6,7 @@ import NetPKI
 extension ClusterIdentity {
     /// Reads an existing identity; throws when the directory has none.
     init(existing directory: String) throws {
-        guard PrivateFile.exists("\(directory)/\(Self.lastFile)") else {
+        guard PrivateFile.exists("\(directory)/\(Self.completionMarkerFile)") else {
             throw CommandFailure("\(directory) is no identity directory")
         }
         try self.init(directory: directory)

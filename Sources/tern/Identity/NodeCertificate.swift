@@ -15,7 +15,7 @@ enum NodeCertificate {
         try Files.makeDirectory(folder, mode: 0o700)
         if Files.exists("\(folder)/kubelet.crt") { return }
         // The master writes this file last, so the directory is complete once it exists.
-        let lastIdentityFile = "\(identityDirectory)/\(ClusterIdentity.lastFile)"
+        let lastIdentityFile = "\(identityDirectory)/\(ClusterIdentity.completionMarkerFile)"
         let deadline = monotonicMilliseconds() + Self.identityWaitMilliseconds
         while !Files.exists(lastIdentityFile), monotonicMilliseconds() < deadline { usleep(100_000) }
         guard Files.exists(lastIdentityFile) else {

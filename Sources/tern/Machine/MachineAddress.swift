@@ -20,13 +20,13 @@ enum MachineAddress {
 
     /// The machine's name in the cluster: the one that the operator gave, else its host name.
     static func name(_ requested: String?) throws -> String {
-        if let requested { return try NodeName.ofMachine(requested) }
+        if let requested { return try NodeName.normalizedMachineName(requested) }
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, buffer.count - 1) == 0 else {
             throw CommandFailure("this machine's name cannot be read: use --name")
         }
         let text = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        return try NodeName.ofMachine(text)
+        return try NodeName.normalizedMachineName(text)
     }
 
     /// Returns the given address after validating it. Without one, picks this machine's address that has a route to

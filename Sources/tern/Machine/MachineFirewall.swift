@@ -19,7 +19,7 @@ enum MachineFirewall {
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
         guard !unnamed.ports.isEmpty else { return }
         let ports = unnamed.ports.joined(separator: ", ")
-        printLine("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.opening(program))")
+        printLine("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.openCommand(program))")
     }
 
     /// The active firewall and its rules; nil unless it is ufw or firewalld.
@@ -42,7 +42,7 @@ enum MachineFirewall {
         return checks.map { check in
             let subject = checks.count == 1 ? "firewall" : "firewall for \(check.range.family.rawValue)"
             do {
-                guard let trouble = try check.look() else { return Finding(subject) }
+                guard let trouble = try check.findBlockage() else { return Finding(subject) }
                 return Finding(
                     subject, trouble.description, remedy: trouble.commands.isEmpty ? nil : trouble.remedy)
             } catch {

@@ -23,7 +23,7 @@ enum PortProbe {
 
     /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding.
     static func overlay() async throws -> [Finding] {
-        let ends = try Overlay.tunnelEnds()
+        let ends = try Overlay.tunnelRoutes()
         guard !ends.isEmpty else { return [] }
         let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map { ends[$0].pods }
         return [MachinePorts.tunnel(silent: unreachable, firewall: MachineFirewall.active()?.program)]

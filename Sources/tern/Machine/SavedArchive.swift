@@ -64,8 +64,8 @@ struct SavedArchive {
 
     /// Returns the fully qualified name, such as `docker.io/library/nginx:latest` for `nginx`. Throws if it is invalid.
     private func qualifiedName(_ name: String) throws -> String {
-        guard let full = SavedImages.full(name) else { throw CommandFailure("'\(name)' is no name of an image") }
-        return full
+        guard let qualifiedName = SavedImages.qualifiedName(name) else { throw CommandFailure("'\(name)' is no name of an image") }
+        return qualifiedName
     }
 
     /// The image names in the archive, from an OCI layout's index or else from Docker's manifest.

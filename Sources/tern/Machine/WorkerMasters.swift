@@ -21,7 +21,7 @@ struct MasterReachability {
             Backend(String($0))
         }
         let directory = settings["--data-dir"] ?? "\(machine.dataDir)/worker"
-        learned = MasterList.known("\(directory)/masters")
+        learned = MasterList.saved("\(directory)/masters")
         files = NodeFiles(dataDirectory: directory)
     }
 

@@ -25,7 +25,7 @@ enum WorkerPrerequisites {
         let hasNftables = dlopen("libnftables.so.1", RTLD_NOW) != nil
         prerequisites.append(Prerequisite(subject: "libnftables", isInstalled: hasNftables, debianPackage: "libnftables1"))
         // Does not check the CNI plugins of an external runtime, which may keep them anywhere.
-        let hasPlugins = hasExternalRuntime || NetworkPlugins().areThere
+        let hasPlugins = hasExternalRuntime || CNIPlugins().areInstalled
         prerequisites.append(Prerequisite(subject: "CNI plugins", isInstalled: hasPlugins, debianPackage: "containernetworking-plugins"))
         return prerequisites
     }

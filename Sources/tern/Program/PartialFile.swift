@@ -37,7 +37,7 @@ final class PartialFile {
     }
 
     func finish() throws {
-        try Files.keep(path + ".part", as: path)
+        try Files.renameDurably(path + ".part", as: path)
         isFinished = true
     }
 }

@@ -9,13 +9,13 @@ import Testing
     @Test func `the administrators are bound once in the life of a cluster`() async throws {
         let server = try await TestServer()
         let bootstrap = Bootstrap(client: server.client)
-        for _ in 0..<2 { try await bootstrap.administrators() }
+        for _ in 0..<2 { try await bootstrap.bindAdministratorsOnce() }
         let name = Administrators.group
         let binding = try await server.client.get(.clusterRoleBindings, namespace: nil, name: name)
         #expect(binding["roleRef", "name"] == "cluster-admin")
         #expect(binding["subjects"]?[0]?["name"] == "tern:cluster-admins")
         try await server.client.delete(.clusterRoleBindings, namespace: nil, name: name, DeleteOptions())
-        try await bootstrap.administrators()
+        try await bootstrap.bindAdministratorsOnce()
         let gone = await #expect(throws: StatusError.self) {
             try await server.client.get(.clusterRoleBindings, namespace: nil, name: name)
         }
@@ -26,7 +26,7 @@ import Testing
     @Test func `a kubelet of the first release gets the certificate that it expects`() throws {
         var access = KubeletAccess(tls: try ClientTLS(trustRootsPEM: nil))
         let former = try ClientTLS(trustRootsPEM: nil)
-        access.formerTLS = former
+        access.legacyTLS = former
         #expect(access.tunnelTLS(["metadata": ["name": "w1"]]) === former)
         var node: JSON = ["metadata": ["annotations": [NodeKeys.annotation: "tokens="]]]
         node["status", "nodeInfo", "kubeletVersion"] = .string(APIServerConfiguration(name: "m1").gitVersion)

@@ -144,7 +144,7 @@ import Testing
             "limits": [["type": "User", "qps": 1, "burst": 1, "cacheSize": 4]]
         ]
         let file: JSON = ["plugins": [["name": "EventRateLimit", "configuration": settings]]]
-        var allowances = EventAllowances(try #require(try EventLimit.all(file: file).first))
+        var allowances = EventTokenBuckets(try #require(try EventLimit.all(file: file).first))
         for user in 0..<100 {
             let isAllowed = allowances.take("u\(user)", request: "\(user)", now: Double(user) / 1000)
             #expect(isAllowed)

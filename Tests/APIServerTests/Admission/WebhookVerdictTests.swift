@@ -86,12 +86,12 @@ import Testing
     @Test func `a plan that lacks an answer notes its question once`() {
         let consultation = Consultation()
         let target = WebhookTarget(["name": "a.b.c", "clientConfig": ["url": "https://127.0.0.1/"]], identity: "1")
-        let question = WebhookQuestion(target, ["name": "x"])
+        let question = WebhookCall(target, ["name": "x"])
         #expect(consultation.answer(to: question) == nil)
         #expect(consultation.answer(to: question) == nil)
-        #expect(consultation.takeOpen() == [question])
+        #expect(consultation.takePendingCalls() == [question])
         consultation.note([(question, .failure("down"))])
         #expect(consultation.answer(to: question) == .failure("down"))
-        #expect(consultation.answer(to: WebhookQuestion(target, ["name": "y"])) == nil)
+        #expect(consultation.answer(to: WebhookCall(target, ["name": "y"])) == nil)
     }
 }

@@ -127,14 +127,14 @@ private func ring(
         #expect(Self.stored(server, "b").hasPrefix("k8s:enc:secretbox:v1:old:"))
         // As the leading master does.
         #expect(StoredKeys.stale(store.view(), limit: 10) == [Self.key("b")])
-        #expect(try await StoredKeys.renew(Self.key("b"), in: store, fence: nil))
+        #expect(try await StoredKeys.reencrypt(Self.key("b"), in: store, fence: nil))
         #expect(StoredKeys.stale(store.view(), limit: 10) == [])
         store.use(try ring("[secrets]", ["new"]))
         #expect(try server.json("GET", "\(Self.secrets)/b").body["data"] == Self.secret("b", "b")["data"])
         // Encryption is turned off: the values are stored as they are.
         store.use(try ring("[secrets]", ["new"], encrypts: false))
         for key in StoredKeys.stale(store.view(), limit: 10) {
-            #expect(try await StoredKeys.renew(key, in: store, fence: nil))
+            #expect(try await StoredKeys.reencrypt(key, in: store, fence: nil))
         }
         #expect(!Self.stored(server, "a").hasPrefix("k8s") && !Self.stored(server, "b").hasPrefix("k8s"))
         await server.stop()

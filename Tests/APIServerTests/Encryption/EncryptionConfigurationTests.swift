@@ -20,11 +20,11 @@ private func problem(_ resources: String) -> String {
     }
 
     private static func ring(
-        _ resources: String, lacking: Set<String> = [], isBegun: Bool = true
+        _ resources: String, missingKeys: Set<String> = [], hasEncryptedValues: Bool = true
     ) throws -> KeyRing {
         KeyRing(
-            try EncryptionConfiguration(text: file(resources), file: "e.yaml"), lacking: lacking,
-            isBegun: { _ in isBegun })
+            try EncryptionConfiguration(text: file(resources), file: "e.yaml"), missingKeys: missingKeys,
+            hasEncryptedValues: { _ in hasEncryptedValues })
     }
 
     private static func writer(_ ring: KeyRing, _ key: String) -> String? {
@@ -54,10 +54,10 @@ private func problem(_ resources: String) -> String {
         #expect(all.count == 2 && old.isSubset(of: all))
         let place = "/registry/core/secrets/default/a"
         #expect(Self.writer(try Self.ring(both), place) == "k8s:enc:aesgcm:v1:new:")
-        #expect(Self.writer(try Self.ring(both, lacking: all.subtracting(old)), place) == "k8s:enc:aesgcm:v1:old:")
-        #expect(Self.writer(try Self.ring(both, lacking: all), place) == "k8s:enc:aesgcm:v1:new:")
+        #expect(Self.writer(try Self.ring(both, missingKeys: all.subtracting(old)), place) == "k8s:enc:aesgcm:v1:old:")
+        #expect(Self.writer(try Self.ring(both, missingKeys: all), place) == "k8s:enc:aesgcm:v1:new:")
         #expect(
-            Self.writer(try Self.ring(both, lacking: all, isBegun: false), place) == nil,
+            Self.writer(try Self.ring(both, missingKeys: all, hasEncryptedValues: false), place) == nil,
             "encryption begins with a key that all masters have")
     }
 

@@ -10,10 +10,10 @@ import Testing
 import Tracing
 
 private struct OnePage: MasterPages {
-    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer? {
+    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPServerResponse? {
         if request.path == ["pods", "secret"] { try request.require(.pods, namespace: "kube-system", name: "secret") }
         if request.path != ["page"] { return nil }
-        return HTTPAnswer(
+        return HTTPServerResponse(
             status: 200, headers: [("content-type", "text/html"), ("x-page", "yes")], body: ByteBuffer(string: "<p>hi"))
     }
 }

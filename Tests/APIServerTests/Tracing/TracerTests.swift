@@ -59,7 +59,7 @@ import Tracing
 
     private func span(_ name: String, _ tracer: Tracer) -> Span {
         Span(
-            name, tracer.begin(after: nil), parent: 7, kind: .server, start: 1.7e9, end: 1.7e9 + 0.25,
+            name, tracer.newContext(after: nil), parent: 7, kind: .server, start: 1.7e9, end: 1.7e9 + 0.25,
             attributes: [("text", "ä"), ("number", -3)], failure: "status 500")
     }
 
@@ -97,8 +97,8 @@ import Tracing
 
     @Test func `only the asked share is traced, but for requests whose client decided`() async throws {
         let tracer = try tracer(9, share: 0)
-        #expect(!tracer.begin(after: nil).isSampled)
-        #expect(tracer.begin(after: TraceContext(traceparent: Self.header)).isSampled)
+        #expect(!tracer.newContext(after: nil).isSampled)
+        #expect(tracer.newContext(after: TraceContext(traceparent: Self.header)).isSampled)
         tracer.record(span("none", tracer))
         #expect(tracer.counts == (0, 0))
         await tracer.stop()

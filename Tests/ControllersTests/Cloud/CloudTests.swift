@@ -95,7 +95,7 @@ struct CloudTests {
         #expect(
             CloudPlan.node(NodeView(dead), .gone).first
                 == .delete(.nodes, target, DeleteOptions(uid: "u", resourceVersion: "7")))
-        #expect(CloudPlan.node(NodeView(dead), .notMine) == [])
+        #expect(CloudPlan.node(NodeView(dead), .notManaged) == [])
     }
 
     @Test func `a Service is kept until its balancer is gone, and workers learn which addresses are theirs`() {
@@ -133,7 +133,7 @@ struct CloudTests {
         #expect(
             try await provider.instance(node: "w1", providerID: "")
                 == .found(CloudInstance(providerID: "static://w1")))
-        #expect(try await provider.instance(node: "w1", providerID: "aws:///i-1") == .notMine)
+        #expect(try await provider.instance(node: "w1", providerID: "aws:///i-1") == .notManaged)
     }
 
     @Test(.timeLimit(.minutes(3)))

@@ -124,7 +124,7 @@ struct DaemonSetTests {
             plan(sampleDaemonSet, [failed], [revision], [node("w1")], now: epoch + milliseconds)
         }
         let early = changes(after: 4_000)
-        #expect(early.contains(.again(milliseconds: 6_000)))
+        #expect(early.contains(.requeue(milliseconds: 6_000)))
         #expect(!early.summaries.contains { $0.contains("pods") })
         let late = changes(after: 10_000).summaries
         #expect(late.contains("many [delete pods ds-a]") && !late.contains { $0.contains("create pods") })

@@ -57,7 +57,7 @@ import Testing
 
     @Test func `a definition whose webhook has invalid authorities is not established until they are valid`() {
         var given = definition("a", kind: "A", created: 1)
-        given.converter = ["caBundle": "Cg=="]
+        given.conversionWebhook = ["caBundle": "Cg=="]
         let refused = DefinitionNamesPlan.changes([given], now: 0) { $0["caBundle"] != "Cg==" }
         #expect(
             condition(status(refused.first), "Established") == [

@@ -105,22 +105,22 @@ struct EndpointsTests {
     }
 
     @Test func `Endpoints are left by a Service only if they are older than its end`() {
-        var ended = EndedServices()
-        #expect(!ended.left(stored("e1", "5")), "there never was a Service")
-        ended.ended("default/db", at: 9, endpoints: stored("e1", "5"))
-        #expect(ended.left(stored("e1", "12")), "an application still writes to them")
-        #expect(!ended.left(stored("e2", "13")), "others of that name were made later")
-        ended.removed(stored("e1", "12"))
-        #expect(!ended.left(stored("e1", "12")))
+        var serviceDeleted = DeletedServices()
+        #expect(!serviceDeleted.isLeftover(stored("e1", "5")), "there never was a Service")
+        serviceDeleted.serviceDeleted("default/db", at: 9, endpoints: stored("e1", "5"))
+        #expect(serviceDeleted.isLeftover(stored("e1", "12")), "an application still writes to them")
+        #expect(!serviceDeleted.isLeftover(stored("e2", "13")), "others of that name were made later")
+        serviceDeleted.endpointsDeleted(stored("e1", "12"))
+        #expect(!serviceDeleted.isLeftover(stored("e1", "12")))
     }
 
     @Test func `Endpoints that the caches show later than the end of their Service are left by it too`() {
-        var ended = EndedServices()
-        ended.ended("default/db", at: 9, endpoints: nil)
-        #expect(ended.left(stored("e1", "8")))
-        #expect(!ended.left(stored("e2", "10")))
-        ended.began("default/db")
-        #expect(!ended.left(stored("e1", "8")), "there is a Service again")
+        var serviceDeleted = DeletedServices()
+        serviceDeleted.serviceDeleted("default/db", at: 9, endpoints: nil)
+        #expect(serviceDeleted.isLeftover(stored("e1", "8")))
+        #expect(!serviceDeleted.isLeftover(stored("e2", "10")))
+        serviceDeleted.serviceCreated("default/db")
+        #expect(!serviceDeleted.isLeftover(stored("e1", "8")), "there is a Service again")
     }
 }
 

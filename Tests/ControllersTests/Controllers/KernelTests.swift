@@ -47,14 +47,14 @@ struct KeyQueueTests {
 struct ExpectationTests {
     @Test func `expected writes are waited for, but not for ever`() {
         var expectations = Expectations()
-        let written: [Awaited] = [.revision(.pods, 7)]
+        let written: [ExpectedWrite] = [.revision(.pods, 7)]
         expectations.expect(written, for: "k", now: 0)
-        #expect(expectations.open(for: "k", now: 100) == written)
-        #expect(expectations.open(for: "other", now: 100) == [])
-        #expect(expectations.open(for: "k", now: 60_001) == [])
+        #expect(expectations.unobservedWrites(for: "k", now: 100) == written)
+        #expect(expectations.unobservedWrites(for: "other", now: 100) == [])
+        #expect(expectations.unobservedWrites(for: "k", now: 60_001) == [])
         expectations.expect(written, for: "k", now: 0)
-        expectations.met(for: "k")
-        #expect(expectations.open(for: "k", now: 1) == [])
+        expectations.clear(for: "k")
+        #expect(expectations.unobservedWrites(for: "k", now: 1) == [])
     }
 }
 
@@ -71,7 +71,7 @@ struct EventTests {
         #expect(event["involvedObject", "uid"] == "u")
         #expect(event["type"] == "Warning")
         #expect(event["count"] == 1)
-        guard case .count("n", event.name, let patch, _) = record("m", epoch + 5000) else {
+        guard case .incrementCount("n", event.name, let patch, _) = record("m", epoch + 5000) else {
             Issue.record("not counted"); return
         }
         #expect(patch["count"] == 2)

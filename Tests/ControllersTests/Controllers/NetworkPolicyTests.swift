@@ -28,7 +28,7 @@ struct NetworkPolicyTests {
         ]
         for case let (namespace, pod)? in pods { peers.pods[namespace, default: []].append(pod) }
         for name in ["shop", "other", "kube-system"] { peers.namespaces[name] = ["kubernetes.io/metadata.name": name] }
-        peers.api = NodeService(address: "10.96.0.1", others: ["192.0.2.11"], port: 443, otherPort: 6443)
+        peers.api = APIServerService(address: "10.96.0.1", others: ["192.0.2.11"], port: 443, otherPort: 6443)
         return peers
     }()
 

@@ -28,8 +28,8 @@ struct NodeNameTests {
 
     @Test func `a name is free without a node, and five minutes after the node's last sign of life`() {
         #expect(refusal("four") == nil)
-        #expect(refusal("four", node: four(isReady: false, silence: KnownNode.keptMilliseconds)) == nil)
-        #expect(refusal("four", node: four(isReady: true, silence: KnownNode.keptMilliseconds)) != nil)
+        #expect(refusal("four", node: four(isReady: false, silence: KnownNode.reservationMilliseconds)) == nil)
+        #expect(refusal("four", node: four(isReady: true, silence: KnownNode.reservationMilliseconds)) != nil)
     }
 
     @Test(arguments: ["", "localhost", "kubernetes", "m1", "Four", "a_b"])
@@ -43,13 +43,13 @@ struct NodeNameTests {
 
     @Test func `a name that a machine got a moment ago is taken until its node is deleted`() {
         var names = GrantedNames()
-        names.note(GrantedNames.Grant(request("old"), at: epoch), for: "four")
+        names.record(GrantedNames.Grant(request("old"), at: epoch), for: "four")
         let grant = names.grant(for: "four", now: epoch + 10 * second)
         #expect(refusal("four", grant: grant, now: epoch + 10 * second)?.contains("kubectl delete csr csr-old") == true)
         #expect(refusal("four", grant: GrantedNames.Grant(request("new"), at: epoch)) == nil)
-        let late = names.grant(for: "four", now: epoch + KnownNode.keptMilliseconds)
+        let late = names.grant(for: "four", now: epoch + KnownNode.reservationMilliseconds)
         #expect(late == nil)
-        names.note(GrantedNames.Grant(request("old"), at: epoch), for: "four")
+        names.record(GrantedNames.Grant(request("old"), at: epoch), for: "four")
         names.forget(node: "four")
         let freed = names.grant(for: "four", now: epoch)
         #expect(freed == nil)
@@ -74,16 +74,16 @@ struct NodeNameTests {
         #expect(limits == TokenLimits(node: "w1", uses: 1))
         #expect(limits.refusal(of: "a", for: "w2") != nil)
         #expect(limits.refusal(of: "a", for: "w1") == nil)
-        let used = TokenLimits(try #require(limits.noting("a", in: made)))
+        let used = TokenLimits(try #require(limits.recordingUse("a", in: made)))
         #expect(used.refusal(of: "b", for: "w1")?.contains("used up") == true)
         // The masters may look at the same request twice.
-        #expect(used.refusal(of: "a", for: "w1") == nil && used.noting("a", in: made) == nil)
+        #expect(used.refusal(of: "a", for: "w1") == nil && used.recordingUse("a", in: made) == nil)
         #expect(used.text == "node w1, 0 of 1 uses left")
     }
 
     @Test func `a token without limits joins any number, one with a damaged limit none`() {
         let free = TokenLimits(secret(["token-id": "abcdef"]))
-        #expect(free.refusal(of: "a", for: "w1") == nil && free.noting("a", in: [:]) == nil && free.text.isEmpty)
+        #expect(free.refusal(of: "a", for: "w1") == nil && free.recordingUse("a", in: [:]) == nil && free.text.isEmpty)
         #expect(TokenLimits(secret(["tern-uses": "many"])).refusal(of: "a", for: "w1") != nil)
     }
 }

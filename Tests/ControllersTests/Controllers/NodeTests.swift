@@ -109,7 +109,7 @@ struct NodeLifecycleTests {
         let unready = [node("w1", ready: "False"), node("w2")]
         #expect(plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
         #expect(plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
-        memory.settled("w1")
+        memory.podsWereMarked("w1")
         #expect(!plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
     }
 
@@ -147,10 +147,10 @@ struct NodeLifecycleTests {
 
     @Test func `a node's silence counts from its last sign of life, or from the beginning of leadership`() {
         var health = NodeHealth()
-        health.saw(lease: "1", of: "w1", now: 1000)
-        health.saw(lease: "1", of: "w1", now: 5000)
+        health.observe(lease: "1", of: "w1", now: 1000)
+        health.observe(lease: "1", of: "w1", now: 5000)
         #expect(health.silence(of: "w1", now: 6000) == 5000)
-        health.saw(heartbeat: "x", of: "w1", now: 5500)
+        health.observe(heartbeat: "x", of: "w1", now: 5500)
         #expect(health.silence(of: "w1", now: 6000) == 500)
         health.leadershipBegan(now: 9000)
         #expect(health.silence(of: "w1", now: 10_000) == 1000)
@@ -159,10 +159,10 @@ struct NodeLifecycleTests {
 
     @Test func `a master that was held up for long does not count the nodes as silent`() {
         var health = NodeHealth()
-        health.saw(lease: "1", of: "w1", now: 1000)
-        for now in [1000, 2000, 3000, 6999] as [Int64] { health.look(now: now, late: 4000) }
+        health.observe(lease: "1", of: "w1", now: 1000)
+        for now in [1000, 2000, 3000, 6999] as [Int64] { health.detectStall(now: now, late: 4000) }
         #expect(health.silence(of: "w1", now: 6999) == 5999)
-        health.look(now: 10_999, late: 4000)
+        health.detectStall(now: 10_999, late: 4000)
         #expect(health.silence(of: "w1", now: 10_999) == 0)
         #expect(health.silence(of: "w1", now: 12_999) == 2000)
     }

@@ -81,12 +81,12 @@ struct OwnerGraphTests {
         }
         ending("a", owner: "c")
         ending("b", owner: "a")
-        #expect(graph.ownersInCircle(with: "uid-b") == [])
+        #expect(graph.ownersInCycle(with: "uid-b") == [])
         ending("c", owner: "b")
         ending("tail", owner: "c")
-        #expect(graph.ownersInCircle(with: "uid-a") == ["uid-c"])
-        #expect(graph.ownersInCircle(with: "uid-b") == ["uid-a"])
-        #expect(graph.ownersInCircle(with: "uid-tail") == [])
+        #expect(graph.ownersInCycle(with: "uid-a") == ["uid-c"])
+        #expect(graph.ownersInCycle(with: "uid-b") == ["uid-a"])
+        #expect(graph.ownersInCycle(with: "uid-tail") == [])
     }
 
     @Test func `an owner is judged again when a dependent no longer blocks it`() {
@@ -103,7 +103,7 @@ struct OwnerGraphTests {
         let pod = object(.pods, "a", owners: [("rs", true)])
         _ = graph.set(pod)
         #expect(graph.verdict(pod) == .lookUp(pod.owners))
-        #expect(graph.strangers(among: pod.owners, of: pod) == pod.owners)
+        #expect(graph.ownersInOtherNamespaces(among: pod.owners, of: pod) == pod.owners)
     }
 
     @Test func `a cluster-scoped owner owns in every namespace`() {
@@ -118,7 +118,7 @@ struct OwnerGraphTests {
 struct NamespaceTests {
     @Test func `conditions say what is left`() {
         let conditions = NamespaceConditions.make(
-            [Remainder(.pods, count: 2, finalizers: ["x/y": 1]), Remainder(.services)], now: epoch)
+            [RemainingObjects(.pods, count: 2, finalizers: ["x/y": 1]), RemainingObjects(.services)], now: epoch)
         #expect(
             conditions.map { "\($0["type"]?.string ?? "")=\($0["status"]?.string ?? "")" } == [
                 "NamespaceDeletionDiscoveryFailure=False", "NamespaceDeletionGroupVersionParsingFailure=False",

@@ -341,17 +341,17 @@ private func text(_ decision: Decision?) -> String {
 }
 
 @Suite struct StorageRoomTests {
-    private func decide(_ rooms: [JSON], tells: Bool = true) -> Decision {
+    private func decide(_ capacities: [JSON], tells: Bool = true) -> Decision {
         var snapshot = Snapshot()
         for name in ["w1", "w2"] { snapshot.set(SchedulingNode(node(name))) }
-        snapshot.book.classes["fast"] = SchedulingStorageClass([
+        snapshot.storage.classes["fast"] = SchedulingStorageClass([
             "provisioner": "disks.example", "volumeBindingMode": "WaitForFirstConsumer"
         ])
-        snapshot.book.claims["default/c"] = SchedulingClaim([
+        snapshot.storage.claims["default/c"] = SchedulingClaim([
             "spec": ["storageClassName": "fast", "resources": ["requests": ["storage": "10Gi"]]]
         ])
-        snapshot.book.drivers["disks.example"] = tells
-        for (i, room) in rooms.enumerated() { snapshot.book.rooms["r\(i)"] = VolumeRoom(room) }
+        snapshot.storage.driverReportsCapacity["disks.example"] = tells
+        for (i, room) in capacities.enumerated() { snapshot.storage.capacities["r\(i)"] = SchedulingStorageCapacity(room) }
         let volume: JSON = ["name": "v", "persistentVolumeClaim": ["claimName": "c"]]
         var chance = NoChance()
         return Decider.decide(SchedulingPod(pod("p", spec: ["volumes": [volume]])), snapshot, using: &chance)

@@ -8,16 +8,16 @@ struct VolumeLimitTests {
     private func snapshot(limit: Int64) -> Snapshot {
         var snapshot = Snapshot()
         for name in ["w1", "w2"] { snapshot.set(SchedulingNode(node(name))) }
-        snapshot.book.limits["w1"] = AttachLimits([
+        snapshot.storage.limits["w1"] = AttachLimits([
             "spec": ["drivers": [["name": "d", "allocatable": ["count": .int(limit)]], ["name": "free"]]]
         ])
         for (claim, driver) in [("c0", "d"), ("c1", "d"), ("c2", "free")] {
             let volume = "v" + claim.dropFirst()
-            snapshot.book.claims["default/\(claim)"] = SchedulingClaim([
+            snapshot.storage.claims["default/\(claim)"] = SchedulingClaim([
                 "metadata": ["annotations": ["pv.kubernetes.io/bind-completed": "yes"]],
                 "spec": ["volumeName": .string(volume)]
             ])
-            snapshot.book.volumes[volume] = SchedulingVolume([
+            snapshot.storage.volumes[volume] = SchedulingVolume([
                 "spec": ["csi": ["driver": .string(driver), "volumeHandle": .string(volume)]]
             ])
         }

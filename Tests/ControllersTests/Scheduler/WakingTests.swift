@@ -142,7 +142,7 @@ struct PreemptionTests {
         let important = SchedulingPod(pod("vip", cpu: "3", priority: 10))
         core.apply(pod: important, now: 0)
         var chance = NoChance()
-        #expect(core.next(now: 0, using: &chance)?.maySearch == true)
+        #expect(core.next(now: 0, using: &chance)?.needsPreemptionSearch == true)
         let search = core.search(for: important)
         let decision = try #require(search).run()
         guard case .refuse(_, let preemption?) = decision else {
@@ -198,7 +198,7 @@ struct PreemptionTests {
         let important = SchedulingPod(pod("vip", spec: apart, priority: 10))
         core.apply(pod: important, now: 0)
         var chance = NoChance()
-        #expect(core.next(now: 0, using: &chance)?.maySearch == true)
+        #expect(core.next(now: 0, using: &chance)?.needsPreemptionSearch == true)
         let victims = [Preemption.Victim(key: "default/web", uid: "uid-web")]
         let decision = core.search(for: important)?.run()
         #expect(

@@ -40,7 +40,7 @@ struct AttachPlanTests {
     ) -> [Change] {
         let named = Dictionary(uniqueKeysWithValues: nodes.map { ($0.name, $0) })
         return AttachPlan.changes(
-            AttachWorld(
+            AttachInputs(
                 volume: volume, driver: driver, attachments: attachments, pods: pods.map { PodView($0) }, nodes: named,
                 silences: silences))
     }
@@ -102,15 +102,15 @@ struct AttachPlanTests {
     @Test func `the silence of a node begins anew after each heartbeat`() {
         var nodes = SilentNodes()
         var silent = node("w1", ready: "Unknown")
-        nodes.see(NodeView(silent), as: "w1", now: 1000)
-        nodes.see(NodeView(silent), as: "w1", now: 2000)
+        nodes.observe(NodeView(silent), as: "w1", now: 1000)
+        nodes.observe(NodeView(silent), as: "w1", now: 2000)
         #expect(nodes.silence(of: "w1", now: 5000) == 4000)
         silent["status", "conditions"] = [["type": "Ready", "status": "Unknown", "lastHeartbeatTime": "h2"]]
-        nodes.see(NodeView(silent), as: "w1", now: 6000)
+        nodes.observe(NodeView(silent), as: "w1", now: 6000)
         #expect(nodes.silence(of: "w1", now: 7000) == 1000)
         for other in [NodeView(node("w1")), nil] {
-            nodes.see(NodeView(silent), as: "w1", now: 8000)
-            nodes.see(other, as: "w1", now: 9000)
+            nodes.observe(NodeView(silent), as: "w1", now: 8000)
+            nodes.observe(other, as: "w1", now: 9000)
             #expect(nodes.silence(of: "w1", now: 10_000) == 0)
         }
     }

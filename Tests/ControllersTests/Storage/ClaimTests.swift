@@ -98,7 +98,7 @@ struct ClaimTests {
     {
         try await withCluster { cluster in
             let client = cluster.client
-            try await Bootstrap(client: client).storageClass()
+            try await Bootstrap(client: client).ensureDefaultStorageClass()
             _ = try await cluster.make(.persistentVolumeClaims, claim("data"))
             _ = try await cluster.make(.pods, user("p", of: "data"))
             let found = try await bound(cluster, "data")
@@ -145,7 +145,7 @@ struct ClaimTests {
                     $0["reason"] == "FailedBinding" && $0["involvedObject", "name"] == "early"
                 }
             }
-            try await Bootstrap(client: client).storageClass()
+            try await Bootstrap(client: client).ensureDefaultStorageClass()
             #expect(try await bound(cluster, "early")["spec", "storageClassName"] == "local")
             _ = try await client.create(.persistentVolumes, namespace: nil, volume("plain", "5Gi"))
             #expect(try await bound(cluster, "static")["spec", "storageClassName"] == "")
@@ -155,7 +155,7 @@ struct ClaimTests {
     @Test func `a pod's ephemeral volume gets a claim that goes with the pod`() async throws {
         try await withCluster { cluster in
             let client = cluster.client
-            try await Bootstrap(client: client).storageClass()
+            try await Bootstrap(client: client).ensureDefaultStorageClass()
             var pod = user("e", of: "none")
             let template: JSON = ["spec": claim("x")["spec"] ?? [:]]
             pod["spec", "volumes"] = [["name": "scratch", "ephemeral": ["volumeClaimTemplate": template]]]

@@ -35,17 +35,17 @@ private func size(_ changes: [Change]) -> Int64? {
 extension AutoscalerPlan {
     /// The whole look, with a write of the new size that succeeds.
     fileprivate mutating func changes(
-        _ target: ScaleTarget, _ metrics: [MetricOutcome], _ pace: inout ScalingPace, at now: Int64 = epoch
+        _ target: ScaleTarget, _ metrics: [MetricOutcome], _ pace: inout ScalingHistory, at now: Int64 = epoch
     ) -> [Change] {
         guard let rescale = decide(target, .success(metrics), &pace) else { return finish(nil) }
-        pace.scaled(from: target.replicas, to: rescale.replicas, now: now)
+        pace.recordScale(from: target.replicas, to: rescale.replicas, now: now)
         return scale(rescale) + finish(rescale)
     }
 }
 
 @Suite struct AutoscalerTests {
     private func scale(
-        _ spec: JSON = [:], from current: Int64, wanted: Int64, _ pace: inout ScalingPace, at now: Int64
+        _ spec: JSON = [:], from current: Int64, wanted: Int64, _ pace: inout ScalingHistory, at now: Int64
     )
         -> [Change]
     {
@@ -54,7 +54,7 @@ extension AutoscalerPlan {
     }
 
     @Test func `a target grows at most to double its size at a time, and shrinks only after five quiet minutes`() {
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         #expect(size(scale(from: 3, wanted: 9, &pace, at: epoch)) == 6)
         #expect(size(scale(from: 6, wanted: 9, &pace, at: epoch + 15 * second)) == 9)
         let early = scale(from: 9, wanted: 2, &pace, at: epoch + 60 * second)
@@ -76,7 +76,7 @@ extension AutoscalerPlan {
                 ]
             ]
         ]
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         #expect(size(scale(["behavior": behavior], from: 2, wanted: 9, &pace, at: epoch)) == 4)
         let held = scale(["behavior": behavior], from: 4, wanted: 9, &pace, at: epoch + 15 * second)
         #expect(size(held) == nil)
@@ -86,7 +86,7 @@ extension AutoscalerPlan {
     }
 
     @Test func `limits hold without metrics, and a target of zero is left alone`() {
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         var plan = AutoscalerPlan(autoscaler(["minReplicas": 3]), now: epoch)
         #expect(!plan.needsMetrics(target(1)))
         #expect(size(plan.changes(target(1), [], &pace)) == 3)
@@ -97,7 +97,7 @@ extension AutoscalerPlan {
     }
 
     @Test func `a metric that cannot be read is a condition, and nothing is scaled down`() {
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         let failure = MetricOutcome(
             .failure(ReplicaCalculator.Failure(message: "not served")), status: ["type": ""], title: "",
             reason: "FailedGetResourceMetric")
@@ -113,7 +113,7 @@ extension AutoscalerPlan {
     }
 
     @Test func `a refused write of the size is told, and the size stays as it was`() {
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         var plan = AutoscalerPlan(autoscaler(), now: epoch)
         let rescale = plan.decide(target(4), .success([metric(6)]), &pace)
         #expect(rescale == Rescale(replicas: 6, reason: "cpu resource above target"))
@@ -127,17 +127,17 @@ extension AutoscalerPlan {
 
     @Test func `pods that two autoscalers select are not scaled by either`() throws {
         let others = ["default/other": try LabelSelector("app=web"), "default/far": try LabelSelector("app=far")]
-        let fault = #expect(throws: SelectionFault.self) {
+        let fault = #expect(throws: SelectorError.self) {
             try PodSelection.check([pod("a")], of: "default/h", target(2), others: others)
         }
         let text = "pods by selector app=web are controlled by multiple HPAs: [default/h default/other]"
         #expect(fault?.message == text)
-        var pace = ScalingPace()
+        var pace = ScalingHistory()
         var plan = AutoscalerPlan(autoscaler(), now: epoch)
         #expect(plan.decide(target(2), .failure(try #require(fault)), &pace) == nil)
         #expect(condition(plan.finish(nil), "ScalingActive")?["reason"] == "AmbiguousSelector")
         let unnamed = ScaleTarget(resource: .deployments, name: "web", replicas: 1, selector: "")
-        let missing = #expect(throws: SelectionFault.self) { try PodSelection.selector(of: unnamed) }
+        let missing = #expect(throws: SelectorError.self) { try PodSelection.selector(of: unnamed) }
         #expect(missing?.event == "SelectorRequired")
     }
 }

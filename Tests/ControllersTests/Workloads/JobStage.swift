@@ -54,7 +54,7 @@ struct JobStage {
 
     private mutating func apply(_ change: Change) throws {
         switch change {
-        case .many(let list): for one in list { try apply(one) }
+        case .inParallel(let list): for one in list { try apply(one) }
         case .event(let event): events.append("\(event.reason): \(event.message)")
         case .create(.pods, let pod):
             try write()

@@ -21,71 +21,71 @@ struct BackendTableTests {
 
     @Test func `a backend that fails its probes while others answer is given up once`() {
         var table = table()
-        #expect(table.probed([a: false, b: true, c: true]) == [])
-        #expect(table.isInDoubt)
-        #expect(table.probed([a: false, b: true, c: true]) == [a])
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [])
+        #expect(table.hasSuspectBackend)
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [a])
         #expect(table.state(of: a) == .failed)
-        #expect(!table.isInDoubt)
-        #expect(table.probed([a: false, b: true, c: true]) == [])
+        #expect(!table.hasSuspectBackend)
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [])
         #expect(table.order().last == a)
     }
 
     @Test func `when every probe fails no connection is given up`() {
         var table = table()
-        for _ in 0..<5 { #expect(table.probed([a: false, b: false, c: false]) == []) }
+        for _ in 0..<5 { #expect(table.recordProbes([a: false, b: false, c: false]) == []) }
         #expect(table.order().count == 3)
     }
 
     @Test func `backends that stay silent are given up when the first one answers again`() {
         var table = table()
-        for _ in 0..<3 { #expect(table.probed([a: false, b: false, c: false]) == []) }
-        #expect(table.probed([a: true, b: false, c: false]) == [b, c])
+        for _ in 0..<3 { #expect(table.recordProbes([a: false, b: false, c: false]) == []) }
+        #expect(table.recordProbes([a: true, b: false, c: false]) == [b, c])
         #expect(table.order().first == a)
     }
 
     @Test func `if all have failed, the backend with the fewest failures is tried first`() {
         var table = table()
-        _ = table.probed([a: false, b: true, c: false])
-        for _ in 0..<2 { _ = table.probed([a: false, b: false, c: false]) }
+        _ = table.recordProbes([a: false, b: true, c: false])
+        for _ in 0..<2 { _ = table.recordProbes([a: false, b: false, c: false]) }
         #expect(table.order().first == b)
     }
 
     @Test func `a backend that answers again takes connections after two good probes`() {
         var table = table()
-        for _ in 0..<2 { _ = table.probed([a: false, b: true, c: true]) }
-        _ = table.probed([a: true, b: true, c: true])
+        for _ in 0..<2 { _ = table.recordProbes([a: false, b: true, c: true]) }
+        _ = table.recordProbes([a: true, b: true, c: true])
         #expect(table.state(of: a) == .recovering)
-        _ = table.probed([a: true, b: true, c: true])
+        _ = table.recordProbes([a: true, b: true, c: true])
         #expect(table.state(of: a) == .active)
-        for _ in 0..<2 { _ = table.probed([a: true, b: true, c: true]) }
-        #expect(table.probed([a: false, b: true, c: true]) == [])
-        #expect(table.probed([a: false, b: true, c: true]) == [a])
+        for _ in 0..<2 { _ = table.recordProbes([a: true, b: true, c: true]) }
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [])
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [a])
     }
 
     @Test func `a backend that refuses connections gets no new ones, and loses the others after some probes`() {
         var table = table()
         table.refused(a)
         #expect(table.state(of: a) == .failed && table.order().last == a)
-        for _ in 1..<BackendTable.leavingProbes { #expect(table.probed([a: false, b: true, c: true]) == []) }
-        #expect(table.probed([a: false, b: true, c: true]) == [a])
-        #expect(table.probed([a: false, b: true, c: true]) == [])
+        for _ in 1..<BackendTable.drainingProbes { #expect(table.recordProbes([a: false, b: true, c: true]) == []) }
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [a])
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [])
     }
 
     @Test func `a refused connection makes a backend fail at once, a slow one only puts it in doubt`() {
         var table = table()
         table.refused(a)
-        table.doubted(b)
-        #expect(table.isInDoubt)
+        table.markSuspect(b)
+        #expect(table.hasSuspectBackend)
         #expect(table.state(of: b) == .active)
         #expect(table.order().first == c)
-        #expect(table.probed([a: false, b: true, c: true]) == [])
-        #expect(!table.isInDoubt)
+        #expect(table.recordProbes([a: false, b: true, c: true]) == [])
+        #expect(!table.hasSuspectBackend)
     }
 
     @Test func `only the first refusal of many is news`() {
         var table = table()
         var news = [table.refused(a), table.refused(a)]
-        _ = table.probed([a: true, b: true, c: true])
+        _ = table.recordProbes([a: true, b: true, c: true])
         news.append(table.refused(a))
         #expect(news == [true, false, true])
     }
@@ -98,22 +98,22 @@ struct BackendTableTests {
         }
         #expect(table.order().first == a)
         // It keeps the connections that it has: it ends them itself, in order.
-        for _ in 0..<20 { #expect(table.probed([a: .cutOff, b: true, c: true]) == []) }
+        for _ in 0..<20 { #expect(table.recordProbes([a: .cutOff, b: true, c: true]) == []) }
         #expect(table.order().last == a && table.cutOff == [a] && !table.isSettled)
         table.refused(c)
         #expect(table.order() == [b, a, c])
-        _ = table.probed([a: true, b: true, c: false])
+        _ = table.recordProbes([a: true, b: true, c: false])
         #expect(table.order().first == a && table.cutOff == [])
     }
 
     @Test func `when every backend is cut off, all take connections in turn`() {
         var table = table()
-        #expect(table.probed([a: .cutOff, b: .cutOff, c: .cutOff]) == [])
+        #expect(table.recordProbes([a: .cutOff, b: .cutOff, c: .cutOff]) == [])
         var first: Set<Backend> = []
         for _ in 0..<3 { if let next = table.order().first { first.insert(next) } }
         #expect(first == [a, b, c])
-        _ = table.probed([a: false, b: .cutOff, c: true])
-        #expect(table.probed([a: false, b: .cutOff, c: true]) == [a])
+        _ = table.recordProbes([a: false, b: .cutOff, c: true])
+        #expect(table.recordProbes([a: false, b: .cutOff, c: true]) == [a])
         #expect(table.order() == [c, b, a])
     }
 
@@ -129,14 +129,14 @@ struct BackendTableTests {
             if next == a { table.closed(a) }
         }
         #expect(taken.values.allSatisfy { (90...110).contains($0) }, "\(taken)")
-        for _ in 0..<10 { _ = table.probed([a: true, b: true, c: true]) }
+        for _ in 0..<10 { _ = table.recordProbes([a: true, b: true, c: true]) }
         #expect(table.order().first == a)
     }
 
     @Test func `the last backend that refuses keeps its connections`() {
         var table = BackendTable([a])
         table.refused(a)
-        for _ in 0...BackendTable.leavingProbes { #expect(table.probed([a: false]) == []) }
+        for _ in 0...BackendTable.drainingProbes { #expect(table.recordProbes([a: false]) == []) }
         #expect(table.order() == [a])
     }
 }

@@ -146,17 +146,17 @@ private final class Listener: ChannelInboundHandler, Sendable {
     }
 
     @Test func `silence begins with the first bytes and ends with an answer, or with a probe that came later`() {
-        let silence = Silence()
-        #expect(silence.asked(at: .uptimeNanoseconds(10)))
-        #expect(!silence.asked(at: .uptimeNanoseconds(20)))
-        #expect(silence.owedSince == .uptimeNanoseconds(10))
-        silence.forgive(before: .uptimeNanoseconds(10))
-        #expect(silence.owedSince != nil)
-        silence.forgive(before: .uptimeNanoseconds(11))
-        #expect(silence.owedSince == nil)
-        #expect(silence.asked(at: .uptimeNanoseconds(30)))
-        silence.answered()
-        #expect(silence.owedSince == nil)
+        let silence = ResponseWait()
+        #expect(silence.clientSent(at: .uptimeNanoseconds(10)))
+        #expect(!silence.clientSent(at: .uptimeNanoseconds(20)))
+        #expect(silence.waitingSince == .uptimeNanoseconds(10))
+        silence.clear(before: .uptimeNanoseconds(10))
+        #expect(silence.waitingSince != nil)
+        silence.clear(before: .uptimeNanoseconds(11))
+        #expect(silence.waitingSince == nil)
+        #expect(silence.clientSent(at: .uptimeNanoseconds(30)))
+        silence.backendSent()
+        #expect(silence.waitingSince == nil)
     }
 
     @Test(.timeLimit(.minutes(5)))

@@ -4,8 +4,8 @@ import Testing
 
 struct ProbePatienceTests {
     private func patience(_ rounds: [[Int64]]) -> TimeAmount {
-        var patience = ProbePatience(shortest: .milliseconds(300), longest: .seconds(3))
-        for round in rounds { patience.learn(round.map(TimeAmount.milliseconds)) }
+        var patience = AdaptiveProbeTimeout(shortest: .milliseconds(300), longest: .seconds(3))
+        for round in rounds { patience.recordResponseTimes(round.map(TimeAmount.milliseconds)) }
         return patience.limit
     }
 
@@ -25,19 +25,19 @@ struct ProbePatienceTests {
     }
 
     @Test func `a prober that wakes up late itself gives more time, unless it was late only once`() {
-        var patience = ProbePatience(shortest: .milliseconds(300), longest: .seconds(3))
-        patience.learn([.milliseconds(2)])
-        patience.note(delay: .seconds(2))
+        var patience = AdaptiveProbeTimeout(shortest: .milliseconds(300), longest: .seconds(3))
+        patience.recordResponseTimes([.milliseconds(2)])
+        patience.record(delay: .seconds(2))
         #expect(patience.limit == .milliseconds(300))
-        patience.note(delay: .milliseconds(60))
+        patience.record(delay: .milliseconds(60))
         #expect(patience.limit == .milliseconds(620))
-        for _ in 0..<ProbePatience.roundsMax { patience.note(delay: .milliseconds(0)) }
+        for _ in 0..<AdaptiveProbeTimeout.roundsMax { patience.record(delay: .milliseconds(0)) }
         #expect(patience.limit == .milliseconds(300))
     }
 
     @Test func `only the last rounds count`() {
         let slow = Array(repeating: [Int64(200)], count: 100)
         #expect(patience(slow) == .seconds(2))
-        #expect(patience(slow + Array(repeating: [1], count: ProbePatience.roundsMax)) == .milliseconds(300))
+        #expect(patience(slow + Array(repeating: [1], count: AdaptiveProbeTimeout.roundsMax)) == .milliseconds(300))
     }
 }

@@ -276,7 +276,7 @@ private func write(_ bytes: [UInt8], _ channel: any Channel) {
             #expect(queue.count == 18 && queue.payloadBytes == 8)
             var output = ByteBuffer()
             var payload = 0
-            while queue.count > 0 { payload += queue.take(window, &output) }
+            while queue.count > 0 { payload += queue.dequeue(window, &output) }
             #expect(Array(output.readableBytesView) == message([1, 2, 3, 16, 200, 1]) + message([]) + [9, 9])
             #expect(payload == 8 && queue.payloadBytes == 0)
         }
@@ -299,8 +299,8 @@ private struct Verbose: GRPCService {
         input.append(ByteBuffer(bytes: one.prefix(5)))
         for _ in 0..<4096 {
             input.append(try #require(stream.getSlice(at: 5, length: one.count)))
-            while let body = input.body(16_384) { taken += body.readableBytes }
-            input.letGo()
+            while let nextPayload = input.nextPayload(16_384) { taken += nextPayload.readableBytes }
+            input.releaseIfEmpty()
             try #require(input.capacity < 256 << 10)
         }
         #expect(taken == 4096 * 16_384)
@@ -341,7 +341,7 @@ private struct Verbose: GRPCService {
     }
 
     @Test func `an answer is cancelled if its client reads nothing for long`() async throws {
-        try await withServer(adjust: { $0.answerStall = .milliseconds(100) }) { port in
+        try await withServer(adjust: { $0.responseStallTimeout = .milliseconds(100) }) { port in
             let (channel, received) = try await dial(port)
             write(
                 preface + frame(4, 0, 0, setting(4, 3)) + frame(1, 4, 1, head)

@@ -14,7 +14,7 @@ private struct Guarded: HTTPService {
         _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void
     ) {
         if head.header("authorization") != nil { return decide(.admitted(party: "known", context: "context")) }
-        let refusal = HTTPAnswer(status: 401, headers: [], body: ByteBuffer(string: "unknown"))
+        let refusal = HTTPServerResponse(status: 401, headers: [], body: ByteBuffer(string: "unknown"))
         // The decision may come later and from another event loop.
         eventLoop.next().scheduleTask(in: .milliseconds(5)) { decide(.refused(refusal)) }
     }
@@ -61,7 +61,7 @@ struct BudgetTests {
         #expect(!budget.acquire(1, by: "root", isPrivileged: true))
         budget.release(50, by: "0")
         #expect(budget.total == 50 && budget.acquire(20, by: "2"))
-        let generous = FairBudget(limit: 10, alwaysOne: true)
+        let generous = FairBudget(limit: 10, alwaysGrantsFirst: true)
         #expect(generous.acquire(50, by: "a") && !generous.acquire(1, by: "a") && generous.acquire(1, by: "b"))
     }
 

@@ -14,7 +14,7 @@ private final class Pool: ClientConnectionOwner {
 
     func released(_ connection: any ClientConnection) {}
     func retired(_ connection: any ClientConnection) {}
-    func learned(_ connection: any ClientConnection, streamsMax: Int) {}
+    func updateStreamLimit(_ connection: any ClientConnection, streamsMax: Int) {}
     func failed(_ call: ClientCall, _ error: HTTPClientError, wasSent: Bool) {
         if !wasSent { returned.increment() }
     }
@@ -44,7 +44,7 @@ private final class Pool: ClientConnectionOwner {
         try await channel.closeFuture.get()
         let request = HTTPClientRequest(
             method: "POST", endpoint: HTTPEndpoint(host: "127.0.0.1", port: port, isSecure: false), target: "/")
-        connection.execute(ClientCall(request, headers: [], bufferBytesMax: 1 << 10, isWhole: true))
+        connection.execute(ClientCall(request, headers: [], bufferBytesMax: 1 << 10, deadlineCoversBody: true))
         try await eventually("the call is back", within: .seconds(10)) { returned.value == 1 }
         try await listener.close()
     }

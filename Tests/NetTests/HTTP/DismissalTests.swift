@@ -34,7 +34,7 @@ private final class Desk: Sendable {
     }
 
     func refuse(isUnexecuted: Bool) {
-        var answer = HTTPAnswer(status: 503, headers: [], body: ByteBuffer(string: "no leader\n"))
+        var answer = HTTPServerResponse(status: 503, headers: [], body: ByteBuffer(string: "no leader\n"))
         answer.isUnexecuted = isUnexecuted
         for response in state.withLock({ $0.held }) { response.send(answer) }
     }

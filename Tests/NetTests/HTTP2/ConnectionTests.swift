@@ -110,7 +110,7 @@ struct HTTP2ConnectionTests {
         #expect(request.acceptedBytes == 100 && wire.connection?.waitingBytes == 900)
         switch end {
         case "reset": try wire.send(3, 0, 1, number(8))
-        case "stall": for _ in 0..<2 { wire.connection?.endStalled() }
+        case "stall": for _ in 0..<2 { wire.connection?.resetStalledStreams() }
         default: wire.channel.close(promise: nil)
         }
         #expect(try wire.frames().map(\.type) == (end == "stall" ? [3] : []))
@@ -122,7 +122,7 @@ struct HTTP2ConnectionTests {
         let request = try wire.open(1)
         request.answer(5)
         for _ in 0..<5 {
-            wire.connection?.endStalled()
+            wire.connection?.resetStalledStreams()
             try wire.send(8, 0, 1, number(1))
         }
         #expect(try wire.frames().map(\.type) == [1, 0, 0, 0, 0, 0])

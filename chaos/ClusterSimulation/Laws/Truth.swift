@@ -101,7 +101,7 @@ extension JSON {
     var isFinishedJob: Bool { has("Complete") || has("Failed") }
     var imageName: String { self["spec", "containers"]?[0]?["image"]?.string ?? "" }
     var image: ImageKind { ImageKind(reference: imageName) }
-    var milliCPU: Int64 { PodResources.demand(self["spec"] ?? .null, "requests").milliCPU }
+    var milliCPU: Int64 { PodResources.effectiveAmounts(self["spec"] ?? .null, "requests").milliCPU }
 
     func number(_ section: String, _ field: String) -> Int { Int(self[section, field]?.int ?? 0) }
 

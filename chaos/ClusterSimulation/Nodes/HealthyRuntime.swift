@@ -7,8 +7,8 @@ struct HealthyRuntime: ContainerRuntime {
 
     func version() -> RuntimeVersion { RuntimeVersion() }
     func conditions() -> [RuntimeCondition] { [] }
-    func abilities() -> RuntimeAbilities { RuntimeAbilities() }
-    func groupDriver() -> GroupDriver? { nil }
+    func abilities() -> RuntimeCapabilities { RuntimeCapabilities() }
+    func groupDriver() -> CgroupDriver? { nil }
     func images() -> [Image] { [] }
 
     func runSandbox(_ config: SandboxConfig, handler: String) throws(RuntimeError) -> String { throw refusal }

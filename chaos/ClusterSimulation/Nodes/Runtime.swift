@@ -7,7 +7,7 @@ import System
 
 final class Runtime: @unchecked Sendable {
     struct Container {
-        var seen: SeenContainer
+        var seen: ObservedContainer
         /// The pod as the kubelet knew it at the start.
         var pod: JSON
         var startedAt: Milliseconds
@@ -31,13 +31,13 @@ final class Runtime: @unchecked Sendable {
     var running: [Container] { containers.filter(\.runs) }
     var isEmpty: Bool { containers.isEmpty && sandboxes.isEmpty }
 
-    var seen: [String: PodSeen] {
-        var pods: [String: PodSeen] = [:]
+    var seen: [String: ObservedPod] {
+        var pods: [String: ObservedPod] = [:]
         for (sandbox, address) in sandboxes {
-            pods[sandbox.metadata.uid, default: PodSeen()].sandboxes.append(sandbox)
+            pods[sandbox.metadata.uid, default: ObservedPod()].sandboxes.append(sandbox)
             if sandbox.isReady { pods[sandbox.metadata.uid]?.ips = [address] }
         }
-        for container in containers { pods[container.pod.uid, default: PodSeen()].containers.append(container.seen) }
+        for container in containers { pods[container.pod.uid, default: ObservedPod()].containers.append(container.seen) }
         return pods
     }
 
@@ -54,7 +54,7 @@ final class Runtime: @unchecked Sendable {
         (sandbox.id, sandbox.createdAt) = ("sandbox-\(count)", Clock.now())
         let address = "10.\(100 + number).\(count / 250 % 250).\(count % 250 + 1)"
         sandboxes.append((sandbox, address))
-        return .sandboxRuns(sandbox, ips: [address])
+        return .sandboxStarted(sandbox, ips: [address])
     }
 
     func stopSandbox(_ id: String) {
@@ -87,7 +87,7 @@ final class Runtime: @unchecked Sendable {
         status.labels = PodLabels.container(pod, name: spec.name)
         status.annotations = [PodLabels.hash: spec.hash, PodLabels.restartCount: String(attempt)]
         let container = Container(
-            seen: SeenContainer(status: status, sandboxID: sandbox), pod: pod, startedAt: timeline.now)
+            seen: ObservedContainer(status: status, sandboxID: sandbox), pod: pod, startedAt: timeline.now)
         containers.append(container)
         onChange(container)
         if container.image == .work { Task { await work(container.seen.status.id) } }

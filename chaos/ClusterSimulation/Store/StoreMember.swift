@@ -134,7 +134,7 @@ final class StoreMember: ReplicatedStore, @unchecked Sendable {
             guard timeline.now < end else { return answer(.failure(.noLeader)) }
             timeline.after(20) { attempt(until: end) }
         }
-        timeline.after(Self.limits.answerMilliseconds) { answer(.failure(late)) }
+        timeline.after(Self.limits.requestTimeoutMilliseconds) { answer(.failure(late)) }
         timeline.after(timeline.chance.number(0...2)) { attempt(until: timeline.now + Self.limits.holdMilliseconds) }
     }
 

@@ -15,7 +15,7 @@ final class Machine: @unchecked Sendable {
     init(_ name: String) { self.name = name }
 
     /// The present machine's wall clock minus the monotonic clock, in nanoseconds.
-    static var wallAhead: Int64 { epoch + (current?.clockAhead ?? 0) * 1_000_000 }
+    static var wallClockOffset: Int64 { epoch + (current?.clockAhead ?? 0) * 1_000_000 }
 
     func run<Value>(_ work: () throws -> Value) rethrows -> Value { try Self.$current.withValue(self, operation: work) }
 

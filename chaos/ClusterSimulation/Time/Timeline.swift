@@ -36,7 +36,7 @@ final class Timeline: @unchecked Sendable {
     /// Takes over the clocks and the global executor of this process.
     static func install() {
         virtual_set_time(start)
-        virtual_set_wall { Machine.wallAhead }
+        virtual_set_wall { Machine.wallClockOffset }
         virtual_take_jobs { job, due in
             let wait = Timeline.shared.chance.number(0...Timeline.threadWaitMax)
             Timeline.shared.push(min(due, .max - wait) + wait, .job(job))

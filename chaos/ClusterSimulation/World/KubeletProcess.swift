@@ -22,7 +22,7 @@ final class KubeletProcess: @unchecked Sendable {
 
     init(_ worker: Worker, _ world: World) {
         (self.worker, self.world, boot) = (worker, world, worker.boot)
-        var room = NodeRoom()
+        var room = NodeAdmissionInfo()
         room.allocatable.milliCPU = Worker.milliCPU
         (room.allocatable.memoryBytes, room.allocatable.storageBytes) = (1 << 33, 1 << 36)
         pods = NodePods(hostIPs: worker.configuration.nodeIPs, room: room)
@@ -41,7 +41,7 @@ final class KubeletProcess: @unchecked Sendable {
         (facts.milliCPU, facts.memoryBytes, facts.bootID) = (Worker.milliCPU, 1 << 33, "\(worker.name)-\(boot)")
         let agent = NodeAgent(
             configuration: configuration, facts: facts, client: client, runtime: HealthyRuntime(),
-            groups: RuntimeGroups(nil, runtime: HealthyRuntime()), polledAt: { self.polledAt }, pressures: { [] },
+            groups: CgroupDriverTracker(nil, runtime: HealthyRuntime()), polledAt: { self.polledAt }, pressures: { [] },
             devices: { [:] }, volumesInUse: { self.volumesInUse }, isShuttingDown: { false },
             events: EventRecorder(component: "kubelet", host: worker.name) { Clock.now() / 1_000_000 }, logger: logger,
             onNode: { _ in }, onPodCIDRs: { _ in })
@@ -50,7 +50,7 @@ final class KubeletProcess: @unchecked Sendable {
             var lease = NodeLease(configuration, client: client, logger: logger) {
                 try await Task.sleep(for: .nanoseconds($0))
             }
-            await lease.keep { agent.nodeUID }
+            await lease.run { agent.nodeUID }
         }
         let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe, removeLeftovers]
         tasks = parts.map { worker.machine.start($0) }
@@ -69,7 +69,7 @@ final class KubeletProcess: @unchecked Sendable {
             case .all(let all): pods.sync(all, now: now)
             case .changed(let pod): pods.upsert(pod, now: now)
             case .gone(let uid): pods.remove(uid: uid)
-            case .manifests(let all, let source): pods.setStatics(all, from: source, now: now)
+            case .manifests(let all, let source): pods.setStaticPods(all, from: source, now: now)
             }
         }
     }
@@ -99,7 +99,7 @@ final class KubeletProcess: @unchecked Sendable {
     private func step(_ change: (inout NodePods, Nanoseconds) -> Void) {
         guard isAlive else { return }
         let now = Clock.steady()
-        pods.wallAhead = Clock.now() - now
+        pods.wallClockOffset = Clock.now() - now
         change(&pods, now)
         let decision = pods.decide(now: now)
         for (context, action) in decision.actions {
@@ -156,7 +156,7 @@ final class KubeletProcess: @unchecked Sendable {
         case .probe(let name, let id, let kind, _):
             return .probed(
                 name: name, id: id, kind: kind, isSuccess: runtime.container(id)?.isReady == true, message: "")
-        case .cleanUp, .removeRemains:
+        case .cleanUp, .removeLeftoverSandboxes:
             // The next status of the node tells that the volume is free.
             runtime.removePod(context.spec.uid)
             return .cleaned

@@ -102,7 +102,7 @@ extension AuditPolicy {
     ) -> Rule {
         func list(_ member: String) -> [String] { strings(rule, member) }
         let level = AuditLevel.names.firstIndex(of: rule[text: "level"]).flatMap(AuditLevel.init(rawValue:))
-        if level == nil { issues.needOneOf(rule, "level", AuditLevel.names, at: path) }
+        if level == nil { issues.requireOneOf(rule, "level", AuditLevel.names, at: path) }
         let paths = list("nonResourceURLs")
         let namespaces = list("namespaces")
         for (index, url) in paths.enumerated() {

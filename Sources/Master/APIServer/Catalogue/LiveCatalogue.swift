@@ -34,9 +34,9 @@ package final class LiveCatalogue: Sendable {
     /// The revision of the last change of a definition; negative while the store is not watched.
     private let lastChangeRevision = Atomic<Int64>(-1)
     /// The compiled schemas of custom resources.
-    let schemaCache: SchemaShelf
+    let schemaCache: SchemaCache
 
-    init(_ first: Catalogue, schemaCache: SchemaShelf) {
+    init(_ first: Catalogue, schemaCache: SchemaCache) {
         published = Mutex(Published(catalogue: first))
         builder = Mutex(Builder(builtIn: first.schema))
         self.schemaCache = schemaCache
@@ -145,7 +145,7 @@ extension LiveCatalogue {
 
 extension LiveCatalogue.Builder {
     /// Reloads the CRDs from `view`, and returns whether any has changed.
-    fileprivate mutating func reloadDefinitions(_ view: KVView, _ schemaCache: SchemaShelf) -> Bool {
+    fileprivate mutating func reloadDefinitions(_ view: KVView, _ schemaCache: SchemaCache) -> Bool {
         var loaded: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
         var hasChanged = false
         view.forEach(.prefix(Key(StoreKey.prefix(Definition.resource)))) { kv in

@@ -204,7 +204,7 @@ extension ObjectConverter {
         let response: JSON
         do throws(WebhookFailure) {
             response = try await webhooks.post(
-                Wire.buffer(review.body), to: try WebhookURL(WebhookPlace(webhook.client)),
+                Wire.buffer(review.body), to: try WebhookURL(WebhookClientConfig(webhook.client)),
                 answerBytesMax: Self.answerBytesMax, timeout: Self.timeout, view)
         } catch {
             throw review.failure("failed: \(error.message)")

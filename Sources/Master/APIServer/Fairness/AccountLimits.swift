@@ -22,7 +22,7 @@ package struct AccountLimits: Sendable {
         self.reads = FairBudget(limit: reads)
         self.writes = FairBudget(limit: writes)
         self.watchers = FairBudget(limit: watchers)
-        answers = FairBudget(limit: answerBytes, alwaysOne: true)
+        answers = FairBudget(limit: answerBytes, alwaysGrantsFirst: true)
         pendingDenials = FairBudget(limit: reads)
     }
 

@@ -14,7 +14,7 @@ extension APIServer {
     ) {
         let consultation = AccessConsultation()
         @Sendable func evaluate() async throws(StatusError) -> Verdict {
-            try await policy.access.consulted(by: consultation) { () throws(StatusError) in
+            try await policy.access.runWithWebhooks(using: consultation) { () throws(StatusError) in
                 Verdict(attributes, credentials, policy.access, objects.reader())
             }
         }
@@ -25,7 +25,7 @@ extension APIServer {
                 do throws(StatusError) {
                     decision = try await evaluate()
                     if decision.refusal != nil {
-                        await withCheckedContinuation { done in policy.access.refresh(credentials) { done.resume() } }
+                        await withCheckedContinuation { done in policy.access.refreshIssuerKeys(credentials) { done.resume() } }
                         try await objects.store.barrier()
                         decision = try await evaluate()
                     }

@@ -102,14 +102,14 @@ extension APIServer {
         return clientID
     }
 
-    static func invalidPathResponse(_ auditID: String) -> HTTPAnswer {
+    static func invalidPathResponse(_ auditID: String) -> HTTPServerResponse {
         var answer = answer(to: HTTPServerError(status: 400, message: "invalid request path"))
         answer.headers.append(("audit-id", auditID))
         return answer
     }
 
     /// Builds an error response before an `Exchange` exists.
-    static func errorResponse(_ error: StatusError, _ auditID: String) -> HTTPAnswer {
+    static func errorResponse(_ error: StatusError, _ auditID: String) -> HTTPServerResponse {
         var headers = [("content-type", "application/json"), ("audit-id", auditID)]
         headers.append(("cache-control", "no-cache, private"))
         if let seconds = error.status["details", "retryAfterSeconds"]?.int {
@@ -117,7 +117,7 @@ extension APIServer {
         }
         var body = ByteBuffer(bytes: error.status.serialized())
         body.writeStaticString("\n")
-        var answer = HTTPAnswer(status: error.code, headers: headers, body: body)
+        var answer = HTTPServerResponse(status: error.code, headers: headers, body: body)
         answer.isUnexecuted = error.isUnexecuted
         return answer
     }
@@ -156,11 +156,11 @@ extension APIServer {
         _ done: @escaping @Sendable (Verdict) -> Void
     ) {
         let localVerdict = Verdict(attributes, credentials, policy.access, objects.reader())
-        let asksWebhooks = policy.access.asksWebhooks
+        let hasWebhooks = policy.access.hasWebhooks
         // Impersonation checks several permissions in turn, so a pending webhook response may change who the user is.
-        if localVerdict.refusal == nil, !asksWebhooks || credentials.impersonation.isEmpty { return done(localVerdict) }
-        if asksWebhooks { return decideWithWebhooks(attributes, credentials, request.remoteHost, on: eventLoop, done) }
-        policy.access.refresh(credentials) { [self] in
+        if localVerdict.refusal == nil, !hasWebhooks || credentials.impersonation.isEmpty { return done(localVerdict) }
+        if hasWebhooks { return decideWithWebhooks(attributes, credentials, request.remoteHost, on: eventLoop, done) }
+        policy.access.refreshIssuerKeys(credentials) { [self] in
             let host = request.remoteHost
             @Sendable func refuse(_ error: StatusError) {
                 var verdict = localVerdict

@@ -68,7 +68,7 @@ extension APIServer {
         RequestScope.$auditID.withValue(timedExchange.auditID) {
             RequestScope.$times.withValue(times) {
                 guard let audit = timedExchange.audit else { return dispatch(timedExchange) }
-                let notes = RequestNotes { audit.annotate($0, $1) }
+                let notes = AuditAnnotator { audit.annotate($0, $1) }
                 RequestScope.$notes.withValue(notes) { dispatch(timedExchange) }
             }
         }

@@ -38,7 +38,7 @@ extension APIServer {
         KubeletDialer, HTTPEndpoint
     ) {
         guard let kubelets else { throw Status.serviceUnavailable("this master has no access to kubelets") }
-        if ComponentPod.isOfMaster(pod) {
+        if ComponentPod.isControlPlane(pod) {
             guard exchange.path.subresource == "log", let master = configuration.master(nodeName) else {
                 throw Status.badRequest("pod \(pod.name) is a component of master \(nodeName) and supports only logs")
             }
@@ -70,7 +70,7 @@ extension APIServer {
             path += "/\(percentEncode(try PodTarget.container(of: pod, wanted: exchange.query("container"))))"
         }
         if nodeName.isEmpty { throw Status.badRequest("pod \(pod.name) does not have a host assigned") }
-        guard let upgrade = exchange.request.isUpgrade, ["websocket", "spdy/3.1"].contains(upgrade) else {
+        guard let upgrade = exchange.request.upgradeProtocol, ["websocket", "spdy/3.1"].contains(upgrade) else {
             throw Status.badRequest("Upgrade request required")
         }
         let (dialer, endpoint) = try kubeletTarget(exchange, pod, node, nodeName)
@@ -96,7 +96,7 @@ extension APIServer {
         let protocols = WebSocketProtocols(exchange.request)
         let isForward = subresource == "portforward"
         let kubeletProtocols = isForward ? Self.portForwardProtocols : Self.commandProtocols
-        if exchange.request.isUpgrade != "websocket" || protocols.offered.contains(where: kubeletProtocols.contains) {
+        if exchange.request.upgradeProtocol != "websocket" || protocols.offered.contains(where: kubeletProtocols.contains) {
             return try await dialer.splice(exchange, endpoint, path)
         }
         if isForward, let name = protocols.choose(ChannelBridge.portForwardProtocols) {

@@ -24,7 +24,7 @@ extension APIServer {
             let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
             let prefix = Self.escaped(String(path.dropLast(proxiedPath.utf8.count)))
             // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
-            if proxiedPath.isEmpty, exchange.request.isUpgrade == nil, ["GET", "HEAD"].contains(exchange.request.method) {
+            if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil, ["GET", "HEAD"].contains(exchange.request.method) {
                 return exchange.redirect(to: prefix + "/" + query)
             }
             backend.target = (proxiedPath.isEmpty ? "/" : Self.escaped(proxiedPath)) + query

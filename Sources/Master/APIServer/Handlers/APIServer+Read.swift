@@ -26,7 +26,7 @@ extension APIServer {
         }
         let version = exchange.query("resourceVersion") ?? ""
         guard let freshness = Freshness.parse(version) else {
-            return exchange.fail(Status.badRequest(Freshness.badNumber(version)))
+            return exchange.fail(Status.badRequest(Freshness.invalidVersionMessage(version)))
         }
         read(exchange, freshness) { [self] outcome in
             switch outcome {

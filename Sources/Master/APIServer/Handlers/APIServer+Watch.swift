@@ -18,7 +18,7 @@ enum WatchStart: Sendable {
     /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.
     static func of(_ query: ListQuery) throws(StatusError) -> WatchStart {
         guard let freshness = Freshness.parse(query.resourceVersion) else {
-            throw Status.badRequest("invalid resource version: \(Freshness.badNumber(query.resourceVersion))")
+            throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(query.resourceVersion))")
         }
         if query.sendsInitialEvents == true { return .objects(freshness) }
         switch freshness {

@@ -177,7 +177,7 @@ extension APIServer {
         let query = try ListQuery.parse(call.resource, name: nil, isWatch: false) { exchange.query($0) }
         let deletion = try await objects.deleteCollection(call, query, removal)
         if removal.propagation == nil {
-            call.warnings += [policy.kinds.behavior(call.gvr).silentPropagationWarning].compactMap { $0 }
+            call.warnings += [policy.kinds.behavior(call.gvr).defaultPropagationWarning].compactMap { $0 }
         }
         let warnings = call.warnings
         if call.resource.custom?.traits.webhook != nil {

@@ -24,7 +24,7 @@ extension APIServer {
         let createAttributes = attributes
         let consultation = AccessConsultation()
         func decide() async throws(StatusError) -> AuthorizationDecision {
-            try await policy.access.consulted(by: consultation) { () throws(StatusError) in
+            try await policy.access.runWithWebhooks(using: consultation) { () throws(StatusError) in
                 policy.access.authorize(createAttributes, reader: objects.reader())
             }
         }

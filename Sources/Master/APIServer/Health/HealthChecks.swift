@@ -17,7 +17,7 @@ struct HealthChecks: Sendable {
     let results = HealthResults()
     /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
     /// balancers ignore `LeaderHeader` and close their connections when they see `retry-after`. The delay gives
-    /// `ClientDismissal` time to ask the clients to reconnect first.
+    /// `ClientDisconnector` time to ask the clients to reconnect first.
     private static let leaderlessGracePeriod = Duration.seconds(3)
 
     static let livenessChecks = ["ping", "log", "etcd"]
@@ -66,7 +66,7 @@ struct HealthChecks: Sendable {
         failed: [String: String]
     ) {
         for name in singleCheck.isEmpty ? names : [singleCheck] where !excluded.contains(name) {
-            results.note(name, of: root, isGood: failed[name] == nil)
+            results.record(name, of: root, isGood: failed[name] == nil)
         }
         if !singleCheck.isEmpty {
             guard let reason = failed[singleCheck] else { return exchange.text(200, "ok", more: leaderHeaders) }

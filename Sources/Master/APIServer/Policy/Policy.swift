@@ -83,7 +83,7 @@ package struct Policy: Sendable {
             verificationKeys: configuration.verificationKeys, jwksURI: configuration.jwksURI,
             extendsTokens: configuration.extendsTokens)
         let authenticator = Authenticator(
-            tokens: tokens, staticTokens: configuration.staticTokens, outside: configuration.outsideTokens,
+            tokens: tokens, staticTokens: configuration.staticTokens, openIDTokens: configuration.outsideTokens,
             frontProxy: configuration.frontProxy, anonymous: configuration.anonymous)
         let authorizer = Authorizer(nodeRules: DefaultRoles.nodeRules, chain: configuration.authorizers)
         access = AccessControl(authenticator: authenticator, authorizer: authorizer)

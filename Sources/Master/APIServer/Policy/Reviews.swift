@@ -45,7 +45,7 @@ package struct Reviews: Sendable {
     /// Does the asynchronous work for a TokenReview's token, which the synchronous `create` cannot do. Call it first.
     package func prepare(_ attributes: RequestAttributes, _ object: JSON, now: Double) async {
         guard attributes.resource == "tokenreviews", let token = object["spec", "token"]?.string else { return }
-        await access.authenticator.prepare(token: token, now: now)
+        await access.authenticator.refreshIssuerKeys(token: token, now: now)
     }
 
     /// A kubelet may request tokens only for the pods on its node.
@@ -75,7 +75,7 @@ package struct Reviews: Sendable {
         case .user(let identity, let matched):
             status = ["authenticated": true, "user": identity.user.tree, "audiences": .array(matched.map { .string($0) })]
         case .refused(let reasons):
-            status = ["user": [:], "error": .string(RoleAuthorizer.aggregate(reasons))]
+            status = ["user": [:], "error": .string(RoleAuthorizer.aggregateMessage(reasons))]
         }
         return [
             "kind": "TokenReview", "apiVersion": "authentication.k8s.io/v1", "metadata": [:],
@@ -190,7 +190,7 @@ extension Reviews {
             "nonResourceRules": .array(rules.filter { !$0.urls.isEmpty }.map(\.json)),
             "incomplete": .bool(!errors.isEmpty)
         ]
-        if !errors.isEmpty { status["evaluationError"] = .string(RoleAuthorizer.aggregate(errors)) }
+        if !errors.isEmpty { status["evaluationError"] = .string(RoleAuthorizer.aggregateMessage(errors)) }
         return [
             "kind": "SelfSubjectRulesReview", "apiVersion": .string("\(Self.group)/v1"), "metadata": [:], "spec": [:],
             "status": status

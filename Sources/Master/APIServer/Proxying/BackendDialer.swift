@@ -52,7 +52,7 @@ struct BackendDialer: Sendable {
         if backend.endpoint.isSecure {
             do { request.tls = try backend.tls ?? podTLS.get() } catch { throw Status.internalError("\(error)") }
         }
-        if exchange.request.isUpgrade != nil { return try await upgrade(exchange, request) }
+        if exchange.request.upgradeProtocol != nil { return try await upgrade(exchange, request) }
         let backendResponse = try await open(exchange, request)
         await relay(backendResponse, to: exchange, backend.links)
     }

@@ -8,7 +8,7 @@ package struct KubeletAccess: Sendable {
     /// The master's kubelet-client identity and the CA of kubelets' serving certificates.
     package var tls: ClientTLS
     var defaultPort = 10250
-    /// The TLS settings for kubelets of the first release; see `ClusterIdentity.formerKubeletClientCertificate`.
+    /// The TLS settings for kubelets of the first release; see `ClusterIdentity.legacyKubeletClientCertificate`.
     package var legacyTLS: ClientTLS?
     /// Whether an address and port may belong to a master's own server, and so cannot be a kubelet.
     package var isForeign: @Sendable (_ host: String, _ port: Int) -> Bool = { _, _ in false }

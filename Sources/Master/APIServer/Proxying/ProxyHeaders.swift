@@ -33,7 +33,7 @@ enum ProxyHeaders {
             if !isDropped { headers.append((key, value)) }
         }
         headers.append(("x-forwarded-for", (forwardedFor + [request.remoteHost]).joined(separator: ", ")))
-        guard let upgrade = request.isUpgrade else { return headers }
+        guard let upgrade = request.upgradeProtocol else { return headers }
         headers += [("connection", "Upgrade"), ("upgrade", request.header("upgrade") ?? upgrade)]
         let protocols = WebSocketProtocols(request).offered
         if !protocols.isEmpty { headers.append(("sec-websocket-protocol", protocols.joined(separator: ", "))) }

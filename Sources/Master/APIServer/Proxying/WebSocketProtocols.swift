@@ -14,7 +14,7 @@ struct WebSocketProtocols: Sendable {
     private(set) var token: String?
 
     init(_ request: HTTPRequest) {
-        guard request.isUpgrade == "websocket" else { return }
+        guard request.upgradeProtocol == "websocket" else { return }
         for name in WebSocketHandshake.offered(request) {
             if name.hasPrefix(Self.bearerPrefix) {
                 // A second token makes the credentials invalid.

@@ -22,7 +22,7 @@ enum AnswerCompression {
         }
     }
 
-    static func send(_ answer: HTTPAnswer, _ response: HTTPResponseWriter) {
+    static func send(_ answer: HTTPServerResponse, _ response: HTTPResponseWriter) {
         NIOThreadPool.singleton.submit { _ in
             guard !response.isFinished else { return }
             var result = answer

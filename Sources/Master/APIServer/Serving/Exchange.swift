@@ -73,7 +73,7 @@ struct Exchange: Sendable {
             response.onSent { [responseBudget] in responseBudget.release(size, by: user.name) }
         }
         observer.answered(self, status: status, bytes: size)
-        var answer = HTTPAnswer(
+        var answer = HTTPServerResponse(
             status: status, headers: headers(contentType, warnings: warnings, more: more), body: body)
         answer.isUnexecuted = isUnexecuted
         let isCompressed = AnswerCompression.isWanted(request, status, bytes: size)

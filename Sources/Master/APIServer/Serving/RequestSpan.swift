@@ -16,7 +16,7 @@ struct RequestSpan: Sendable {
     init(_ tracer: Tracer, _ request: HTTPRequest) {
         self.tracer = tracer
         caller = request.header("traceparent").flatMap { TraceContext(traceparent: $0) }
-        requestContext = tracer.begin(after: caller)
+        requestContext = tracer.newContext(after: caller)
     }
 
     /// The trace context that a write passes to the pod that it creates. Only a client's own trace is passed on.
@@ -44,7 +44,7 @@ struct RequestSpan: Sendable {
         guard let marks, let proposed = marks.proposed, let committed = marks.committed else { return }
         tracer.record(
             Span(
-                "commit", tracer.begin(after: context), parent: context.span, start: proposed, end: committed,
+                "commit", tracer.newContext(after: context), parent: context.span, start: proposed, end: committed,
                 attributes: [("tern.revision", .number(marks.revision.rawValue))]))
     }
 }

@@ -86,7 +86,7 @@ final class RequestObserver: Sendable {
                 labels.verb, labels.version
             ])
         let elapsed = (ContinuousClock.now - started) / Duration.seconds(1)
-        let waited = waitedNanoseconds.load(ordering: .relaxed) + (exchange.times?.marks.consultedNanoseconds ?? 0)
+        let waited = waitedNanoseconds.load(ordering: .relaxed) + (exchange.times?.marks.webhookWaitNanoseconds ?? 0)
         metrics.durations.observe(
             elapsed, waited: Double(waited) / 1e9,
             [
@@ -113,7 +113,7 @@ final class RequestObserver: Sendable {
         let metrics = metrics
         metrics.longRunning.add(1, labels)
         answered(exchange, status: status ?? 200, bytes: 0)
-        exchange.audit?.began(exchange.audited, status ?? (exchange.request.isUpgrade == nil ? 200 : 101))
+        exchange.audit?.began(exchange.audited, status ?? (exchange.request.upgradeProtocol == nil ? 200 : 101))
         return {
             metrics.longRunning.add(-1, labels)
             exchange.audit?.end()

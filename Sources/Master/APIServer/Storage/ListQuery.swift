@@ -87,7 +87,7 @@ struct ListQuery: Sendable {
     func freshness() throws(StatusError) -> Freshness {
         if let token = continueToken { return token.revision.map { .exactly($0) } ?? .linearizable }
         guard let freshness = Freshness.parse(resourceVersion) else {
-            throw Status.badRequest("invalid resource version: \(Freshness.badNumber(resourceVersion))")
+            throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(resourceVersion))")
         }
         if match == "Exact", case .atLeast(let revision) = freshness { return .exactly(revision) }
         return freshness

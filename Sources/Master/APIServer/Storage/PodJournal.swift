@@ -88,7 +88,7 @@ package final class PodJournal: Sendable {
         let isCreation = write.action == .create
         tracer.record(
             Span(
-                "\(write.action.rawValue) pod", isCreation ? podContext : tracer.begin(after: podContext),
+                "\(write.action.rawValue) pod", isCreation ? podContext : tracer.newContext(after: podContext),
                 parent: isCreation ? 0 : podContext.span, start: write.began, end: committed,
                 attributes: [
                     ("k8s.pod.uid", .text(pod.uid)), ("k8s.pod.name", .text(pod.name)),

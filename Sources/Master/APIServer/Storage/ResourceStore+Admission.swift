@@ -31,10 +31,10 @@ extension ResourceStore {
         _ shape: RequestShape, _ consultation: Consultation, _ reader: ViewReader
     ) -> DynamicAdmission? {
         let schema = reader.schema
-        guard let choice = admissions.current(reader.view, schema).choice(shape, schema) else { return nil }
+        guard let candidates = admissions.current(reader.view, schema).candidates(shape, schema) else { return nil }
         let context = AdmissionContext(
             schema: schema, reader: reader, access: policy.access, consultation: consultation)
-        return DynamicAdmission(choice, context)
+        return DynamicAdmission(candidates, context)
     }
 
     /// The options of the request as webhooks see them.
@@ -76,7 +76,7 @@ extension ResourceStore {
         subject.subresource = attributes.subresource
         subject.isDryRun = call.isDryRun
         do throws(StatusError) {
-            if try dynamic.mutate(&subject) { _ = try dynamic.mutate(&subject, isAgain: true) }
+            if try dynamic.mutate(&subject) { _ = try dynamic.mutate(&subject, isSecondPass: true) }
             try dynamic.validate(subject)
         } catch {
             var refusal = error
@@ -97,7 +97,7 @@ extension ResourceStore {
     /// Calls the webhooks and records their responses in `consultation`. `timeSpent` is the time that earlier calls for
     /// this write took. Returns the duration of these calls.
     func callWebhooks(
-        _ questions: [WebhookQuestion], _ consultation: Consultation, _ view: KVView, after timeSpent: Duration
+        _ questions: [WebhookCall], _ consultation: Consultation, _ view: KVView, after timeSpent: Duration
     ) async throws(StatusError) -> Duration {
         let timeLeft = webhookTimeMax - timeSpent
         guard timeLeft > .zero, !consultation.isExhausted else {

@@ -93,15 +93,15 @@ extension ResourceStore {
     /// The field owners of the live object. If it has no `managedFields` yet, they are derived from its content.
     private func owners(of live: JSON, _ call: WriteCall, _ merger: ServerSideApply) -> ManagedFields {
         guard let existing = ManagedFields(live["metadata", "managedFields"]), !existing.isEmpty else {
-            return merger.first(live, hasStatus: hasStatus(call))
+            return merger.initialManagedFields(live, hasStatus: hasStatus(call))
         }
         return existing
     }
 
     private func hasStatus(_ call: WriteCall) -> Bool { call.resource.subresource("status") != nil }
 
-    private func fieldManagerCall(_ call: WriteCall) -> ServerSideApply.Call {
-        ServerSideApply.Call(
+    private func fieldManagerCall(_ call: WriteCall) -> ServerSideApply.WriteContext {
+        ServerSideApply.WriteContext(
             manager: call.fieldManager, subresource: call.fieldSubresource ?? call.subresource,
             hasStatus: hasStatus(call), now: Timestamp.text(call.consultation.now(now)))
     }

@@ -132,7 +132,7 @@ extension JSON {
         ]
         let metadata = self["metadata"]?.object ?? [:]
         var sorted: [JSONObject.Member] = []
-        for key in StoredObject.answerOrder {
+        for key in StoredObject.responseMetadataOrder {
             if let value = metadata[key], value != .null { sorted.append(.init(key: key, value: value)) }
         }
         members.append(.init(key: "metadata", value: .object(JSONObject(uniqueMembers: sorted))))

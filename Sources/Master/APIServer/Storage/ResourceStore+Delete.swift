@@ -30,7 +30,7 @@ extension ResourceStore {
         var write = WriteRequest(
             operation: .delete, attributes: call.attributes, kind: call.resource.kind, object: .null, old: stored,
             isDryRun: call.isDryRun, now: call.consultation.now(now))
-        if removal.propagation == nil { write.warnings += [behavior.silentPropagationWarning].compactMap { $0 } }
+        if removal.propagation == nil { write.warnings += [behavior.defaultPropagationWarning].compactMap { $0 } }
         var admission = admission(call, .delete, view, removal: removal)
         _ = try admission.admit(&write)
         try admission.validate(&write)

@@ -11,9 +11,9 @@ extension ResourceStore {
         let reader = reader(view)
         let pod = reader.get(.pods, namespace: deletion.namespace, name: deletion.name)
         // A pod that is missing or needs no disruption condition is deleted without consulting a budget.
-        guard let pod, !PodEviction.needsNoMark(pod) else { return try planDelete(deletion, removal, view) }
+        guard let pod, !PodEviction.isNotDisruptive(pod) else { return try planDelete(deletion, removal, view) }
         let budgets = reader.list(.podDisruptionBudgets, namespace: deletion.namespace)
-        let budget = try EvictionBudget.judge(pod, budgets, now: now)
+        let budget = try EvictionBudget.budgetAfterEvicting(pod, budgets, now: now)
         var plan = try planDelete(deletion, removal, view) { PodEviction.marked($0, now: now) }
         guard let budget, var txn = plan.txn else { return plan }
         let key = StoreKey.object(.podDisruptionBudgets, namespace: budget.namespace, name: budget.name)

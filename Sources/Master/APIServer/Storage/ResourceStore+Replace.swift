@@ -11,11 +11,11 @@ extension ResourceStore {
         _ call: WriteCall, _ raw: BodyDecoder.Raw, _ decoder: BodyDecoder
     ) async throws(StatusError) -> WriteOutcome {
         if call.subresource == "scale" {
-            let scale = try decoder.check(raw.tree, as: Scale.kind, doubled: raw.doubled)
+            let scale = try decoder.check(raw.tree, as: Scale.kind, duplicateKeys: raw.duplicateKeys)
             try Self.requireMatchingName(scale.object, call)
             return try await updateScale(call) { (_) throws(StatusError) in scale.object }
         }
-        let decoded = try decoder.check(raw.tree, as: call.resource.kind, doubled: raw.doubled)
+        let decoded = try decoder.check(raw.tree, as: call.resource.kind, duplicateKeys: raw.duplicateKeys)
         try Self.requireMatchingName(decoded.object, call)
         var callWithWarnings = call
         callWithWarnings.warnings += decoded.warnings

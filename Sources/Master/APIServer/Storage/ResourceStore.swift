@@ -248,13 +248,13 @@ extension ResourceStore {
         while true {
             try await convertStoredObject(call, view)
             do {
-                return try await policy.access.consulted(by: consultation.access) { () throws(StatusError) in
+                return try await policy.access.runWithWebhooks(using: consultation.access) { () throws(StatusError) in
                     // Discards the webhook calls of the previous attempt, because this attempt may need different ones.
-                    _ = consultation.takeOpen()
+                    _ = consultation.takePendingCalls()
                     return try plan(view)
                 }
             } catch {
-                let questions = consultation.takeOpen()
+                let questions = consultation.takePendingCalls()
                 if questions.isEmpty {
                     if isConfirmed { throw error }
                     try await store.barrier()

@@ -14,7 +14,7 @@ final class HTTPWatchSink: WatchSink {
     private let backlogBytesMax: Int
     private let backlog: BacklogCharge
     private let batch: ResponseBatch
-    private let events: MetricTally
+    private let events: SeriesCounter
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
     /// The cache key for this watch's encoding of an event. `deliver` fills in `type` and `includesColumns`.
@@ -24,7 +24,7 @@ final class HTTPWatchSink: WatchSink {
 
     init(
         _ exchange: Exchange, _ resource: ResourceSchema, backlogBytesMax: Int, batch: ResponseBatch,
-        events: MetricTally, onEnd: @escaping @Sendable () -> Void
+        events: SeriesCounter, onEnd: @escaping @Sendable () -> Void
     ) {
         self.exchange = exchange
         self.resource = resource

@@ -52,7 +52,7 @@ package struct Authenticator: Sendable {
 
     /// Maps a client certificate to a user. A master's kubelet-client certificate never grants administrator rights
     /// here, so a Node that reports a master's address gains nothing. The legacy form of that certificate
-    /// (`KubeletAccess.formerTLS`) does carry the administrators' group.
+    /// (`KubeletAccess.legacyTLS`) does carry the administrators' group.
     private static func user(_ certificate: Credentials.Certificate) -> UserInfo {
         var groups = certificate.organizations
         if certificate.commonName == Self.kubeletClientName { groups.removeAll { $0 == "system:masters" } }

@@ -63,7 +63,7 @@ package struct Bootstrap: Sendable {
         ]
         try await createMissing(
             .priorityClasses,
-            PriorityClassKind.system.sorted { $0.key < $1.key }.map { name, value in
+            PriorityClassKind.systemPriorities.sorted { $0.key < $1.key }.map { name, value in
                 [
                     "kind": "PriorityClass", "apiVersion": "scheduling.k8s.io/v1", "metadata": ["name": .string(name)],
                     "value": .int(value),

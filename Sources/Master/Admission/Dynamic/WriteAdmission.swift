@@ -73,11 +73,11 @@ extension WriteAdmission {
         var object = write.object
         if isMutating && write.operation == .create {
             for member in ["uid", "creationTimestamp"] { object["metadata", member] = nil }
-            if write.hasMadeName { object["metadata", "name"] = nil }
+            if write.hasGeneratedName { object["metadata", "name"] = nil }
         }
         let isScale = isScale(write)
         if isScale { object = Scale.of(object, resource) }
-        let name = write.hasMadeName ? "" : write.objectName
+        let name = write.hasGeneratedName ? "" : write.objectName
         var subject = AdmissionSubject(
             operation: write.operation, resource: write.resource, kind: isScale ? Scale.kind : write.kind,
             namespace: write.resource == .namespaces ? name : write.attributes.namespace, name: name, object: object,

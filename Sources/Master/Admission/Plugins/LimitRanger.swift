@@ -71,8 +71,8 @@ struct LimitRanger: AdmissionPlugin {
             }
         case "Pod":
             return ResourceUsage(
-                type: "Pod", requests: PodResources.demand(spec, "requests", withOverhead: false).byName,
-                limits: PodResources.demand(spec, "limits", withOverhead: false).byName
+                type: "Pod", requests: PodResources.effectiveAmounts(spec, "requests", withOverhead: false).byName,
+                limits: PodResources.effectiveAmounts(spec, "limits", withOverhead: false).byName
             ).problems(limit)
         default: return []
         }

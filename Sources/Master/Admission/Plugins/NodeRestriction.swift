@@ -76,7 +76,7 @@ package struct NodeRestriction: AdmissionPlugin {
             throw write.forbidden("node \(quoted) can only create pods with spec.nodeName set to itself")
         }
         if let problem = ownerProblem(pod, node, reader) { throw write.forbidden(problem) }
-        if let kind = PodNeeds.first(of: pod) {
+        if let kind = MirrorPodReferences.first(of: pod) {
             throw write.forbidden("node \(quoted) can not create pods that reference \(kind)")
         }
     }

@@ -33,7 +33,7 @@ struct ResizeAdmission: AdmissionPlugin {
 
     /// Describes each request that exceeds the node's allocatable amount, with CPU in millicores and memory in bytes.
     private static func shortfalls(_ spec: JSON, _ allocatable: JSON) -> [String] {
-        let requests = PodResources.demand(spec, "requests")
+        let requests = PodResources.effectiveAmounts(spec, "requests")
         return ["cpu", "memory"].compactMap { name in
             let (requested, available) = (requests[name] ?? .zero, Quantity(allocatable[name]) ?? .zero)
             guard available < requested else { return nil }

@@ -126,7 +126,7 @@ package struct ActingLeader: Sendable {
     /// Waits until every earlier write of this leader has its final outcome and the caches show it. It does so by
     /// renewing the controllers' Lease: the log is ordered, so that write succeeds only after all earlier ones. A read
     /// would not do, because it does not wait for uncommitted entries.
-    func waitForPendingWrites(_ copies: [any LocalCopy]) async {
+    func waitForPendingWrites(_ copies: [any InformerCache]) async {
         while true {
             let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
             let lease = Target(namespace: "kube-system", name: "kube-controller-manager", uid: "")

@@ -11,7 +11,7 @@ package protocol AnyIndexedCache: Sendable {
     /// The store revision that the cache has reached.
     var revision: UInt64 { get }
     /// The informer, as `ObjectClient.bringUpToDate` takes it.
-    var copy: any LocalCopy { get }
+    var copy: any InformerCache { get }
     /// Whether the cache has an object with this name and UID that is not being deleted.
     func containsLiveObject(_ target: Target) -> Bool
     func start()
@@ -76,7 +76,7 @@ package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
         values("owner:\(owner.uid)") + values("orphan:\(owner.namespace)")
     }
 
-    package var copy: any LocalCopy { informer }
+    package var copy: any InformerCache { informer }
     package var revision: UInt64 { UInt64(informer.resourceVersion) ?? 0 }
 
     package func containsLiveObject(_ target: Target) -> Bool {

@@ -126,7 +126,7 @@ package final class Caches: Sendable {
 
     func start() { for cache in all { cache.start() } }
     func stop() { for cache in all { cache.stop() } }
-    var copies: [any LocalCopy] { all.map(\.copy) }
+    var copies: [any InformerCache] { all.map(\.copy) }
 
     /// Whether an expected write is visible in the cache. Always true for kinds without a complete cache.
     func isMet(_ expectation: ExpectedWrite) -> Bool {

@@ -22,7 +22,7 @@ enum ProtectionPlan {
             && volume["spec", "persistentVolumeReclaimPolicy"] == "Delete"
         if isDirectory, let node {
             let isRemoved =
-                volume.annotations[LocalStorage.isRemovalAsked] != nil
+                volume.annotations[LocalStorage.removalRequestedAnnotation] != nil
                 && !LocalStorage.removals(node).contains(volume.name)
             if !isRemoved { return [.requeue(milliseconds: 1000)] }
         }

@@ -74,7 +74,7 @@ enum VolumePlan {
             .persistentVolumes, target, DeleteOptions(uid: volume.uid, resourceVersion: volume.resourceVersion))
         guard let node else { return volume.isBeingDeleted ? [] : [deletion] }
         let pendingRemovals = LocalStorage.removals(node)
-        if volume.annotations[LocalStorage.isRemovalAsked] != nil {
+        if volume.annotations[LocalStorage.removalRequestedAnnotation] != nil {
             if pendingRemovals.contains(volume.name) { return [.requeue(milliseconds: 1000)] }
             return volume.isBeingDeleted ? [] : [deletion]
         }
@@ -92,7 +92,7 @@ enum VolumePlan {
             changes.append(.patch(.nodes, Target(node), .merge, patch))
         }
         var changed = volume
-        changed["metadata", "annotations", LocalStorage.isRemovalAsked] = "true"
+        changed["metadata", "annotations", LocalStorage.removalRequestedAnnotation] = "true"
         return changes + [.update(.persistentVolumes, changed)]
     }
 }

@@ -18,8 +18,8 @@ package struct AddressView: Sendable, Hashable {
         createdAt = object.createdAt
         service = ServiceAddress.service(of: object)
         let labels = object.labels
-        isAllocated = labels[ServiceAddress.managedBy] == ServiceAddress.allocator
-        hasLabels = isAllocated && labels[ServiceAddress.family] == (target.name.contains(":") ? "IPv6" : "IPv4")
+        isAllocated = labels[ServiceAddress.managedByLabel] == ServiceAddress.allocator
+        hasLabels = isAllocated && labels[ServiceAddress.familyLabel] == (target.name.contains(":") ? "IPv6" : "IPv4")
     }
 
     var reference: ObjectReference {

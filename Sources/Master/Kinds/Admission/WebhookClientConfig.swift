@@ -33,5 +33,5 @@ package struct WebhookClientConfig: Sendable, Hashable {
     }
 
     /// The reason why the CAs cannot be used; nil if they can, or if there are none.
-    package var problem: String? { authorities.flatMap { AuthorityText.problem($0) } }
+    package var problem: String? { authorities.flatMap { CABundleValidation.problem($0) } }
 }

@@ -51,7 +51,7 @@ struct CronJobKind: StoredKind {
         validateSchedule(spec, old: old, &issues)
         issues.nonNegative("spec.startingDeadlineSeconds", spec["startingDeadlineSeconds"])
         if old == nil || old?["timeZone"] != spec["timeZone"] { validateTimeZone(spec, &issues) }
-        issues.needOneOf(spec, "concurrencyPolicy", ["Allow", "Forbid", "Replace"], at: "spec")
+        issues.requireOneOf(spec, "concurrencyPolicy", ["Allow", "Forbid", "Replace"], at: "spec")
         let path: FieldPath = "spec.jobTemplate.spec"
         let job = spec["jobTemplate", "spec"] ?? [:]
         JobValidation(spec: job, path: path).check(old: old?["jobTemplate", "spec"], &issues)

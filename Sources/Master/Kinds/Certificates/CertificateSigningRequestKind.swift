@@ -141,7 +141,7 @@ struct CertificateSigningRequestKind: StoredKind {
             let type = condition[text: "type"]
             if type.isEmpty { issues.required(path["type"]) }
             let mustBeTrue = ["Approved", "Denied", "Failed"].contains(type)
-            issues.needOneOf(condition, "status", mustBeTrue ? ["True"] : ["False", "True", "Unknown"], at: path)
+            issues.requireOneOf(condition, "status", mustBeTrue ? ["True"] : ["False", "True", "Unknown"], at: path)
             if !seen.insert(type).inserted { issues.duplicate(path["type"], .string(type)) }
         }
     }

@@ -56,7 +56,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
         var check = DefinitionCheck(new, old: old, language)
         check.validateSpec()
         issues.add(check.issues.list)
-        if Definition.holds("Established", old) {
+        if Definition.hasCondition("Established", old) {
             issues.immutable("spec.scope", new["spec", "scope"], old["spec", "scope"])
             issues.immutable("spec.names.kind", new["spec", "names", "kind"], old["spec", "names", "kind"])
         }

@@ -95,12 +95,12 @@ package struct CustomResourceKind: KindBehavior {
         guard values.isComplete else { return [Self.tooComplexError] }
         var causes = values.causes + validateScaleReplicas(object, isStatus: isStatus)
         var structure = StructureCheck()
-        if !isStatus { structure.embedded(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) } }
+        if !isStatus { structure.validateEmbeddedResources(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) } }
         var oldStructure = StructureCheck()
-        if let old { oldStructure.lists(old, schema) }
+        if let old { oldStructure.validateListTypes(old, schema) }
         // Check lists for duplicates only if the old object had none, because they may predate the rule that forbids
         // them.
-        if oldStructure.causes.isEmpty { structure.lists(object, schema) }
+        if oldStructure.causes.isEmpty { structure.validateListTypes(object, schema) }
         causes += structure.causes
         guard schema.hasRules else { return causes }
         if causes.contains(where: { Self.blockingReasons.contains($0.reason) }) { return causes + [Self.rulesSkippedError] }

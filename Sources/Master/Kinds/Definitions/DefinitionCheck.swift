@@ -17,7 +17,7 @@ struct DefinitionCheck {
         self.object = object
         self.language = language
         // An established CRD may keep an invalid `caBundle`, but may not replace a valid one with an invalid one.
-        let isEstablished = old.map { Definition.holds("Established", $0) } ?? false
+        let isEstablished = old.map { Definition.hasCondition("Established", $0) } ?? false
         let client = old?["spec", "conversion", "webhook", "clientConfig"]
         allowsInvalidCABundle = !isEstablished || WebhookClientConfig(client).problem != nil
         specJSON = object["spec"] ?? [:]

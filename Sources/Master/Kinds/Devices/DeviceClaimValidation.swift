@@ -138,7 +138,7 @@ extension DeviceClaimValidation {
                 return issues.tooLong(expressionPath, bytesMax: expressionBytesMax)
             }
             guard !expression.isEmpty else { return }
-            do throws(CELDeviceSelector.Flaw) {
+            do throws(CELDeviceSelector.CompileError) {
                 if try CELDeviceSelector(expression).isTooComplex {
                     issues.forbidden(expressionPath, "too complex, exceeds cost limit")
                 }

@@ -20,7 +20,7 @@ struct ResourceClaimKind: StoredKind {
         let consumers = status[list: "reservedFor"]
         let path: FieldPath = "status.reservedFor"
         DeviceClaimValidation.validateEach(consumers, at: path, max: Self.consumersMax, &issues) { item, itemPath, issues in
-            for field in ["resource", "name", "uid"] { issues.needText(item, field, at: itemPath) }
+            for field in ["resource", "name", "uid"] { issues.requireString(item, field, at: itemPath) }
         }
         DeviceClaimValidation.validateUnique(consumers.map { $0[text: "uid"] }, at: path, &issues)
         if !consumers.isEmpty && !status.has("allocation") {

@@ -94,7 +94,7 @@ struct ResourceSliceKind: StoredKind {
         let taints = device[list: "taints"]
         DeviceClaimValidation.validateEach(taints, at: path["taints"], max: Self.taintsMax, &issues) { taint, itemPath, issues in
             issues.invalid(itemPath["key"], .string(taint[text: "key"]), Names.qualifiedName(taint[text: "key"]))
-            issues.needOneOf(taint, "effect", DeviceNames.effects, at: itemPath)
+            issues.requireOneOf(taint, "effect", DeviceNames.effects, at: itemPath)
         }
         let setFields = ["nodeName", "nodeSelector", "allNodes"].filter(device.has)
         if !selectsNodesPerDevice && !setFields.isEmpty {

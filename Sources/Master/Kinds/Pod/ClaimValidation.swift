@@ -61,8 +61,8 @@ enum ClaimValidation {
     }
 
     private static func validateDataSource(_ source: JSON, at path: FieldPath, _ issues: inout Issues) {
-        issues.needText(source, "name", at: path)
-        issues.needText(source, "kind", at: path)
+        issues.requireString(source, "name", at: path)
+        issues.requireString(source, "kind", at: path)
         let group = source[text: "apiGroup"]
         if group.isEmpty && source["kind"] != "PersistentVolumeClaim" {
             issues.invalid(

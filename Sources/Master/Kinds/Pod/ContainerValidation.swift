@@ -88,12 +88,12 @@ package struct ContainerValidation {
             // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["name"], .string(name), Names.label(name))
         }
-        issues.needText(container, "image", at: path)
-        issues.needOneOf(container, "terminationMessagePolicy", ["File", "FallbackToLogsOnError"], at: path)
+        issues.requireString(container, "image", at: path)
+        issues.requireOneOf(container, "terminationMessagePolicy", ["File", "FallbackToLogsOnError"], at: path)
         validatePorts(container["ports"], at: path["ports"], &issues)
         EnvironmentValidation.check(container, at: path, &issues)
         MountValidation(volumes: volumes).check(container, at: path, &issues)
-        issues.needOneOf(container, "imagePullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
+        issues.requireOneOf(container, "imagePullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
         ResourceValidation(claims: claims).validateContainerResources(container["resources"], at: path["resources"], &issues)
         RestartValidation.validateResizePolicy(
             container["resizePolicy"], ofPod: spec[text: "restartPolicy"], at: path["resizePolicy"], &issues)
@@ -153,7 +153,7 @@ extension ContainerValidation {
             }
             let hostPort = port["hostPort"]?.int ?? 0
             if hostPort != 0 { issues.port(path[i]["hostPort"], .int(hostPort)) }
-            issues.needOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path[i])
+            issues.requireOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path[i])
         }
     }
 

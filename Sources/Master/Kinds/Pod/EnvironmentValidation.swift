@@ -67,7 +67,7 @@ enum EnvironmentValidation {
             }
         }
         let file = reference[text: "path"]
-        if file.isEmpty { issues.required(path["path"]) } else { issues.noBacksteps(path["path"], file) }
+        if file.isEmpty { issues.required(path["path"]) } else { issues.validateNoBacksteps(path["path"], file) }
     }
 
     /// Checks an entry of `envFrom`. As in Kubernetes, some error paths omit the entry's index.

@@ -27,7 +27,7 @@ struct HandlerValidation {
         }
         guard let signal = lifecycle?["stopSignal"], !signal.isNull else { return }
         switch osName {
-        case "windows": issues.oneOf(path["stopSignal"], signal, StopSignal.ofWindows)
+        case "windows": issues.oneOf(path["stopSignal"], signal, StopSignal.windowsNames)
         // Treat a missing `spec.os.name` as Linux, although Kubernetes requires it with `stopSignal`. Earlier Tern
         // versions accepted workloads without it, and those must still be able to create pods.
         case nil, "linux": issues.oneOf(path["stopSignal"], signal, StopSignal.names.sorted())
@@ -63,7 +63,7 @@ struct HandlerValidation {
     }
 
     private func validateHTTPGet(_ action: JSON, at path: FieldPath, _ issues: inout Issues) {
-        issues.needText(action, "path", at: path)
+        issues.requireString(action, "path", at: path)
         Self.validatePortNumberOrName(action["port"], at: path["port"], &issues)
         issues.oneOf(path["scheme"], action["scheme"] ?? "", ["HTTP", "HTTPS"])
         for header in action[list: "httpHeaders"] {

@@ -23,9 +23,9 @@ struct MountValidation {
         for (i, mount) in mounts.enumerated() {
             let name = mount[text: "name"]
             let target = mount[text: "mountPath"]
-            issues.needText(mount, "name", at: path[i])
+            issues.requireString(mount, "name", at: path[i])
             if volumes[name] == nil { issues.notFound(path[i]["name"], .string(name)) }
-            issues.needText(mount, "mountPath", at: path[i])
+            issues.requireString(mount, "mountPath", at: path[i])
             if !targets.insert(target).inserted {
                 issues.invalid(path[i]["mountPath"], .string(target), "must be unique")
             }
@@ -45,13 +45,13 @@ struct MountValidation {
     private func validateSubPath(_ mount: JSON, at path: FieldPath, index: Int, _ issues: inout Issues) {
         let literalPath = mount[text: "subPath"]
         let expression = mount[text: "subPathExpr"]
-        if !literalPath.isEmpty { issues.descending(path["subPath"], literalPath) }
+        if !literalPath.isEmpty { issues.validateDescendingPath(path["subPath"], literalPath) }
         if expression.isEmpty { return }
         if !literalPath.isEmpty {
             issues.invalid(
                 path[index]["subPathExpr"], .string(expression), "subPathExpr and subPath are mutually exclusive")
         }
-        issues.descending(path["subPathExpr"], expression)
+        issues.validateDescendingPath(path["subPathExpr"], expression)
     }
 
     private func validatePropagation(_ mount: JSON, of container: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -78,7 +78,7 @@ struct MountValidation {
         var targets = Set<String>()
         for (i, device) in devices.enumerated() {
             let name = device[text: "name"]
-            issues.needText(device, "name", at: path[i])
+            issues.requireString(device, "name", at: path[i])
             if names.contains(name) { issues.invalid(path[i]["name"], .string(name), "must be unique") }
             if let volume = volumes[name] {
                 if !volume.has("persistentVolumeClaim") && !volume.has("ephemeral") {

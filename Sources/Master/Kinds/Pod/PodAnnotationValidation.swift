@@ -35,7 +35,7 @@ package enum PodAnnotationValidation {
     private static func validateSeccompAnnotation(_ value: String, at path: FieldPath, _ issues: inout Issues) {
         if ["runtime/default", "docker/default", "unconfined"].contains(value) { return }
         if value.hasPrefix("localhost/") {
-            issues.descending(path, String(value.dropFirst("localhost/".count)))
+            issues.validateDescendingPath(path, String(value.dropFirst("localhost/".count)))
         } else {
             issues.invalid(path, .string(value), "must be a valid seccomp profile")
         }

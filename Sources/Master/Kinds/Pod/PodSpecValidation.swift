@@ -17,8 +17,8 @@ struct PodSpecValidation {
         ContainerValidation(volumes: volumes, claims: claims, spec: spec).checkAll(at: path, &issues)
         ResourceValidation(claims: claims).validatePodResources(spec, at: path, &issues)
         validateHostPorts(spec, at: path["containers"], &issues)
-        issues.needOneOf(spec, "restartPolicy", ["Always", "OnFailure", "Never"], at: path)
-        issues.needOneOf(spec, "dnsPolicy", ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"], at: path)
+        issues.requireOneOf(spec, "restartPolicy", ["Always", "OnFailure", "Never"], at: path)
+        issues.requireOneOf(spec, "dnsPolicy", ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"], at: path)
         Metadata.labels(spec["nodeSelector"], at: path["nodeSelector"], &issues)
         SecurityValidation.validatePodContext(spec, at: path["securityContext"], &issues)
         AffinityValidation.check(spec["affinity"], at: path["affinity"], &issues)
@@ -165,7 +165,7 @@ struct PodSpecValidation {
             issues.invalid(path["runtimeClassName"], .string(name), Names.dnsSubdomain(name))
         }
         if spec.has("preemptionPolicy") {
-            issues.needOneOf(spec, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: path)
+            issues.requireOneOf(spec, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: path)
         }
         if let overhead = spec["overhead"] {
             ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: path["overhead"], &issues)

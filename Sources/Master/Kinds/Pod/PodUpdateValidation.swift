@@ -22,7 +22,7 @@ enum PodUpdateValidation {
                 return issues.forbidden(path, "pod updates may not add or remove containers")
             }
             for (i, container) in spec[list: field].enumerated() {
-                issues.needText(container, "image", at: path[i])
+                issues.requireString(container, "image", at: path[i])
                 ContainerValidation.validateImageHasNoPadding(container, at: path[i], &issues)
             }
         }

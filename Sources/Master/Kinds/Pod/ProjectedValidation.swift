@@ -46,7 +46,7 @@ struct ProjectedValidation {
     }
 
     private mutating func validateKeyItems(_ value: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
-        issues.needText(value, "name", at: sourcePath)
+        issues.requireString(value, "name", at: sourcePath)
         for (i, item) in value[list: "items"].enumerated() {
             VolumeValidation.validateKeyItem(item, at: sourcePath["items"][i], &issues)
             registerFilePath(item[text: "path"], of: value[text: "name"], &issues)
@@ -108,7 +108,7 @@ struct ProjectedValidation {
         }
         let files = ["credentialBundlePath", "keyPath", "certificateChainPath"].filter { !value[text: $0].isEmpty }
         for file in files {
-            issues.notReserved(sourcePath[file], value[text: file])
+            issues.validateNonReservedPath(sourcePath[file], value[text: file])
             registerFilePath(value[text: file], of: value[text: file], &issues)
         }
         if files.isEmpty {

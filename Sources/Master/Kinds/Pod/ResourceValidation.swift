@@ -161,7 +161,7 @@ extension ResourceValidation {
     private static func validatePodCoversContainers(_ spec: JSON, _ resources: JSON, at path: FieldPath, _ issues: inout Issues) {
         for (list, isCompared) in [("requests", { _ in true }), ("limits", isHugePages)] as [(String, (String) -> Bool)]
         {
-            for (name, sum) in PodResources.ofContainers(spec, list).byName.sorted(by: { $0.key < $1.key })
+            for (name, sum) in PodResources.containerTotals(spec, list).byName.sorted(by: { $0.key < $1.key })
             where isCompared(name) {
                 guard let value = resources[list, name], let podAmount = Quantity(value), podAmount < sum else { continue }
                 let detail = "must be greater than or equal to aggregate container \(list) of \(sum.text)"

@@ -92,7 +92,7 @@ enum SecurityValidation {
         let file = profile["localhostProfile"]?.string
         if profile["type"] == "Localhost" {
             if let file {
-                issues.descending(path["localhostProfile"], file)
+                issues.validateDescendingPath(path["localhostProfile"], file)
             } else {
                 issues.required(path["localhostProfile"], "must be set when seccomp type is Localhost")
             }

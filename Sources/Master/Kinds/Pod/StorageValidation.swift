@@ -17,9 +17,9 @@ enum StorageValidation {
         let value = volume[source] ?? [:]
         // Kubernetes' error messages use an old name for one of these fields.
         let path = volumePath[source == "gcePersistentDisk" ? "persistentDisk" : source]
-        for field in requiredFields[source] ?? [] { issues.needText(value, field, at: path) }
+        for field in requiredFields[source] ?? [] { issues.requireString(value, field, at: path) }
         switch source {
-        case "gitRepo": issues.descending(path["directory"], value[text: "directory"])
+        case "gitRepo": issues.validateDescendingPath(path["directory"], value[text: "directory"])
         case "gcePersistentDisk", "awsElasticBlockStore":
             if let partition = value["partition"]?.int, partition < 0 || partition > 255 {
                 issues.invalid(path["partition"], .int(partition), "must be between 1 and 255, inclusive")
@@ -102,7 +102,7 @@ enum StorageValidation {
 
     private static func validateRBD(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         if value[list: "monitors"].isEmpty { issues.required(path["monitors"]) }
-        issues.needText(value, "image", at: path)
+        issues.requireString(value, "image", at: path)
     }
 
     private static func validateCinderOrStorageOS(_ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -118,7 +118,7 @@ enum StorageValidation {
             }
         }
         if let reference = value["secretRef"], !reference.isNull {
-            issues.needText(reference, "name", at: path["secretRef"])
+            issues.requireString(reference, "name", at: path["secretRef"])
         }
     }
 
@@ -135,7 +135,7 @@ enum StorageValidation {
                 issues.invalid(path["registry"], .string(registry), detail)
             }
         }
-        issues.needText(value, "volume", at: path)
+        issues.requireString(value, "volume", at: path)
     }
 
     private static func validateFibreChannel(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {

@@ -67,21 +67,21 @@ struct VolumeValidation {
                 issues.forbidden(path["sizeLimit"], "SizeLimit field must be a valid resource quantity")
             }
         case "secret":
-            issues.needText(value, "secretName", at: path)
+            issues.requireString(value, "secretName", at: path)
             Self.validateKeyItems(value, at: path, &issues)
         case "configMap":
-            issues.needText(value, "name", at: path)
+            issues.requireString(value, "name", at: path)
             Self.validateKeyItems(value, at: path, &issues)
         case "downwardAPI":
             Self.validateFileMode(value["defaultMode"], at: path["defaultMode"], &issues)
             for item in value[list: "items"] { Self.validateDownwardAPIItem(item, at: path, &issues) }
         case "projected": ProjectedValidation.check(value, at: path, &issues)
-        case "persistentVolumeClaim": issues.needText(value, "claimName", at: path)
+        case "persistentVolumeClaim": issues.requireString(value, "claimName", at: path)
         case "csi": validateCSI(value, at: path, &issues)
         case "ephemeral": validateEphemeral(value, volume[text: "name"], at: volumePath, &issues)
         case "image":
-            if pod != nil { issues.needText(value, "reference", at: path) }
-            issues.needOneOf(value, "pullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
+            if pod != nil { issues.requireString(value, "reference", at: path) }
+            issues.requireOneOf(value, "pullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
         default: StorageValidation.check(source, volume, at: volumePath, &issues)
         }
     }
@@ -89,7 +89,7 @@ struct VolumeValidation {
     func validateHostPath(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         let target = value[text: "path"]
         if target.isEmpty { return issues.required(path["path"]) }
-        issues.noBacksteps(path["path"], target)
+        issues.validateNoBacksteps(path["path"], target)
         let types = [
             "", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket"
         ]
@@ -139,7 +139,7 @@ extension VolumeValidation {
 
     /// Checks an item that maps a key of a ConfigMap or Secret to a file.
     static func validateKeyItem(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
-        issues.needText(item, "key", at: path)
+        issues.requireString(item, "key", at: path)
         validateFilePath(item, at: path, &issues)
         validateFileMode(item["mode"], at: path["mode"], &issues)
     }
@@ -168,7 +168,7 @@ extension VolumeValidation {
 
     /// Checks the path of a file inside a volume.
     static func validateFilePath(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
-        issues.needText(item, "path", at: path)
-        issues.notReserved(path["path"], item[text: "path"])
+        issues.requireString(item, "path", at: path)
+        issues.validateNonReservedPath(path["path"], item[text: "path"])
     }
 }

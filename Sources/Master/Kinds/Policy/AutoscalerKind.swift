@@ -13,9 +13,9 @@ struct AutoscalerKind: StoredKind {
             isV1 ? ["currentReplicas": 0, "desiredReplicas": 0] : ["currentMetrics": .null, "desiredReplicas": 0]
     }
 
-    /// `StoredForm.kept` converts the object to the version in which it is stored, `autoscaling/v2`.
+    /// `StoredForm.toStorageVersion` converts the object to the version in which it is stored, `autoscaling/v2`.
     func check(_ object: JSON, _ issues: inout Issues) {
-        AutoscalerValidation.validateSpec(StoredForm.kept(object)["spec"] ?? [:], &issues)
+        AutoscalerValidation.validateSpec(StoredForm.toStorageVersion(object)["spec"] ?? [:], &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {

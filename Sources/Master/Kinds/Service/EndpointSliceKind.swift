@@ -33,7 +33,7 @@ struct EndpointSliceKind: StoredKind {
     }
 
     private func validateAddressTypeAndPorts(_ object: JSON, _ issues: inout Issues) {
-        issues.needOneOf(object, "addressType", ["FQDN", "IPv4", "IPv6"], at: .root)
+        issues.requireOneOf(object, "addressType", ["FQDN", "IPv4", "IPv6"], at: .root)
         validatePorts(object[list: "ports"], &issues)
     }
 

@@ -51,7 +51,7 @@ struct EndpointsKind: StoredKind {
             issues.invalid(path["name"], .string(name), Names.label(name))
         }
         issues.port(path["port"], port["port"])
-        issues.needOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path)
+        issues.requireOneOf(port, "protocol", ["SCTP", "TCP", "UDP"], at: path)
         EndpointPorts.validateAppProtocol(port, at: path, &issues)
     }
 }

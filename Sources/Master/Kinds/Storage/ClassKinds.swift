@@ -12,7 +12,7 @@ struct StorageClassKind: StoredKind {
         ClassParameters.validateDriverName(object[text: "provisioner"], at: "provisioner", &issues)
         ClassParameters.check(object["parameters"], at: "parameters", &issues)
         issues.oneOf("reclaimPolicy", object["reclaimPolicy"], ["Delete", "Retain"])
-        issues.needOneOf(object, "volumeBindingMode", ["Immediate", "WaitForFirstConsumer"], at: .root)
+        issues.requireOneOf(object, "volumeBindingMode", ["Immediate", "WaitForFirstConsumer"], at: .root)
         for (i, term) in object[list: "allowedTopologies"].enumerated() {
             validateTopologyTerm(term, at: FieldPath("allowedTopologies")[i], &issues)
         }

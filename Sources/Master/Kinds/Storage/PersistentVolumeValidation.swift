@@ -104,7 +104,7 @@ struct PersistentVolumeValidation {
         case "hostPath": VolumeValidation().validateHostPath(value, at: path, &issues)
         case "local":
             let folder = value[text: "path"]
-            if folder.isEmpty { issues.required(path["path"]) } else { issues.noBacksteps(path["path"], folder) }
+            if folder.isEmpty { issues.required(path["path"]) } else { issues.validateNoBacksteps(path["path"], folder) }
             if !spec.has("nodeAffinity") {
                 issues.required(specPath["nodeAffinity"], "Local volume requires node affinity")
             }
@@ -119,7 +119,7 @@ struct PersistentVolumeValidation {
 
     private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
         DriverNames.check(value[text: "driver"], at: path["driver"], &issues)
-        issues.needText(value, "volumeHandle", at: path)
+        issues.requireString(value, "volumeHandle", at: path)
         for action in ["controllerPublish", "controllerExpand", "nodePublish", "nodeExpand"] {
             let field = action + "SecretRef"
             guard let secret = value[field], !secret.isNull else { continue }

@@ -32,7 +32,7 @@ package struct AccessSettings: Sendable {
     func authorizers(
         _ metrics: MetricsRegistry, group: any EventLoopGroup, logger: Logger
     ) -> AuthorizerChain? {
-        if authorization.isPlain { return nil }
+        if authorization.isDefault { return nil }
         return AuthorizerChain(
             authorization, servers: authorizationServers, metrics: metrics, group: group, logger: logger)
     }

@@ -107,7 +107,7 @@ package struct MasterConfiguration: Sendable {
     /// The settings for tracing requests; nil disables it.
     package var tracing: TracerSettings?
     /// The last lines of this process's log.
-    package var log = LogBook()
+    package var log = LogBuffer()
     /// The static provider's addresses for load balancers; nil if there is no cloud provider.
     package var cloudAddresses: [String]?
 

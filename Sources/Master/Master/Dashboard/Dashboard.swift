@@ -17,7 +17,7 @@ struct Dashboard: MasterPages {
     let peers: MasterPeers
 
     /// Handles `/dashboard/`, `masters`, `pods/NAMESPACE/NAME` and the static files. Returns nil for any other path.
-    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPAnswer? {
+    func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPServerResponse? {
         let path = request.path
         switch (path.first, path.count) {
         case (nil, _): return DashboardFiles.answer("index.html")
@@ -28,8 +28,8 @@ struct Dashboard: MasterPages {
         }
     }
 
-    private func jsonResponse(_ json: JSON) -> HTTPAnswer {
-        HTTPAnswer(
+    private func jsonResponse(_ json: JSON) -> HTTPServerResponse {
+        HTTPServerResponse(
             status: 200, headers: [("content-type", "application/json")], body: ByteBuffer(bytes: json.serialized()))
     }
 

@@ -13,17 +13,17 @@ enum DashboardFiles {
         ), ("x-content-type-options", "nosniff"), ("referrer-policy", "no-referrer")
     ]
 
-    private static let responsesByName: [String: HTTPAnswer] = {
-        var responses: [String: HTTPAnswer] = [:]
+    private static let responsesByName: [String: HTTPServerResponse] = {
+        var responses: [String: HTTPServerResponse] = [:]
         for index in 0..<tern_dashboard_count() {
             let file = tern_dashboard_file(index).pointee
             let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.length)
-            responses[String(cString: file.name)] = HTTPAnswer(
+            responses[String(cString: file.name)] = HTTPServerResponse(
                 status: 200, headers: [("content-type", String(cString: file.type))] + headers,
                 body: ByteBuffer(bytes: bytes))
         }
         return responses
     }()
 
-    static func answer(_ name: String) -> HTTPAnswer? { responsesByName[name] }
+    static func answer(_ name: String) -> HTTPServerResponse? { responsesByName[name] }
 }

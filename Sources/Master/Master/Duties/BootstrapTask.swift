@@ -51,7 +51,7 @@ final class BootstrapTask: LeaderTask {
     /// a policy or webhook may forbid the binding and the bootstrap must continue.
     private func bindAdministrators(_ bootstrap: Bootstrap) async -> Bool {
         do throws(StatusError) {
-            try await bootstrap.administrators()
+            try await bootstrap.bindAdministratorsOnce()
             return true
         } catch {
             logger.warning("the administrators' group gets no rights yet: \(error)")
@@ -74,20 +74,20 @@ final class BootstrapTask: LeaderTask {
         while !Task.isCancelled {
             do {
                 if !areAdministratorsBound && rounds % Self.roundsPerRepair == 0 {
-                    try await bootstrap.namespaces()
+                    try await bootstrap.ensureNamespaces()
                     areAdministratorsBound = await bindAdministrators(bootstrap)
                 }
                 if !isBootstrapped {
                     try await bootstrap.run()
-                    try await bootstrap.storageClass()
+                    try await bootstrap.ensureDefaultStorageClass()
                     recordLeaderElection(term, client)
                 }
                 isBootstrapped = true
                 try await bootstrap.publish(masters: replica.status.members.map(\.host))
                 let currentCatalogue = catalogue.current
                 if lastCatalogue !== currentCatalogue || rounds % Self.roundsPerRepair == 0 {
-                    try await bootstrap.authentication()
-                    try await bootstrap.localAPIServices(currentCatalogue.schema.served)
+                    try await bootstrap.reconcileAuthenticationConfigMap()
+                    try await bootstrap.reconcileLocalAPIServices(currentCatalogue.schema.served)
                 }
                 (lastCatalogue, rounds) = (currentCatalogue, rounds + 1)
                 try await Task.sleep(for: Self.period)

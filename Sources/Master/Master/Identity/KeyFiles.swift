@@ -118,7 +118,7 @@ package struct KeyFiles: Sendable, Hashable {
         do throws(PKIError) {
             return try CertificateAuthority(certificatePEM: self["\(key.file).crt"], keyPEM: pem)
         } catch {
-            if error == CertificateAuthority.foreignKey { return nil }
+            if error == CertificateAuthority.keyMismatch { return nil }
             throw error
         }
     }
@@ -146,7 +146,7 @@ package struct KeyFiles: Sendable, Hashable {
         guard let pem = nextKey(key) else { return }
         if key != .serviceAccounts {
             let current = try authority(key)
-            guard let next = try nextAuthority(key, pem) else { throw CertificateAuthority.foreignKey }
+            guard let next = try nextAuthority(key, pem) else { throw CertificateAuthority.keyMismatch }
             self["\(key.file).crt"] = next.certificatePEM
             if key == .cluster {
                 let earlierBridges = PEMBlock.all(in: self[Self.bridgesFile]).prefix(Self.bridgesMax - 1)

@@ -32,7 +32,7 @@ struct CompiledRules: ValueRules {
     private static func compile(_ json: JSON, _ celSchema: CELSchema) -> Rule {
         let old = json["optionalOldSelf"] == true ? CELSchema.optional(celSchema) : celSchema
         let environment = CELEnvironment.kubernetes.declaring("self", celSchema).declaring("oldSelf", old)
-            .measuringAll(from: "self")
+            .estimatingSizes(from: "self")
         func compiled(_ text: String, _ type: CELType) -> Result<CELProgram, CELCompileError> {
             do throws(CELCompileError) {
                 return .success(try environment.compile(text, returning: [type]))

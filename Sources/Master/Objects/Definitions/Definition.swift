@@ -10,9 +10,9 @@ package enum Definition {
 
     package static func key(_ name: String) -> Key { StoreKey.object(resource, namespace: nil, name: name) }
 
-    /// Returns one resource for each version of a CRD, or none until the CRD is established. `shelf` caches the
+    /// Returns one resource for each version of a CRD, or none until the CRD is established. `schemaCache` caches the
     /// compiled schemas.
-    package static func resources(_ kv: KeyValue, _ shelf: SchemaShelf) -> [ResourceSchema] {
+    package static func resources(_ kv: KeyValue, _ schemaCache: SchemaCache) -> [ResourceSchema] {
         guard let stored = StoredObject(kv.value, revision: kv.modRevision), let tree = DefinitionOutline.tree(stored),
             hasCondition("Established", tree)
         else { return [] }
@@ -30,7 +30,7 @@ package enum Definition {
             traits.webhook = webhook
             traits.isTerminating = hasCondition("Terminating", tree) || tree.isBeingDeleted
             readTraits(version, tree, &traits)
-            let custom = CustomKind(traits, shelf: shelf) { [name = traits.version] in schema(name, in: kv) }
+            let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv) }
             var resource = resource(version, tree, custom)
             resource.isServed = version["served"] == true
             return resource

@@ -144,7 +144,7 @@ struct DeviceSearch {
         var all: [(origin: String, selector: DeviceSelector)] = []
         for (i, text) in expressions.enumerated() {
             let origin = "\(owner): selector #\(i)"
-            do throws(CELDeviceSelector.Flaw) { all.append((origin, try inventory.selectors.selector(text))) } catch {
+            do throws(CELDeviceSelector.CompileError) { all.append((origin, try inventory.selectors.selector(text))) } catch {
                 throw DeviceSearchError(message: "\(origin): CEL compile error: \(error.message)")
             }
         }

@@ -11,12 +11,12 @@ final class DeviceSelector: Sendable {
 
 final class SelectorCache: Sendable {
     static let selectorsMax = 512
-    private let cache = Mutex<[String: Result<DeviceSelector, CELDeviceSelector.Flaw>]>([:])
+    private let cache = Mutex<[String: Result<DeviceSelector, CELDeviceSelector.CompileError>]>([:])
 
-    func selector(_ text: String) throws(CELDeviceSelector.Flaw) -> DeviceSelector {
+    func selector(_ text: String) throws(CELDeviceSelector.CompileError) -> DeviceSelector {
         if let cached = cache.withLock({ $0[text] }) { return try cached.get() }
-        let compiled: Result<DeviceSelector, CELDeviceSelector.Flaw>
-        do throws(CELDeviceSelector.Flaw) { compiled = .success(DeviceSelector(try CELDeviceSelector(text))) } catch {
+        let compiled: Result<DeviceSelector, CELDeviceSelector.CompileError>
+        do throws(CELDeviceSelector.CompileError) { compiled = .success(DeviceSelector(try CELDeviceSelector(text))) } catch {
             compiled = .failure(error)
         }
         cache.withLock { cache in

@@ -68,7 +68,7 @@ package final class SchedulingPod: Sendable {
         schedulerName = spec["schedulerName"]?.string ?? "default-scheduler"
         priority = spec["priority"]?.int ?? 0
         mayPreempt = spec["preemptionPolicy"]?.string != "Never"
-        requests = Resources(PodResources.held(json), pods: 1)
+        requests = Resources(PodResources.occupiedAmounts(json), pods: 1)
         ports = Self.ports(of: spec)
         tolerations = (spec["tolerations"]?.elements ?? []).map(Toleration.init)
         constraints = Constraints(spec, namespace: json.namespace, labels: json.labels)

@@ -19,7 +19,7 @@ struct DialKey: Hashable, Sendable {
         self.endpoint = endpoint
         self.tls = tls
         self.http1Only = http1Only
-        identityGeneration = tls?.changes ?? 0
+        identityGeneration = tls?.generation ?? 0
     }
 
     static func == (a: DialKey, b: DialKey) -> Bool {

@@ -42,10 +42,10 @@ final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
     private let connection: ServerConnectionState
     private let tls: ServerTLS
     private let handler: NIOSSLServerHandler
-    private let verdict: PeerVerdict
+    private let verdict: PeerVerification
     private var timer: PhaseTimer?
 
-    init(connection: ServerConnectionState, tls: ServerTLS, handler: NIOSSLServerHandler, verdict: PeerVerdict) {
+    init(connection: ServerConnectionState, tls: ServerTLS, handler: NIOSSLServerHandler, verdict: PeerVerification) {
         self.connection = connection
         self.tls = tls
         self.handler = handler
@@ -64,7 +64,7 @@ final class TLSNegotiation: ChannelInboundHandler, RemovableChannelHandler {
         guard case .some(.handshakeCompleted(let negotiatedProtocol)) = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)
         }
-        tls.completeVerdict(verdict, handler)
+        tls.completeVerification(verdict, handler)
         connection.clientCertificate = verdict.certificate
         connection.clientCertificateFailure = verdict.failure
         do {

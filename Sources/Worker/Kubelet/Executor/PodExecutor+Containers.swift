@@ -39,6 +39,9 @@ extension PodExecutor {
         do {
             config = try await containerConfig(spec, attempt, image, sandbox, context)
         } catch let error as ImageError {
+            if let volumeImage = error.image {
+                return .imageVolumeFailed(name: name, image: volumeImage, reason: error.reason, message: error.message)
+            }
             return .containerFailed(name: name, reason: error.reason, message: error.message, nil)
         } catch {
             let problem = error as? ConfigurationError
@@ -86,7 +89,7 @@ extension PodExecutor {
                 targetID: targetID), node)
         topology.apply(to: &config.resources, context.spec.uid, spec.name)
         // Drop settings whose cgroup file does not exist, as without the memory controller. runc would fail on them.
-        for file in [SwapSettings.file, ContainerSettings.wholeEndFile] where !cgroups.hasFile(file, cgroup(of: context)) {
+        for file in [SwapSettings.file, ContainerSettings.oomGroupFile] where !cgroups.hasFile(file, cgroup(of: context)) {
             config.resources.files[file] = nil
         }
         let usesHostUsers = context.pod["spec", "hostUsers"]?.bool != false
@@ -104,7 +107,7 @@ extension PodExecutor {
     /// Throws if the runtime does not support CDI (Container Device Interface) devices.
     private func checkCDISupport() async throws {
         let version = try await runtime.version()
-        guard !version.hasNamedDevices else { return }
+        guard !version.supportsCDIDevices else { return }
         let remedy = version.name == "containerd" ? ": install 1.7 or later" : ""
         throw ConfigurationError(
             "\(version.name) \(version.version) cannot give the container its devices (CDI)\(remedy)")
@@ -121,8 +124,8 @@ extension PodExecutor {
     /// Reads the environment files that an earlier container of the pod left in a volume.
     private func environmentFiles(
         _ container: JSON, _ volumesByName: [String: ReadyVolume]
-    ) async throws -> [FileName: String] {
-        var contents: [FileName: String] = [:]
+    ) async throws -> [EnvironmentFileName: String] {
+        var contents: [EnvironmentFileName: String] = [:]
         for file in Environment.files(container) {
             guard let volume = volumesByName[file.volume], !volume.path.isEmpty else {
                 throw ConfigurationError("cannot find the volume \"\(file.volume)\" referenced by FileKeyRef")
@@ -138,7 +141,7 @@ extension PodExecutor {
     private func supportsRecursiveReadOnly(_ container: JSON, _ pod: JSON) async throws -> Bool {
         let modes = (container["volumeMounts"]?.elements ?? []).compactMap { $0["recursiveReadOnly"]?.string }
         guard modes.contains(where: { $0 != "Disabled" }) else { return false }
-        return try await runtime.abilities().of(try await runtimeHandler(of: pod)).mountsReadOnlyRecursively
+        return try await runtime.abilities().of(try await runtimeHandler(of: pod)).supportsRecursiveReadOnlyMounts
     }
 
     /// Pulls the images for this container's image volumes. The kubelet mounts them itself if the runtime cannot.
@@ -177,8 +180,8 @@ extension PodExecutor {
     ) async throws(ConfigurationError) -> ReadyVolume {
         do {
             var readyVolume = ReadyVolume(
-                path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true, isOwn: false)
-            readyVolume.isFixed = true
+                path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true, isPodExclusive: false)
+            readyVolume.isImmutable = true
             return readyVolume
         } catch {
             throw ConfigurationError(
@@ -302,7 +305,7 @@ extension PodExecutor {
     }
 
     /// Fetches a container's current status from the runtime. Returns nil on any error.
-    func observeContainer(_ id: String, _ sandboxID: String) async -> SeenContainer? {
+    func observeContainer(_ id: String, _ sandboxID: String) async -> ObservedContainer? {
         do throws(RuntimeError) { return try await observer.status(id, sandboxID: sandboxID) } catch {
             logger.debug("failed to get a container's status", metadata: ["id": "\(id)", "error": "\(error)"])
             return nil

@@ -24,7 +24,7 @@ extension PodExecutor {
             try await runtime.removeSandbox(id)
         } catch  where !error.isNotFound {
             logger.info("failed to remove a dead sandbox", metadata: ["id": "\(id)", "error": "\(error)"])
-            return .recordStays(id: id)
+            return .removalFailed(id: id)
         } catch {
             return .sandboxRemoved(id: id)
         }
@@ -39,7 +39,7 @@ extension PodExecutor {
             try await runtime.removeContainer(id)
         } catch  where !error.isNotFound {
             logger.info("failed to remove a dead container", metadata: ["id": "\(id)", "error": "\(error)"])
-            return .recordStays(id: id)
+            return .removalFailed(id: id)
         } catch {
             return .containerRemoved(name: name, id: id)
         }
@@ -89,11 +89,11 @@ extension PodExecutor {
             return .cleanFailed(message: "\(error)")
         }
         dropCachedState(uid)
-        return await removeRemains(context)
+        return await removeLeftoverSandboxes(context)
     }
 
     /// Removes the runtime's records, the pod's cgroup, and finally the kubelet's own record of the pod.
-    func removeRemains(_ context: PodContext) async -> PodOutcome {
+    func removeLeftoverSandboxes(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {
             for id in try await sandboxIDs(uid) { try await runtime.removeSandbox(id) }

@@ -10,14 +10,14 @@ import System
 
 extension PodExecutor {
     /// Returns the cgroup layout for a pod: that of `sandbox`, or the current one if the pod has no sandbox yet.
-    func cgroupPaths(of sandbox: Sandbox?) -> PodGroups {
-        sandbox.map(cgroupDriver.paths) ?? cgroupDriver.known ?? PodGroups(root: configuration.cgroupRoot, driver: .cgroupfs)
+    func cgroupPaths(of sandbox: Sandbox?) -> PodCgroupPaths {
+        sandbox.map(cgroupDriver.paths) ?? cgroupDriver.known ?? PodCgroupPaths(root: configuration.cgroupRoot, driver: .cgroupfs)
     }
 
     func cgroup(of context: PodContext) -> String { cgroupPaths(of: context.sandbox).path(of: context.pod) }
 
     /// Creates the pod's cgroup with its limits.
-    func createCgroup(_ context: PodContext, _ paths: PodGroups) async throws {
+    func createCgroup(_ context: PodContext, _ paths: PodCgroupPaths) async throws {
         guard configuration.makesPodCgroups else { return }
         var limits = Resources.pod(context.pod, hugePages: node.hugePages)
         if topology.cpus?.hasExclusiveCPUs(context.spec.uid) == true { limits.cpuQuota = 0 }
@@ -28,7 +28,7 @@ extension PodExecutor {
 
     /// Returns the cgroup layout for a new sandbox. Recreates the pod's cgroup if it was removed, or if its path has
     /// changed since the pod was prepared.
-    func cgroupPathsForNewSandbox(_ context: PodContext) async throws -> PodGroups {
+    func cgroupPathsForNewSandbox(_ context: PodContext) async throws -> PodCgroupPaths {
         let paths = try await cgroupDriver.current()
         if !cgroups.exists(paths.path(of: context.pod)) { try await createCgroup(context, paths) }
         return paths
@@ -37,8 +37,8 @@ extension PodExecutor {
     /// Removes the pod's cgroup from every path that it could have, under any cgroup driver and QoS class.
     func removeCgroups(uid: String) async throws {
         guard configuration.makesPodCgroups else { return }
-        for driver in GroupDriver.allCases {
-            let paths = PodGroups(root: configuration.cgroupRoot, driver: driver)
+        for driver in CgroupDriver.allCases {
+            let paths = PodCgroupPaths(root: configuration.cgroupRoot, driver: driver)
             for quality in [QualityOfService.guaranteed, .burstable, .bestEffort] {
                 let group = paths.path(of: quality, uid: uid)
                 if let problem = try await cgroups.runBlocking(group, { try $0.remove(group) }).first { throw problem }
@@ -49,8 +49,8 @@ extension PodExecutor {
     /// Removes the `kubepods` hierarchy of a previously used cgroup driver once its last pod is gone.
     func removePreviousDriverCgroups() async {
         guard configuration.makesPodCgroups, let current = cgroupDriver.known else { return }
-        for driver in GroupDriver.allCases where driver != current.driver {
-            let kubepods = PodGroups(root: configuration.cgroupRoot, driver: driver).top
+        for driver in CgroupDriver.allCases where driver != current.driver {
+            let kubepods = PodCgroupPaths(root: configuration.cgroupRoot, driver: driver).top
             guard cgroups.exists(kubepods) else { continue }
             do { try await cgroups.runBlocking(kubepods) { try $0.removeIfUnused(kubepods) } } catch {
                 logger.info(

@@ -29,7 +29,7 @@ extension PodExecutor {
             return .resizeFailed(message: (error as? RuntimeError)?.rpcDescription ?? "\(error)")
         }
         await updateSandbox(context)
-        var seen: [SeenContainer] = []
+        var seen: [ObservedContainer] = []
         for update in updates {
             if let container = await self.observeContainer(update.id, context.sandbox?.id ?? "") { seen.append(container) }
         }

@@ -131,7 +131,7 @@ package final class PodExecutor: Sendable {
         node.clusterDomain = configuration.clusterDomain
         node.podLogsDirectory = configuration.podLogsDirectory
         node.groups.root = configuration.cgroupRoot
-        node.endsWholeContainers = hasVersion2 && !configuration.endsSingleProcesses
+        node.oomKillsAllProcesses = hasVersion2 && !configuration.endsSingleProcesses
         node.memoryBytes = machine.memoryBytes
         node.hugePages = machine.hugePages.filter { $0.value > 0 }
         node.swapBytes = hasVersion2 && machine.swapBytes > 0 ? machine.swapBytes : nil
@@ -157,13 +157,13 @@ package final class PodExecutor: Sendable {
     }
 
     /// The node's resources for pods.
-    var room: NodeRoom {
-        var room = NodeRoom()
+    var room: NodeAdmissionInfo {
+        var room = NodeAdmissionInfo()
         room.allowedSysctls = configuration.allowedSysctls
         room.allocatable = NodeObject.allocatable(machine)
         room.podsMax = configuration.limits.podsMax
         room.hasAppArmor = machine.hasAppArmor
-        room.hasExclusiveProcessors = topology.cpus != nil
+        room.hasExclusiveCPUs = topology.cpus != nil
         room.hasExclusiveMemory = topology.memory != nil
         room.settings = node
         return room
@@ -194,7 +194,7 @@ package final class PodExecutor: Sendable {
         case .resize(let updates): return await resize(updates, context)
         case .probe(let name, let id, let kind, let ip): return await probe(name, id, kind, ip, context)
         case .cleanUp: return await cleanUp(context)
-        case .removeRemains: return await removeRemains(context)
+        case .removeLeftoverSandboxes: return await removeLeftoverSandboxes(context)
         case .deleteFromAPI: return await PodStatusWriter(client: client).finish(context)
         case .event(let isWarning, let reason, let message, let container):
             recordEvent(context, container, isWarning: isWarning, reason, message)
@@ -332,7 +332,7 @@ package final class PodExecutor: Sendable {
             sandbox.annotations = config.annotations
             sandbox.createdAt = status.createdAt
             sandbox.isReady = status.isReady
-            return .sandboxRuns(sandbox, ips: status.ips)
+            return .sandboxStarted(sandbox, ips: status.ips)
         } catch let error as RuntimeError {
             return .sandboxFailed(message: error.rpcDescription)
         } catch {

@@ -28,10 +28,10 @@ package struct PodStatusWriter: Sendable {
             let current = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
             guard current.uid == pod.uid else { throw error }
             let foreignConditions = (current["status", "conditions"]?.elements ?? []).filter {
-                !PodLife.ownConditions.contains($0["type"]?.string ?? "")
+                !PodLife.kubeletConditions.contains($0["type"]?.string ?? "")
             }
             let kubeletConditions = (status["conditions"]?.elements ?? []).filter {
-                PodLife.ownConditions.contains($0["type"]?.string ?? "")
+                PodLife.kubeletConditions.contains($0["type"]?.string ?? "")
             }
             patch["status", "conditions"] = .array(kubeletConditions + foreignConditions)
             patch["metadata", "resourceVersion"] = .string(current.resourceVersion)

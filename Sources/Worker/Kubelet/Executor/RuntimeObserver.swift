@@ -13,7 +13,7 @@ final class RuntimeObserver: Sendable {
     private let messages: TerminationMessages
 
     private struct Cache {
-        var containers: [String: SeenContainer] = [:]
+        var containers: [String: ObservedContainer] = [:]
         /// The IP addresses of each sandbox, by its ID.
         var addresses: [String: [String]] = [:]
         /// The runtime's name; nil until it was asked.
@@ -28,11 +28,11 @@ final class RuntimeObserver: Sendable {
     }
 
     /// All of this node's sandboxes and containers, by pod uid.
-    func poll() async throws(RuntimeError) -> [String: PodSeen] {
+    func poll() async throws(RuntimeError) -> [String: ObservedPod] {
         let sandboxes = try await runtime.sandboxes().filter { $0.annotations[PodLabels.node] == nodeName }
         let containers = try await runtime.containers().filter { $0.annotations[PodLabels.node] == nodeName }
-        var pods: [String: PodSeen] = [:]
-        for sandbox in sandboxes { pods[sandbox.metadata.uid, default: PodSeen()].sandboxes.append(sandbox) }
+        var pods: [String: ObservedPod] = [:]
+        for sandbox in sandboxes { pods[sandbox.metadata.uid, default: ObservedPod()].sandboxes.append(sandbox) }
         for uid in pods.keys.sorted() {
             let newest = pods[uid]?.sandboxes.max {
                 ($0.metadata.attempt, $0.createdAt) < ($1.metadata.attempt, $1.createdAt)
@@ -41,7 +41,7 @@ final class RuntimeObserver: Sendable {
         }
         for entry in containers {
             guard let uid = entry.labels[PodLabels.podUID], let seen = try await cachedStatus(entry) else { continue }
-            pods[uid, default: PodSeen()].containers.append(seen)
+            pods[uid, default: ObservedPod()].containers.append(seen)
         }
         let (containerIDs, sandboxIDs) = (Set(containers.map(\.id)), Set(sandboxes.map(\.id)))
         cache.withLock { cache in
@@ -62,7 +62,7 @@ final class RuntimeObserver: Sendable {
         }
     }
 
-    private func cachedStatus(_ entry: ContainerEntry) async throws(RuntimeError) -> SeenContainer? {
+    private func cachedStatus(_ entry: ContainerEntry) async throws(RuntimeError) -> ObservedContainer? {
         if let cached = cache.withLock({ $0.containers[entry.id] }), cached.status.state == entry.state { return cached }
         do throws(RuntimeError) {
             let seen = try await status(entry.id, sandboxID: entry.sandboxID)
@@ -84,11 +84,11 @@ final class RuntimeObserver: Sendable {
     func invalidate(_ id: String) { cache.withLock { $0.containers[id] = nil } }
 
     /// Fetches one container's status, including its termination message.
-    func status(_ id: String, sandboxID: String) async throws(RuntimeError) -> SeenContainer {
+    func status(_ id: String, sandboxID: String) async throws(RuntimeError) -> ObservedContainer {
         var status = try await runtime.containerStatus(id)
         status.runtime = try await runtimeName()
         if status.state == .exited { status.message = messages.message(of: status) }
-        return SeenContainer(status: status, sandboxID: sandboxID)
+        return ObservedContainer(status: status, sandboxID: sandboxID)
     }
 }
 

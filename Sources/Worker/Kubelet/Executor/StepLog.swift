@@ -118,7 +118,7 @@ package final class StepLog: Sendable {
         let start = Double(step.startedAt) / 1e9
         tracer.record(
             Span(
-                step.kind, tracer.begin(after: parentContext), parent: parentContext.span, start: start,
+                step.kind, tracer.newContext(after: parentContext), parent: parentContext.span, start: start,
                 end: start + Double(step.duration) / 1e9,
                 attributes: [
                     ("k8s.pod.uid", .text(pod.uid)), ("k8s.pod.name", .text(pod.name)),
@@ -137,11 +137,12 @@ extension StepLog {
         case .prepareFailed(let message): record("volumes", message, pod, startTime, isFailure: true)
         case .refused(let refusal):
             record("kubelet", "\(refusal.reason): \(refusal.message)", pod, startTime, isFailure: true)
-        case .sandboxRuns(_, let ips):
+        case .sandboxStarted(_, let ips):
             record("sandbox", "runs, with its network", pod, startTime)
             record("network", "address \(ips.joined(separator: ", "))", pod, StepStartTime())
         case .sandboxFailed(let message): record("sandbox", message, pod, startTime, isFailure: true)
-        case .containerFailed(let name, let reason, let message, _):
+        case .containerFailed(let name, let reason, let message, _),
+            .imageVolumeFailed(let name, _, let reason, let message):
             let kind = reason.contains("Image") || reason == "RegistryUnavailable" ? "image" : "container"
             record(kind, "\(name): \(reason): \(message)", pod, startTime, isFailure: true)
         default: break

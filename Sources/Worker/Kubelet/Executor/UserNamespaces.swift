@@ -32,7 +32,7 @@ package final class UserNamespaces: Sendable {
 
     /// Allocates an ID range for the pod and saves it to disk. Throws if the runtime handler does not support user
     /// namespaces.
-    package func assign(_ uid: String, handler: String, _ abilities: RuntimeAbilities) throws -> UserRange {
+    package func assign(_ uid: String, handler: String, _ abilities: RuntimeCapabilities) throws -> UserRange {
         guard abilities.of(handler).hasUserNamespaces else {
             let subject = handler.isEmpty ? "runtime" : "RuntimeClass handler \"\(handler)\""
             throw ConfigurationError("can't set `spec.hostUsers: false`, \(subject) does not support user namespaces")

@@ -55,7 +55,7 @@ package final class ExclusiveCPUs: Sendable {
     /// Assigns exclusive CPUs to a pod before it starts, and moves all other containers off them. Throws `CPUShortage`
     /// if the pod must be rejected. After any other error, such as an unresponsive runtime, the assignment stays, and
     /// the next call saves and applies it.
-    package func assign(_ spec: PodSpec, near nodes: [String: NodeMask] = [:]) async throws {
+    package func assign(_ spec: PodSpec, near nodes: [String: NUMAMask] = [:]) async throws {
         try await locks.withLock(path) { [self] in
             try ledger.withLock { ledger throws(CPUShortage) in try ledger.assign(spec, near: nodes) }
             if current.grants != appliedGrants.withLock({ $0 }) { try await saveAndApply() }
@@ -82,7 +82,7 @@ package final class ExclusiveCPUs: Sendable {
     /// Sets the cpuset of a container that is about to be created.
     package func apply(to resources: inout ContainerResources, _ uid: String, _ container: String) {
         let (exclusive, shared) = ledger.withLock { ($0.assignedCPUs(of: uid, container), $0.shared) }
-        resources.processors = (exclusive ?? shared).text
+        resources.cpuSet = (exclusive ?? shared).text
         // Remove the CPU quota, which would throttle a container that fully uses its exclusive CPUs.
         if exclusive != nil { resources.cpuQuota = 0 }
     }
@@ -102,7 +102,7 @@ package final class ExclusiveCPUs: Sendable {
         ]
         try Files.write(state.serialized(), to: path, mode: 0o600, isDurable: true)
         var resources = ContainerResources()
-        resources.processors = shared.text
+        resources.cpuSet = shared.text
         for container in try await runtime.containers()
         where container.state == .running && container.annotations[PodLabels.node] == nodeName
             && grants[container.labels[PodLabels.podUID] ?? ""]?[container.name] == nil

@@ -95,7 +95,7 @@ extension MemoryGrant {
             block["type"]?.string.flatMap { name in block["size"]?.int.map { (name, max(0, $0)) } }
         }
         self.init(
-            container: container, kind: Kind(rawValue: first["kind"]?.string ?? "") ?? .app, nodes: NodeMask(numbers),
+            container: container, kind: Kind(rawValue: first["kind"]?.string ?? "") ?? .app, nodes: NUMAMask(numbers),
             amounts: Dictionary(amounts, uniquingKeysWith: { $1 }))
     }
 }

@@ -16,7 +16,7 @@ package final class NodeTopology: Sendable {
     package let devices: DevicePlugins
     private let policy: TopologyPolicy?
     private let scope: TopologyScope
-    private let nodes: NodeMask
+    private let nodes: NUMAMask
     private let locks = KeyedLock()
 
     package init(

@@ -39,9 +39,9 @@ package final class PodClaims: Sendable {
     /// Loads the claim records that a previous kubelet process saved. If a record is unreadable, its claim is prepared
     /// again.
     package func restore() throws {
-        for path in try ClaimRecord.notes(in: directory) {
+        for path in try ClaimRecord.recordPaths(in: directory) {
             do {
-                let record = try ClaimRecord(note: path)
+                let record = try ClaimRecord(contentsOf: path)
                 state.withLock { $0.records[record.uid] = record }
             } catch {
                 logger.error("failed to read the record of a claim", metadata: ["path": "\(path)", "error": "\(error)"])

@@ -12,6 +12,8 @@ import System
 package struct ImageError: Error, Sendable, Equatable {
     package var reason: String
     package var message: String
+    /// The image whose pull failed; nil for other errors.
+    package var image: String?
 }
 
 package final class ImageSource: Sendable {
@@ -39,7 +41,7 @@ package final class ImageSource: Sendable {
     private let nodeConfiguration: String?
     private let plugins: CredentialPlugins
     private let pulls: ImagePulls
-    private let uses = Mutex(ImageUses())
+    private let uses = Mutex(ImageUsageTracker())
 
     /// `pullsMax` limits the concurrent pulls; nil for no limit.
     package init(
@@ -93,7 +95,7 @@ package final class ImageSource: Sendable {
         let reference = ImageName.reference(name)
         while !uses.withLock({ $0.protect(reference, for: holder) }) {
             do { try await Task.sleep(for: Self.removalPollInterval) } catch {
-                throw ImageError(reason: "ErrImagePull", message: "pull cancelled")
+                throw ImageError(reason: "ErrImagePull", message: "pull cancelled", image: name)
             }
         }
     }
@@ -121,16 +123,16 @@ package final class ImageSource: Sendable {
         let outcome = await pulls.pull(name, await keyring(pod, name).logins(for: name), sandbox) { [self] pull in
             await pullAndRecord(name, pull)
         }
-        guard let outcome else { throw ImageError(reason: "ErrImagePull", message: "pull cancelled") }
+        guard let outcome else { throw ImageError(reason: "ErrImagePull", message: "pull cancelled", image: name) }
         switch outcome {
         case .failure(let error):
             let (reason, message) = Self.describe(error, name)
             recordEvent(Self.warning, "Failed", "Failed to pull image \"\(name)\": \(error.rpcDescription)")
             recordEvent(Self.warning, "Failed", "Error: \(reason)")
-            throw ImageError(reason: reason, message: message)
+            throw ImageError(reason: reason, message: message, image: name)
         case .success(let result):
             guard let image = try await inspect(result.reference, recordEvent) else {
-                throw ImageError(reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull")
+                throw ImageError(reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull", image: name)
             }
             let totalTime = Self.formatDuration(Clock.steady() &- startedAt)
             recordEvent(

@@ -20,7 +20,7 @@ package final class KubeletLoop: Sendable {
         case objectChanged(ObjectName)
         /// A poll of the runtime has returned. `epochs` are the pods' change counters from before the poll, by which
         /// `NodePods` recognizes results that an action has made stale.
-        case polled([String: PodSeen], epochs: [String: UInt64])
+        case polled([String: ObservedPod], epochs: [String: UInt64])
         case pollFailed(String)
         case outcome(uid: String, PodAction, PodOutcome)
         /// A status write has ended. The status is nil if the write failed.
@@ -32,7 +32,7 @@ package final class KubeletLoop: Sendable {
         case pollRequested
         /// Runs a closure on the loop's state.
         case access(@Sendable (inout NodePods) -> Void)
-        case evict(uid: String, PodLife.Verdict)
+        case evict(uid: String, PodLife.TerminationCause)
         case pressures([String])
         case shutdown(Bool)
     }
@@ -76,7 +76,7 @@ package final class KubeletLoop: Sendable {
     /// Polls the runtime now instead of at the next second.
     package func requestPoll() { sender.yield(.pollRequested) }
     /// Evicts a pod, for example because it exceeds its limits or the node is short of a resource.
-    package func evict(_ uid: String, _ verdict: PodLife.Verdict) { sender.yield(.evict(uid: uid, verdict)) }
+    package func evict(_ uid: String, _ verdict: PodLife.TerminationCause) { sender.yield(.evict(uid: uid, verdict)) }
     /// Sets the node's pressure conditions, under which new pods are rejected.
     package func update(pressures: [String]) { sender.yield(.pressures(pressures)) }
 
@@ -145,7 +145,7 @@ package final class KubeletLoop: Sendable {
         }
         defer {
             ticker.cancel()
-            executor.objects.follow([])
+            executor.objects.watchOnly([])
             executor.bundles.stop()
             executor.certificates.stop()
             state.timer?.cancel()
@@ -179,7 +179,7 @@ package final class KubeletLoop: Sendable {
 
     private func handle(_ message: Message, _ state: inout State) {
         let now = Clock.steady()
-        state.pods.wallAhead = Clock.now() &- now
+        state.pods.wallClockOffset = Clock.now() &- now
         if message.mayChangeNetworks { state.networksMayHaveChanged = true }
         switch message {
         case .podUpdate(let podUpdate): handle(podUpdate, now, &state)
@@ -211,9 +211,9 @@ package final class KubeletLoop: Sendable {
             executor.steps.recordArrival(pod)
             state.pods.upsert(pod, now: now)
         case .gone(let uid): state.pods.remove(uid: uid)
-        case .manifests(let pods, let source): state.pods.setStatics(pods, from: source, now: now)
+        case .manifests(let pods, let source): state.pods.setStaticPods(pods, from: source, now: now)
         }
-        executor.objects.follow(state.pods.shownObjects)
+        executor.objects.watchOnly(state.pods.projectedObjects)
     }
 
     private func handle(
@@ -227,7 +227,7 @@ package final class KubeletLoop: Sendable {
     }
 
     private func handlePoll(
-        _ seen: [String: PodSeen], _ epochs: [String: UInt64], _ now: Nanoseconds, _ state: inout State
+        _ seen: [String: ObservedPod], _ epochs: [String: UInt64], _ now: Nanoseconds, _ state: inout State
     ) {
         state.isPolling = false
         lastPollTime.withLock { $0 = now }
@@ -280,16 +280,16 @@ package final class KubeletLoop: Sendable {
         reportNetworkedPods(&state)
         updateCPUShares(&state)
         // Free the resources of ended pods, but only once all pods are known.
-        if state.pods.isSynced && executor.devices.areGiven { executor.devices.releaseAll(except: state.pods.active) }
+        if state.pods.isSynced && executor.devices.hasAllocations { executor.devices.releaseAll(except: state.pods.active) }
         if state.pods.isSynced { executor.topology.releaseAll(except: state.pods.active) }
-        if state.pods.isSynced && executor.claims.hasClaims { executor.claims.releaseAll(except: state.pods.claimants) }
+        if state.pods.isSynced && executor.claims.hasClaims { executor.claims.releaseAll(except: state.pods.claimHolders) }
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 
     /// Reports the host ports if they have changed. Nothing is reported until all running pods are known, so that a
     /// restarted kubelet does not remove their rules.
     private func reportHostPorts(_ state: inout State) {
-        guard polledAt != nil, state.pods.knowsWhatRuns else { return }
+        guard polledAt != nil, state.pods.areRunningPodsKnown else { return }
         let ports = state.pods.hostPorts
         guard ports != state.hostPorts else { return }
         state.hostPorts = ports
@@ -297,7 +297,7 @@ package final class KubeletLoop: Sendable {
     }
 
     private func reportNetworkedPods(_ state: inout State) {
-        guard state.networksMayHaveChanged, polledAt != nil, state.pods.knowsWhatRuns else { return }
+        guard state.networksMayHaveChanged, polledAt != nil, state.pods.areRunningPodsKnown else { return }
         state.networksMayHaveChanged = false
         let pods = state.pods.networked
         guard pods != state.networkedPods else { return }
@@ -307,7 +307,7 @@ package final class KubeletLoop: Sendable {
 
     private func updateCPUShares(_ state: inout State) {
         let burstable = state.pods.burstableMilliCPU
-        guard burstable != state.burstableMilliCPU, state.pods.knowsWhatRuns else { return }
+        guard burstable != state.burstableMilliCPU, state.pods.areRunningPodsKnown else { return }
         state.burstableMilliCPU = burstable
         Task { [executor] in await executor.updateCPUShares(burstable: burstable) }
     }

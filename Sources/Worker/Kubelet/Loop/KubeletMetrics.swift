@@ -37,7 +37,7 @@ package struct KubeletCounters: Sendable, Equatable {
     }
 
     /// Counts the running pods and the containers that the runtime reports.
-    mutating func count(_ seen: [String: PodSeen]) {
+    mutating func count(_ seen: [String: ObservedPod]) {
         runningPods = seen.values.filter { $0.sandboxes.contains(where: \.isReady) }.count
         containers = [:]
         for container in seen.values.flatMap(\.containers) { containers[container.status.state, default: 0] += 1 }

@@ -26,7 +26,7 @@ package struct ManifestFolder: Sendable {
 
     /// Runs until the task is cancelled.
     package func run() async {
-        var cache = ManifestShelf()
+        var cache = ManifestTracker()
         var reportedUIDs: [String]?
         var lastError = ""
         while !Task.isCancelled {
@@ -45,11 +45,11 @@ package struct ManifestFolder: Sendable {
     }
 
     /// Processes one scan, and reports the pods if their UIDs differ from `reportedUIDs`. Returns their UIDs.
-    private func processScan(_ files: [ManifestFile], _ cache: inout ManifestShelf, _ reportedUIDs: [String]?) -> [String]? {
+    private func processScan(_ files: [ManifestFile], _ cache: inout ManifestTracker, _ reportedUIDs: [String]?) -> [String]? {
         // Build the schema table only if a file is new or has changed.
         var schema: SchemaTable?
         let now = Clock.now()
-        let outcome = cache.take(files) { file, bytes in
+        let outcome = cache.applyScan(files) { file, bytes in
             let table = schema ?? SchemaTable()
             schema = table
             do throws(ManifestError) {
@@ -89,7 +89,7 @@ package struct ManifestFolder: Sendable {
 
     private static func readFile(_ path: String, _ name: String) -> ManifestFile {
         guard let status = Files.status(path) else { return ManifestFile(name: name, .unreadable("it is not there")) }
-        guard status.isKind(S_IFREG) else { return ManifestFile(name: name, .leftOut("it is not a regular file")) }
+        guard status.hasFileType(S_IFREG) else { return ManifestFile(name: name, .leftOut("it is not a regular file")) }
         guard status.size <= ManifestText.bytesMax else {
             return ManifestFile(name: name, .leftOut("it is larger than \(ManifestText.bytesMax) bytes"))
         }

@@ -39,7 +39,7 @@ package final class NodeAgent: Sendable {
         /// Whether the one-time update at startup, which adds the configured labels, has been applied to the Node.
         var areStartupLabelsApplied = false
         var runtimeVersion: RuntimeVersion?
-        var abilities = RuntimeAbilities()
+        var abilities = RuntimeCapabilities()
         var images: [Image] = []
         var health = RuntimeHealth()
         var startedAt = Clock.steady()

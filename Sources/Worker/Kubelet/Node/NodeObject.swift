@@ -8,7 +8,7 @@ import Pods
 package struct NodeReport: Sendable {
     package var facts = MachineFacts()
     package var runtime = RuntimeVersion()
-    package var abilities = RuntimeAbilities()
+    package var abilities = RuntimeCapabilities()
     package var images: [Image] = []
     /// Why the node is not ready; nil when it is.
     package var problem: String?
@@ -101,13 +101,13 @@ package enum NodeObject {
             "nodeInfo": nodeInfo(report, configuration),
             "images": .array(images(report.images))
         ]
-        let handlers = report.abilities.handlers.isEmpty ? [HandlerAbilities()] : report.abilities.handlers
+        let handlers = report.abilities.handlers.isEmpty ? [HandlerCapabilities()] : report.abilities.handlers
         status["runtimeHandlers"] = .array(
             handlers.map { handler in
                 [
                     "name": .string(handler.name),
                     "features": [
-                        "recursiveReadOnlyMounts": .bool(handler.mountsReadOnlyRecursively),
+                        "recursiveReadOnlyMounts": .bool(handler.supportsRecursiveReadOnlyMounts),
                         "userNamespaces": .bool(handler.hasUserNamespaces)
                     ]
                 ]

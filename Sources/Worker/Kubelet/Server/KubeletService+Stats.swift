@@ -35,7 +35,7 @@ extension KubeletService {
     /// Serves `/metrics/slis`. It runs the health check first, so that the result is current.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
         let silence = loop.polledAt.map { Clock.steady() &- $0 } ?? 0
-        health.note("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.pollSilenceMax)
+        health.record("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.pollSilenceMax)
         response.text(200, health.registry.render(), contentType: MetricsRegistry.contentType)
     }
 

@@ -25,7 +25,7 @@ package struct NodeLogs: Sendable {
         do throws(FileError) {
             let logs = try TenantDirectory(directory)
             let entry = try logs.open(path)
-            guard entry.status?.isDirectory == true else { return await sendFile(try entry.reading(), response) }
+            guard entry.status?.isDirectory == true else { return await sendFile(try entry.openForReading(), response) }
             guard request.path.hasSuffix("/") else {
                 let folder = (parts.last ?? "logs") + "/"
                 return response.send(status: 301, headers: [("location", folder)], body: ByteBuffer())

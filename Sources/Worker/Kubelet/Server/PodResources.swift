@@ -123,7 +123,7 @@ extension PodResources {
     }
 
     private func writeMemory(
-        _ type: String, _ bytes: Int64, on nodes: NodeMask, field: UInt32, _ writer: inout ProtobufWriter
+        _ type: String, _ bytes: Int64, on nodes: NUMAMask, field: UInt32, _ writer: inout ProtobufWriter
     ) {
         writer.message(field) { writer in
             writer.string(1, type)
@@ -132,7 +132,7 @@ extension PodResources {
         }
     }
 
-    private func writeTopology(_ nodes: NodeMask, _ writer: inout ProtobufWriter) {
+    private func writeTopology(_ nodes: NUMAMask, _ writer: inout ProtobufWriter) {
         writer.message(3) { topology in
             for node in nodes.numbers { topology.message(1) { $0.int(1, node) } }
         }
@@ -161,7 +161,7 @@ extension PodResources {
         writer.packed(2, (executor.topology.cpus?.current.allocatable.numbers ?? []).sorted().map(Int64.init))
         for (node, amounts) in (executor.topology.memory?.ledger.allocatable ?? [:]).sorted(by: { $0.key < $1.key }) {
             for (type, bytes) in amounts.sorted(by: { $0.key < $1.key }) {
-                writeMemory(type, bytes, on: NodeMask([node]), field: 3, &writer)
+                writeMemory(type, bytes, on: NUMAMask([node]), field: 3, &writer)
             }
         }
         return writer.bytes

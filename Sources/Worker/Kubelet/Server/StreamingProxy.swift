@@ -24,7 +24,7 @@ struct StreamingProxy: Sendable {
     func remoteCommand(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, url: String, _ options: StreamOptions
     ) async {
-        switch request.isUpgrade {
+        switch request.upgradeProtocol {
         case "websocket":
             let offered = WebSocketHandshake.offered(request)
             guard let chosen = RemoteCommandProtocol.choose(offered) else {
@@ -82,7 +82,7 @@ struct StreamingProxy: Sendable {
     func portForward(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, url: String, ports: [Int32]
     ) async {
-        switch request.isUpgrade {
+        switch request.upgradeProtocol {
         case "websocket":
             let offered = WebSocketHandshake.offered(request)
             guard offered.contains(Self.tunnelProtocol) else {

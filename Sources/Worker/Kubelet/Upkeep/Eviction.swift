@@ -14,7 +14,7 @@ package struct Eviction: Sendable {
 
     package struct Victim: Sendable {
         package var pod: PodSpec
-        package var verdict: PodLife.Verdict
+        package var verdict: PodLife.TerminationCause
         /// The eviction signal that caused the eviction, such as `memory.available`.
         var signal: String
     }

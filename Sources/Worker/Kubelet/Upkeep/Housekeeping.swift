@@ -43,7 +43,7 @@ package final class Housekeeping: Sendable {
 
     /// Updates the CPU shares of the QoS cgroups. It retries after a failure, and costs nothing if they are up to date.
     private func updateCPUShares() async {
-        guard let burstable = await loop.query({ $0.knowsWhatRuns ? $0.burstableMilliCPU : nil }) ?? nil else { return }
+        guard let burstable = await loop.query({ $0.areRunningPodsKnown ? $0.burstableMilliCPU : nil }) ?? nil else { return }
         await executor.updateCPUShares(burstable: burstable)
     }
 
@@ -122,7 +122,7 @@ package final class Housekeeping: Sendable {
             // Keep static pods from starting meanwhile, because one can return with the same UID.
             guard let ended = await loop.mutate({ $0.holdBack(recorded) }) ?? nil else { return }
             await removeLeftovers(of: ended)
-            _ = await loop.mutate { $0.letGo(ended) }
+            _ = await loop.mutate { $0.endHoldBack(ended) }
             await executor.driverVolumes.releaseUnused()
             await executor.removePreviousDriverCgroups()
         } catch {

@@ -90,7 +90,7 @@ package final class ShutdownManager: Sendable {
             }
             guard let pods, !pods.isEmpty else { continue }
             logger.notice("terminating pods before the shutdown", metadata: ["pods": "\(pods.count)"])
-            for uid in pods { loop.evict(uid, ShutdownPlan.verdict(group)) }
+            for uid in pods { loop.evict(uid, ShutdownPlan.terminationCause(group)) }
             let deadline = Clock.steady() &+ .seconds(group.seconds)
             while Clock.steady() < deadline, await loop.query({ !$0.active.isDisjoint(with: pods) }) ?? false {
                 do { try await Task.sleep(for: Self.checkInterval) } catch { return }

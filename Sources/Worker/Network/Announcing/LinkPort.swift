@@ -107,7 +107,7 @@ package enum NetworkDevices {
         var byIndex: [UInt32: Set<IPAddress>] = [:]
         for address in addresses.subtracting(own) {
             // Skip /32 and /128 networks, which are point-to-point links to pods.
-            let subnets = localAddresses.filter { !$0.range.isOneAddress && $0.range.contains(address) }
+            let subnets = localAddresses.filter { !$0.range.isSingleAddress && $0.range.contains(address) }
             let best = subnets.max { $0.range.prefix < $1.range.prefix }
             if let index = best?.device ?? nodeDevice { byIndex[index, default: []].insert(address) }
         }

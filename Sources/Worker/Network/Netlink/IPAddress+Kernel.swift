@@ -43,7 +43,7 @@ extension CIDR {
     }
 
     /// The range in the notation of nftables: a single address has no prefix length.
-    package var text: String { isOneAddress ? address.description : description }
+    package var text: String { isSingleAddress ? address.description : description }
 
     /// Four bytes that identify a node's pod CIDR: the address for IPv4, and the last 32 bits of the prefix for IPv6.
     /// They are unique, because the nodes' CIDRs differ in at most 16 bits.

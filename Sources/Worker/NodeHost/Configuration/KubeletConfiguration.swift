@@ -34,7 +34,7 @@ package struct KubeletConfiguration: Sendable {
     package var cgroupRoot = "/"
     package var makesPodCgroups = true
     /// The cgroup driver to assume if the runtime does not report one; nil if it is unknown.
-    package var groupDriver: GroupDriver?
+    package var groupDriver: CgroupDriver?
     /// Whether systemd runs this machine.
     package var hasSystemd = SystemdUnits.isRunning
     package var systemd = SystemdUnits()
@@ -69,7 +69,7 @@ package struct KubeletConfiguration: Sendable {
     package var relistEvery: Nanoseconds = .seconds(1)
     package var housekeepingEvery: Nanoseconds = .seconds(10)
     /// The pool of user and group IDs for pods with their own user namespace.
-    package var userIDs = UserRanges.everything
+    package var userIDs = UserRanges.defaultPool
     /// The limit on concurrent image pulls; nil for no limit.
     package var imagePullsMax: Int?
     /// The free memory and disk space below which pods are evicted.
@@ -130,14 +130,14 @@ extension KubeletConfiguration {
             "containerLogMaxFiles": .int(Int64(limits.containerLogFilesMax)),
             "imageGCHighThresholdPercent": .int(Int64(limits.imageGCHighPercent)),
             "imageGCLowThresholdPercent": .int(Int64(limits.imageGCLowPercent)),
-            "systemReserved": limits.systemReserved.shown, "kubeReserved": limits.kubeReserved.shown,
+            "systemReserved": limits.systemReserved.json, "kubeReserved": limits.kubeReserved.json,
             "providerID": .string(cloud.providerID),
             "cpuManagerPolicy": reservedProcessors == nil ? "none" : "static",
             "reservedSystemCPUs": .string(reservedProcessors?.text ?? ""),
             "topologyManagerPolicy": .string(topology.policy?.rawValue ?? "none"),
             "topologyManagerScope": .string(topology.scope.rawValue),
             "memoryManagerPolicy": topology.reservedMemory == nil ? "None" : "Static",
-            "reservedMemory": .array(topology.shownReservations),
+            "reservedMemory": .array(topology.reservedMemoryJSON),
             "memorySwap": ["swapBehavior": .string(swapBehavior.rawValue)],
             "shutdownGracePeriod": .string("\(shutdown?.seconds ?? 0)s"),
             "shutdownGracePeriodCriticalPods": .string("\(shutdown?.groups.last?.seconds ?? 0)s"),

@@ -11,16 +11,16 @@ package struct CgroupDriverDetection: Sendable {
     package static let sandboxErrorLifetime: Nanoseconds = .seconds(600)
 
     /// The driver from `--cgroup-driver`, for runtimes that do not report one.
-    private let configured: GroupDriver?
+    private let configured: CgroupDriver?
     private let hasSystemd: Bool
-    package private(set) var driver: GroupDriver?
+    package private(set) var driver: CgroupDriver?
     private var askedAt: Nanoseconds?
     /// Whether the driver is a guess, because neither the runtime nor the operator has named it.
     private var isGuess = false
     /// The last sandbox error that showed a wrong driver.
     private var sandboxError: (text: String, at: Nanoseconds)?
 
-    package init(configured: GroupDriver?, hasSystemd: Bool) {
+    package init(configured: CgroupDriver?, hasSystemd: Bool) {
         (self.configured, self.hasSystemd) = (configured, hasSystemd)
     }
 
@@ -28,7 +28,7 @@ package struct CgroupDriverDetection: Sendable {
 
     /// Records the driver that the runtime reported. If it reported none, a known driver is kept, because a change
     /// would restart all pods.
-    package mutating func recordAnswer(_ answer: GroupDriver?, now: Nanoseconds) {
+    package mutating func recordAnswer(_ answer: CgroupDriver?, now: Nanoseconds) {
         askedAt = now
         isGuess = answer == nil && configured == nil && (driver == nil || isGuess)
         let newDriver = answer ?? driver ?? configured ?? .cgroupfs

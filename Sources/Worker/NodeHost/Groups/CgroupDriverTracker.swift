@@ -17,10 +17,10 @@ package final class CgroupDriverTracker: Sendable {
     }
 
     /// The paths of the pods' cgroups; nil while the cgroup driver is unknown.
-    package var known: PodGroups? {
+    package var known: PodCgroupPaths? {
         detection.withLock { detection in
-            guard let detection else { return PodGroups(root: root, driver: .cgroupfs) }
-            return detection.driver.map { PodGroups(root: root, driver: $0) }
+            guard let detection else { return PodCgroupPaths(root: root, driver: .cgroupfs) }
+            return detection.driver.map { PodCgroupPaths(root: root, driver: $0) }
         }
     }
 
@@ -28,7 +28,7 @@ package final class CgroupDriverTracker: Sendable {
     package var problem: String? { detection.withLock { $0?.problem(now: Clock.steady()) } }
 
     /// Returns the cgroup layout for a new pod. Throws if the driver cannot be determined.
-    package func current() async throws -> PodGroups {
+    package func current() async throws -> PodCgroupPaths {
         if let known { return known }
         try await refresh()
         guard let known else { throw ConfigurationError("the container runtime: \(problem ?? "no cgroup driver")") }
@@ -36,8 +36,8 @@ package final class CgroupDriverTracker: Sendable {
     }
 
     /// Returns the cgroup layout with which an existing sandbox was created.
-    package func paths(of sandbox: Sandbox) -> PodGroups {
-        PodGroups(root: root, driver: GroupDriver(ofSandbox: sandbox))
+    package func paths(of sandbox: Sandbox) -> PodCgroupPaths {
+        PodCgroupPaths(root: root, driver: CgroupDriver(ofSandbox: sandbox))
     }
 
     /// Asks the runtime for its cgroup driver, unless it has answered recently.

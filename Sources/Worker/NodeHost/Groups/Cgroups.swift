@@ -1,7 +1,7 @@
 // Manages the pods' cgroups: creates one with the pod's limits before its sandbox, updates it on a resize, removes it
 // afterwards, and reads it for metrics. A cgroup named `*.slice` is managed through systemd, and those calls block.
 // `CgroupLayout` hides the differences between v1 and v2. Missing controllers are tolerated. It never touches a cgroup
-// outside `PodGroups.top`.
+// outside `PodCgroupPaths.top`.
 import CRI
 import Glibc
 import System

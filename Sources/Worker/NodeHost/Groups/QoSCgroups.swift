@@ -9,7 +9,7 @@ import System
 package final class QoSCgroups: Sendable {
     private struct Shares: Equatable {
         var burstable: Int64
-        var groups: PodGroups
+        var groups: PodCgroupPaths
     }
     private let cgroups: Cgroups
     private let milliCPU: Int64
@@ -29,13 +29,13 @@ package final class QoSCgroups: Sendable {
     }
 
     /// Whether these shares are already applied. It returns false instead of waiting for a slow update in progress.
-    package func areSharesApplied(burstable amount: Int64, _ groups: PodGroups) -> Bool {
+    package func areSharesApplied(burstable amount: Int64, _ groups: PodCgroupPaths) -> Bool {
         shares.withLockIfAvailable { $0 == Shares(burstable: amount, groups: groups) } ?? false
     }
 
     /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
     /// cgroups.
-    package func applyShares(burstable amount: Int64, _ groups: PodGroups) throws -> [FileError] {
+    package func applyShares(burstable amount: Int64, _ groups: PodCgroupPaths) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)
             guard current != wanted else { return [] }
@@ -50,7 +50,7 @@ package final class QoSCgroups: Sendable {
         }
     }
 
-    private func set(_ quality: QualityOfService, _ milliCPU: Int64, _ groups: PodGroups) throws -> [FileError] {
+    private func set(_ quality: QualityOfService, _ milliCPU: Int64, _ groups: PodCgroupPaths) throws -> [FileError] {
         var resources = ContainerResources()
         resources.cpuShares = Resources.shares(milliCPU: milliCPU)
         if quality == .guaranteed {

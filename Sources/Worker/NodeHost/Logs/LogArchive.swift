@@ -14,7 +14,7 @@ enum LogArchive {
     private static let chunkBytes = 1 << 20
 
     static func compress(_ name: String, in folder: TenantDirectory) throws {
-        let log = try folder.open(name, links: .refused).reading()
+        let log = try folder.open(name, links: .refused).openForReading()
         let archive = try folder.create(name + temporarySuffix, mode: 0o640)
         var chunk = try Files.read(log, limit: chunkBytes)
         while !chunk.isEmpty {

@@ -19,11 +19,11 @@ package enum LogFile {
     /// file named after the container's ID.
     package static func open(_ path: String, of container: String) throws(FileError) -> OpenFile {
         let (folder, name) = (try folder(of: path), Files.lastComponent(path))
-        guard let target = folder.readLink(name) else { return try folder.open(name, links: .refused).reading() }
+        guard let target = folder.readLink(name) else { return try folder.open(name, links: .refused).openForReading() }
         guard !container.isEmpty, target.hasPrefix("/"), target.hasSuffix("/\(container)/\(container)-json.log") else {
             throw FileError("open", path, ELOOP)
         }
-        return try TenantDirectory(Files.parent(of: target)).open("\(container)-json.log", links: .refused).reading()
+        return try TenantDirectory(Files.parent(of: target)).open("\(container)-json.log", links: .refused).openForReading()
     }
 
     /// The offset at which the last `count` lines begin.

@@ -63,7 +63,7 @@ package final class OperationMetrics: Sendable {
         switch action {
         case .prepare, .runSandbox, .startContainer: type = "create"
         case .refreshVolumes, .resize: type = "update"
-        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .cleanUp, .removeRemains, .deleteFromAPI:
+        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .cleanUp, .removeLeftoverSandboxes, .deleteFromAPI:
             type = "terminate"
         case .callHook, .probe, .event, .cancelStart: return
         }

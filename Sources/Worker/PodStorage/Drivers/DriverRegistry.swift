@@ -51,7 +51,7 @@ package final class DriverRegistry: Sendable {
     private let logger: Logger
     private let state = Mutex(State())
     /// Serializes the writes to the Node and the CSINode. They all use the empty key.
-    private let turns = Turns()
+    private let turns = KeyedLock()
 
     package init(
         _ configuration: KubeletConfiguration, client: any ObjectClient, claims: ClaimDrivers, devices: DevicePlugins,
@@ -247,7 +247,7 @@ extension DriverRegistry {
         do {
             for name in departedDrivers.sorted() { try await withdraw(name) }
             for driver in drivers { try await announce(driver) }
-            if drivers.isEmpty { try await turns.pass("") { _ = try await self.ensureCSINode(of: try await self.node()) } }
+            if drivers.isEmpty { try await turns.withLock("") { _ = try await self.ensureCSINode(of: try await self.node()) } }
             state.withLock { $0.announceAt = $0.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0 }
         } catch {
             logger.debug("failed to publish the CSI drivers to the API", metadata: ["error": "\(error)"])
@@ -274,7 +274,7 @@ extension DriverRegistry {
 
     /// Publishes a driver. The write is retried if it conflicts with a status update of the Node.
     private func announce(_ driver: DriverIdentity) async throws {
-        try await turns.pass("") {
+        try await turns.withLock("") {
             for attempt in 0..<5 {
                 do {
                     let node = try await self.node()
@@ -295,7 +295,7 @@ extension DriverRegistry {
 
     /// Removes a driver from the CSINode and the Node, unless it has registered again.
     private func withdraw(_ name: String) async throws {
-        try await turns.pass("") {
+        try await turns.withLock("") {
             guard self.state.withLock({ $0.drivers[name] == nil }) else {
                 self.state.withLock { _ = $0.departedDrivers.remove(name) }
                 return
@@ -323,7 +323,7 @@ private final class SocketPin: Sendable {
         let opened = Glibc.open(path, OpenFile.pathOnly | O_CLOEXEC | O_NOFOLLOW)
         guard opened >= 0 else { return nil }
         let file = OpenFile(opened, path)
-        guard let status = file.status, status.isKind(S_IFSOCK) else { return nil }
+        guard let status = file.status, status.hasFileType(S_IFSOCK) else { return nil }
         self.file = file
         inode = status.inode
     }

@@ -37,7 +37,7 @@ package final class DriverVolumes: Sendable {
     let logger: Logger
     private let state = Mutex(State())
     /// Serializes the operations on each volume, by its key. The empty key serializes the writes to the Node's status.
-    private let turns = Turns()
+    private let turns = KeyedLock()
 
     package init(
         _ configuration: KubeletConfiguration, registry: DriverRegistry, client: any ObjectClient, objects: ObjectCache,
@@ -87,7 +87,7 @@ package final class DriverVolumes: Sendable {
         guard DriverPaths.isSafePathComponent(volume.driver), DriverPaths.isSafePathComponent(volume.name), !volume.handle.isEmpty else {
             throw VolumeError("volume \(volume.name) has an invalid name, driver name or volume handle")
         }
-        return try await turns.pass(volume.key) {
+        return try await turns.withLock(volume.key) {
             let directory = self.paths.published(volume, to: pod.uid)
             let target = directory + "/mount"
             let savedRecord = self.record(in: directory)
@@ -226,7 +226,7 @@ package final class DriverVolumes: Sendable {
 
     /// Writes the volumes in use into the Node's status; returns the Node.
     private func writeVolumesInUse() async throws -> JSON {
-        try await turns.pass("") {
+        try await turns.withLock("") {
             let status: JSON = ["volumesInUse": AttachedVolume.inUseField(self.inUse)]
             return try await self.client.patch(
                 .nodes, namespace: nil, name: self.nodeName, subresource: "status", type: .merge, ["status": status])
@@ -253,7 +253,7 @@ extension DriverVolumes {
                 try DriverPaths.unmountAndRemove(directory)
                 continue
             }
-            try await turns.pass(record.key) {
+            try await turns.withLock(record.key) {
                 let driver = try self.registry.driver(record.driver)
                 if try await driver.unpublish(record.handle, from: directory + "/mount") == .unknownVolume {
                     try await self.unmountUnknown(record, in: directory)
@@ -277,7 +277,7 @@ extension DriverVolumes {
             logger.warning("failed to read the record of a staged volume", metadata: ["error": "\(error)"])
         }
         for (_, record) in stagedVolumes where !state.withLock({ $0.ledger.isUsed(record.key) }) {
-            do { try await turns.pass(record.key) { await self.unstage(record) } } catch {
+            do { try await turns.withLock(record.key) { await self.unstage(record) } } catch {
                 logger.warning(
                     "failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
             }

@@ -81,7 +81,7 @@ package enum AtomicWriter {
                 let opened = try versionDirectory.open(name, links: .refused)
                 guard let status = opened.status, status.permissions == file.mode,
                     status.user == (file.user ?? status.user),
-                    try Files.read(opened.reading(), limit: file.bytes.count + 1) == file.bytes
+                    try Files.read(opened.openForReading(), limit: file.bytes.count + 1) == file.bytes
                 else { return false }
             }
             return true

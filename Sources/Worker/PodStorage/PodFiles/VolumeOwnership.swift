@@ -32,7 +32,7 @@ enum VolumeOwnership {
     private static func requiredMode(of fileStatus: FileStatus) -> UInt32 { fileStatus.isDirectory ? 0o2770 : 0o660 }
 
     private static func setGroup(_ file: OpenFile, _ group: gid_t) throws(FileError) {
-        guard let fileStatus = file.status, !fileStatus.isKind(S_IFLNK) else { return }
+        guard let fileStatus = file.status, !fileStatus.hasFileType(S_IFLNK) else { return }
         try file.changeOwner(group: group)
         try file.changeMode(mode_t(fileStatus.permissions | requiredMode(of: fileStatus)))
     }

@@ -16,7 +16,7 @@ package struct ClaimedVolumes {
     private let mountShare: (JSON, [String]) async throws -> ReadyVolume
     private let usage: LocalVolumeUsage
     /// Serializes the `fsGroup` changes of a volume.
-    private static let turns = Turns()
+    private static let turns = KeyedLock()
 
     package init(
         rootDirectory: String, client: any ObjectClient, drivers: DriverVolumes? = nil,
@@ -117,7 +117,7 @@ package struct ClaimedVolumes {
     /// another pod already uses keeps its ownership.
     private func recordUseAndSetGroup(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
         guard let group else { return try usage.addUser(volume, by: pod.uid) }
-        try await Self.turns.pass("\(rootDirectory) \(volume)") { [usage] in
+        try await Self.turns.withLock("\(rootDirectory) \(volume)") { [usage] in
             guard try usage.beginOwnershipChange(volume, by: pod.uid) else { return }
             try await VolumeOwnership.setGroup(
                 path, to: group,

@@ -15,7 +15,7 @@ struct LocalDevice: Sendable {
     /// The bit of fsck's exit status for errors that it left uncorrected.
     private static let fsckUncorrectedBit: Int32 = 4
     /// Serializes the preparation of each device, so that only one pod at a time formats or checks it.
-    private static let turns = Turns()
+    private static let turns = KeyedLock()
 
     /// The device's path, with symbolic links resolved.
     private let device: String
@@ -34,7 +34,7 @@ struct LocalDevice: Sendable {
     /// Resolves a path to a block device. Returns nil if it is any other kind of file.
     static func find(_ path: String) async throws -> String? {
         try await TimedFileOperation.run("stat", path) {
-            path.hasPrefix("/") && Files.status(path)?.isKind(S_IFBLK) == true ? Files.realPath(path) : nil
+            path.hasPrefix("/") && Files.status(path)?.hasFileType(S_IFBLK) == true ? Files.realPath(path) : nil
         }
     }
 
@@ -42,7 +42,7 @@ struct LocalDevice: Sendable {
     func mount(at path: String, isReadOnly: Bool) async throws {
         guard type.allSatisfy({ $0.isLetter || $0.isNumber }) else { throw VolumeError("invalid fsType \(type)") }
         let isReadOnly = isReadOnly || options.contains("ro")
-        try await Self.turns.pass(device) {
+        try await Self.turns.withLock(device) {
             if try Files.mountPoints(below: Files.parent(of: path)).contains(path) { return }
             let isInUse = try await isInUse()
             if !isInUse { try await prepare(isReadOnly: isReadOnly) }

@@ -15,11 +15,11 @@ package struct PodVolumes: Sendable {
     private let programs: ProgramRunner
     /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
-    private let times: KubeletTimes?
+    private let times: OperationMetrics?
 
     package init(
         rootDirectory: String, client: any ObjectClient, files: VolumeFiles, programs: ProgramRunner = .none,
-        drivers: DriverVolumes? = nil, times: KubeletTimes? = nil
+        drivers: DriverVolumes? = nil, times: OperationMetrics? = nil
     ) {
         self.times = times
         self.programs = programs
@@ -47,7 +47,7 @@ package struct PodVolumes: Sendable {
             }
             let startedAt = Clock.steady()
             var didSucceed = false
-            defer { times?.mounted(Self.kind(volume), isGood: didSucceed, since: startedAt) }
+            defer { times?.recordMount(Self.kind(volume), isGood: didSucceed, since: startedAt) }
             do {
                 ready[name] = try await prepare(volume, name, pod, facts)
                 didSucceed = true
@@ -208,7 +208,7 @@ package struct PodVolumes: Sendable {
             "BlockDevice": (S_IFBLK, "block device")
         ]
         guard let (mode, kindName) = expectedKinds[type] else { return path }
-        guard let fileStatus = Files.status(path), fileStatus.isKind(mode) else {
+        guard let fileStatus = Files.status(path), fileStatus.hasFileType(mode) else {
             throw .volume(VolumeError("hostPath type check failed: \(path) is not a \(kindName)"))
         }
         return path

@@ -104,7 +104,7 @@ package struct FirewallCheck: Sendable {
 
 /// The nftables chains and legacy iptables rules of one IP family. `baseChains` excludes Tern's own chains.
 private struct RuleState {
-    var chains: [ChainPlace]
+    var chains: [ChainID]
     /// The chains that are attached to a netfilter hook, as opposed to those that are only jumped to.
     var baseChains: [NetfilterSocket.BaseChain]
     /// Whether legacy iptables has a `filter` table. Only `legacyProgram` can list its rules.

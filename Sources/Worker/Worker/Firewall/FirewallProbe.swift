@@ -19,9 +19,9 @@ package enum PodTrafficDirection: Hashable, Sendable, CaseIterable {
 /// `iptables-legacy`.
 package struct FirewallDrop: Hashable, Sendable {
     package var direction: PodTrafficDirection
-    package var place: ChainPlace?
+    package var place: ChainID?
 
-    package init(_ direction: PodTrafficDirection, _ place: ChainPlace?) { (self.direction, self.place) = (direction, place) }
+    package init(_ direction: PodTrafficDirection, _ place: ChainID?) { (self.direction, self.place) = (direction, place) }
 }
 
 struct FirewallProbe {
@@ -112,7 +112,7 @@ struct FirewallProbe {
         for (direction, packet) in try packets() {
             let trace = try RuleTrace()
             try link.send(packet, arrivingAt: direction == .toPods ? .world : .pod)
-            let steps = try trace.follow(from: ChainPlace(family.keyword, Self.table, "start"))
+            let steps = try trace.follow(from: ChainID(family.keyword, Self.table, "start"))
             let drop = try Self.findDrop(direction, steps, baseChains, hasLegacyRules: hasLegacyRules)
             if let drop, !drops.contains(drop) { drops.append(drop) }
         }

@@ -12,7 +12,7 @@ package struct FirewallRemedy: Hashable, Sendable {
     private static let ruleComment = "tern-pods"
 
     /// All chains of the machine, in any program's tables.
-    package var chains: [ChainPlace]
+    package var chains: [ChainID]
     /// The output of `iptables-legacy -S`; empty if there is no such table.
     package var legacyRules: String
     var legacyProgram: String
@@ -20,7 +20,7 @@ package struct FirewallRemedy: Hashable, Sendable {
     package var hasNft: Bool
 
     package init(
-        chains: [ChainPlace], legacyRules: String = "", legacyProgram: String = "iptables-legacy", hasNft: Bool = true
+        chains: [ChainID], legacyRules: String = "", legacyProgram: String = "iptables-legacy", hasNft: Bool = true
     ) {
         (self.chains, self.hasNft) = (chains, hasNft)
         (self.legacyRules, self.legacyProgram) = (legacyRules, legacyProgram)
@@ -28,7 +28,7 @@ package struct FirewallRemedy: Hashable, Sendable {
 
     /// Identifies the program that manages a chain by the names of the chains around it. `place` is nil for a table of
     /// `iptables-legacy`.
-    package func manager(of place: ChainPlace?) -> Manager {
+    package func manager(of place: ChainID?) -> Manager {
         guard let place else {
             if legacyRules.contains("-N ufw") { return .ufw }
             return legacyRules.contains("-N INPUT_ZONES") ? .firewalld : .iptablesLegacy

@@ -48,7 +48,7 @@ package struct WorkerTeardown {
         SocketKeeper(dataDirectory: dataDirectory, logger: Logger(label: "tern.worker")).release()
         for step in [removeOverlay, removeAddresses, removeTables, removeConfiguration] { attempt(step) }
         for folder in Self.cgroups { Self.removeCgroup(folder) }
-        attempt { try Cgroups().removeIfUnused(PodGroups(driver: .systemd).top) }
+        attempt { try Cgroups().removeIfUnused(PodCgroupPaths(driver: .systemd).top) }
         return leftovers
     }
 

@@ -107,11 +107,11 @@ package struct AdmissionSubject: Sendable {
 enum KindConversion {
     static func converted(_ object: JSON, to kind: GroupVersionKind, _ schema: SchemaTable) -> JSON {
         if object.isNull || (object.apiVersion == kind.apiVersion && object.kind == kind.kind) { return object }
-        var result = StoredForm.kept(object)
+        var result = StoredForm.toStorageVersion(object)
         result["kind"] = .string(kind.kind)
         result["apiVersion"] = .string(kind.apiVersion)
         if let custom = schema.resource(kind: kind)?.custom { return custom.converted(result) }
-        return StoredForm.shown(result, as: kind)
+        return StoredForm.fromStorageVersion(result, as: kind)
     }
 }
 

@@ -14,7 +14,7 @@ package struct WebhookTarget: Sendable, Hashable {
     package var identity: String
     package var name: String
     /// The webhook's `clientConfig`: its URL or Service, and its CA bundle.
-    package var place: WebhookPlace
+    package var place: WebhookClientConfig
     package var timeoutSeconds: Int
     /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
@@ -22,7 +22,7 @@ package struct WebhookTarget: Sendable, Hashable {
     package init(_ json: JSON, identity: String) {
         self.identity = identity
         name = json["name"]?.string ?? ""
-        place = WebhookPlace(json["clientConfig"])
+        place = WebhookClientConfig(json["clientConfig"])
         // Kubernetes allows 1 to 30 seconds; the default is 10.
         timeoutSeconds = min(30, max(1, Int(json["timeoutSeconds"]?.int ?? 10)))
         let versions = (json["admissionReviewVersions"]?.elements ?? []).compactMap(\.string)

@@ -24,7 +24,7 @@ package final class WebhookCaller: Sendable {
         _ calls: [WebhookCall], _ view: KVView, within limit: Duration
     ) async -> [(call: WebhookCall, result: WebhookCallResult)] {
         let startedAt = ContinuousClock.now
-        defer { RequestScope.times?.consulted(since: startedAt) }
+        defer { RequestScope.times?.addWebhookWait(since: startedAt) }
         return await withTaskGroup(of: (call: WebhookCall, result: WebhookCallResult).self) { group in
             for call in calls {
                 group.addTask { [self] in (call, await ask(call, view, within: limit)) }

@@ -5,7 +5,7 @@ import NetHTTP
 import NetPKI
 
 package struct WebhookURL {
-    let place: WebhookPlace
+    let place: WebhookClientConfig
     let endpoint: HTTPEndpoint
     let target: String
     /// `host:port`.
@@ -13,7 +13,7 @@ package struct WebhookURL {
     private let text: String
 
     /// The URL of a webhook. `timeoutSeconds`, if given, is passed to it in the query.
-    package init(_ place: WebhookPlace, timeoutSeconds: Int64? = nil) throws(WebhookFailure) {
+    package init(_ place: WebhookClientConfig, timeoutSeconds: Int64? = nil) throws(WebhookFailure) {
         self.place = place
         let query = timeoutSeconds.map { "?timeout=\($0)s" } ?? ""
         if let service = place.service {
