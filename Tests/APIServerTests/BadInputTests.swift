@@ -100,6 +100,18 @@ private func nested(_ depth: Int) -> String {
         await server.stop()
     }
 
+    @Test func `a patch with an unknown field gets one warning`() async throws {
+        let server = try await TestServer()
+        #expect(try server.curl("POST", configMaps, body: #"{"metadata":{"name":"x"}}"#).status == 201)
+        let patched = try server.curl(
+            "PATCH", configMaps + "/x", body: #"{"data":{"a":"1"},"spec":{}}"#, type: "application/merge-patch+json",
+            more: ["-i"])
+        #expect(patched.status == 200)
+        let warnings = patched.body.split(whereSeparator: \.isNewline).filter { $0.contains("unknown field") }
+        #expect(warnings.count == 1, "\(patched.body)")
+        await server.stop()
+    }
+
     @Test func `the last of duplicate keys counts, in JSON and in YAML, and the client is warned`() async throws {
         let server = try await TestServer()
         let yaml = "metadata: {name: x}\ndata: {a: \"1\"}\ndata: {b: \"2\"}\n"

@@ -17,53 +17,28 @@ extension ResourceStore {
         }
         let decoded = try decoder.check(raw.tree, as: call.resource.kind, duplicateKeys: raw.duplicateKeys)
         try Self.requireMatchingName(decoded.object, call)
-        var callWithWarnings = call
-        callWithWarnings.warnings += decoded.warnings
-        return try await update(callWithWarnings) { (_) throws(StatusError) in decoded.object }
+        return try await update(call) { (_) throws(StatusError) in decoded }
     }
 
     /// Applies a patch to the stored object, again for each attempt.
     func patch(
-        _ original: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
+        _ call: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
     ) async throws(StatusError)
         -> WriteOutcome
     {
         if type == .apply { throw Status.unsupportedPatchType() }
-        if type == .strategic && original.resource.custom != nil { throw Refusals.noStrategicPatch }
-        var call = original
+        if type == .strategic && call.resource.custom != nil { throw Refusals.noStrategicPatch }
         if call.subresource == "scale" {
             return try await updateScale(call) { (currentScale) throws(StatusError) in
                 try Self.patched(currentScale, type, patch, Scale.kind, decoder).object
             }
         }
-        let kind = call.resource.kind
-        call.warnings += try await patchWarnings(call, type, patch, decoder)
-        let finalCall = call
         return try await update(call) { (stored) throws(StatusError) in
-            guard let stored else { throw Status.notFound(finalCall.gvr, finalCall.name) }
-            let object = try Self.patched(stored, type, patch, kind, decoder).object
-            try Self.requireMatchingName(object, finalCall)
-            return object
+            guard let stored else { throw Status.notFound(call.gvr, call.name) }
+            let patched = try Self.patched(stored, type, patch, call.resource.kind, decoder)
+            try Self.requireMatchingName(patched.object, call)
+            return patched
         }
-    }
-
-    /// The warnings about unknown fields in a patch. They are computed once here, because the patch itself may be
-    /// applied several times.
-    private func patchWarnings(
-        _ call: WriteCall, _ type: PatchType, _ patch: JSON, _ decoder: BodyDecoder
-    )
-        async throws(StatusError) -> [String]
-    {
-        guard decoder.validation == .warn, let stored = try await currentObject(call) else { return [] }
-        return try Self.patched(stored, type, patch, call.resource.kind, decoder).warnings
-    }
-
-    private func currentObject(_ call: WriteCall) async throws(StatusError) -> JSON? {
-        if call.resource.custom == nil { return reader().get(call.gvr, namespace: call.namespace, name: call.name) }
-        let view = store.view()
-        try await convertStoredObject(call, view)
-        guard let kv = view.get(call.key) else { return nil }
-        return try storedObject(kv, call)
     }
 
     private static func patched(

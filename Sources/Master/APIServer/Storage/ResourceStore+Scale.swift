@@ -27,7 +27,7 @@ extension ResourceStore {
             let version = scale.resourceVersion
             if !version.isEmpty && version != object.resourceVersion { throw Status.conflict(finalCall.gvr, finalCall.name) }
             object.setValue(.int(replicas), at: Scale.replicas(finalCall.resource))
-            return object
+            return BodyDecoder.Decoded(object: object)
         }
         outcome.object = Scale.of(outcome.object, call.resource)
         return outcome

@@ -6,8 +6,9 @@ import KVCore
 import Kinds
 import Objects
 
-/// Computes the new object from the stored one, which is nil if it does not exist. Throws to reject the write.
-typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> JSON
+/// Computes the new object, with warnings for the client, from the stored one, which is nil if it does not exist.
+/// Throws to reject the write.
+typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> BodyDecoder.Decoded
 
 extension ResourceStore {
     /// Replaces the object (or a subresource of it) with the result of `transform`.
@@ -17,7 +18,8 @@ extension ResourceStore {
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planUpsert(call, transform, view)
             }
-            return try planUpdate(call, old: old, kv: kv, try transform(old), view)
+            let requested = try transform(old)
+            return try planUpdate(call.adding(requested.warnings), old: old, kv: kv, requested.object, view)
         }
     }
 
@@ -30,12 +32,13 @@ extension ResourceStore {
         guard call.subresource.isEmpty, call.attributes.verb == "update", behavior(call).createsOnUpdate else {
             throw Status.notFound(call.gvr, call.name)
         }
-        var object = try transform(nil)
+        let requested = try transform(nil)
+        var object = requested.object
         if let version = object["metadata", "resourceVersion"]?.string, !version.isEmpty, version != "0" {
             throw Status.notFound(call.gvr, call.name)
         }
         object["metadata", "name"] = .string(call.name)
-        return try planUpsertCreate(call, object, view)
+        return try planUpsertCreate(call.adding(requested.warnings), object, view)
     }
 
     /// Plans the update of `old`, which is stored as `kv`, to `newObject`: preconditions, admission, validation and
@@ -113,6 +116,15 @@ extension ResourceStore {
         return WritePlan(
             txn: Txn(compares: guards, success: [.put(call.key, value, lease: call.lease)] + write.effects),
             outcome: outcome, unconverted: unconverted(object, call, unchanged: isStale ? nil : (kv.value, unchanged)))
+    }
+}
+
+extension WriteCall {
+    fileprivate func adding(_ moreWarnings: [String]) -> WriteCall {
+        if moreWarnings.isEmpty { return self }
+        var call = self
+        call.warnings += moreWarnings
+        return call
     }
 }
 

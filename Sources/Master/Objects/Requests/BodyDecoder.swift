@@ -45,9 +45,14 @@ package struct BodyDecoder: Sendable {
     }
 
     /// A tree that has been checked against its schema, with the warnings for the client.
-    package struct Decoded {
+    package struct Decoded: Sendable {
         package var object: JSON
-        package var warnings: [String] = []
+        package var warnings: [String]
+
+        package init(object: JSON, warnings: [String] = []) {
+            self.object = object
+            self.warnings = warnings
+        }
     }
 
     /// Parses a body without checking it against a schema. `wanted` is the expected kind, for error messages.
