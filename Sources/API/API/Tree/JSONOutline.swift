@@ -50,13 +50,11 @@ package enum JSONOutline {
     }
 
     /// Returns the messages about duplicate and unknown fields, in the order in which the fields appear in `text`.
-    /// `duplicates` holds paths, and `unknown` holds messages such as `unknown field "a.b"`. A duplicate field that is
-    /// unknown, or lies inside an unknown one, gets no message of its own.
-    package static func problems(duplicates: [String], unknown: [String], in text: [UInt8]) -> [String] {
-        let unknownPaths = unknown.map { quotedPath(in: $0) }
-        let reportedDuplicates = duplicates.filter { path in !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) } }
-        let messages = reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknown
-        if reportedDuplicates.isEmpty || unknown.isEmpty { return messages }
+    /// A duplicate field that is unknown, or lies inside an unknown one, gets no message of its own.
+    package static func problems(duplicatePaths: [String], unknownPaths: [String], in text: [UInt8]) -> [String] {
+        let reportedDuplicates = duplicatePaths.filter { path in !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) } }
+        let messages = reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknownPaths.map(CheckedObject.message)
+        if reportedDuplicates.isEmpty || unknownPaths.isEmpty { return messages }
         // Find each path's first two offsets by its hash. A duplicate is sorted by its second occurrence.
         let pathHashes = (reportedDuplicates + unknownPaths).map { FNV.hash($0.utf8) }
         var offsets: [UInt64: [Int]] = Dictionary(pathHashes.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
@@ -71,11 +69,6 @@ package enum JSONOutline {
             return (index < reportedDuplicates.count ? occurrences.last : occurrences.first) ?? .max
         }
         return messages.indices.sorted { (order[$0], $0) < (order[$1], $1) }.map { messages[$0] }
-    }
-
-    /// The path inside a message of `CheckedObject.unknownFields`: `a.b` for `unknown field "a.b"`.
-    private static func quotedPath(in message: String) -> String {
-        String(message.dropFirst("unknown field \"".count).dropLast())
     }
 
     /// Calls `visit` for each key with the offset of its opening quote and the levels that enclose it.

@@ -126,7 +126,7 @@ package struct BodyDecoder: Sendable {
     private func decoded(
         _ checked: CheckedObject, _ kind: GroupVersionKind, _ duplicateKeys: DuplicateKeys
     ) throws(StatusError) -> Decoded {
-        let problems = self.problems + Self.problems(duplicateKeys, checked.unknownFields)
+        let problems = self.problems + Self.problems(duplicateKeys, checked)
         if validation == .strict && !problems.isEmpty {
             throw Status.cannotHandle(kind, as: kind.kind, Status.strictDecoding(problems))
         }
@@ -176,12 +176,12 @@ package struct BodyDecoder: Sendable {
 
     /// Kubernetes' messages for duplicate keys and unknown fields: in source order for JSON, and under one heading for
     /// YAML.
-    private static func problems(_ duplicateKeys: DuplicateKeys, _ unknown: [String]) -> [String] {
-        if duplicateKeys.keys.isEmpty { return unknown }
+    private static func problems(_ duplicateKeys: DuplicateKeys, _ checked: CheckedObject) -> [String] {
+        if duplicateKeys.keys.isEmpty { return checked.unknownFields }
         if duplicateKeys.text.isEmpty {
-            return [yamlHeading + duplicateKeys.keys.joined(separator: "\n  ")] + unknown
+            return [yamlHeading + duplicateKeys.keys.joined(separator: "\n  ")] + checked.unknownFields
         }
-        return JSONOutline.problems(duplicates: duplicateKeys.keys, unknown: unknown, in: duplicateKeys.text)
+        return JSONOutline.problems(duplicatePaths: duplicateKeys.keys, unknownPaths: checked.unknownPaths, in: duplicateKeys.text)
     }
 
     /// Sorts the keys of free-form members (a ControllerRevision's data), as upstream does in objects that it has built
