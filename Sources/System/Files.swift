@@ -250,9 +250,26 @@ package enum Files {
         try text("/proc/self/mountinfo").split(separator: "\n").compactMap { line in
             // The fifth field is the mount point.
             let fields = line.split(separator: " ")
-            guard fields.count > 4, fields[4].hasPrefix(directory + "/") else { return nil }
-            return String(fields[4])
+            guard fields.count > 4 else { return nil }
+            let path = unescapingOctal(fields[4])
+            return path.hasPrefix(directory + "/") ? path : nil
         }
+    }
+
+    /// Decodes a field of mountinfo, where the kernel writes a space, tab, line break or backslash as `\` and three octal
+    /// digits.
+    private static func unescapingOctal(_ field: Substring) -> String {
+        var decoded: [UInt8] = []
+        var rest = field.utf8
+        while let byte = rest.popFirst() {
+            if byte == UInt8(ascii: "\\"), let code = UInt8(String(decoding: rest.prefix(3), as: UTF8.self), radix: 8) {
+                decoded.append(code)
+                rest = rest.dropFirst(3)
+            } else {
+                decoded.append(byte)
+            }
+        }
+        return String(decoding: decoded, as: UTF8.self)
     }
 
     /// Whether the path is on another device than its parent. A bind mount within one file system is not detected.
