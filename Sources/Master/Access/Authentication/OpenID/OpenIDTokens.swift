@@ -68,6 +68,8 @@ package final class OpenIDTokens: Sendable {
         if case .user(let user, let expiresAt) = outcome {
             let entry = VerifiedToken(issuer: issuer, generation: generation, user: user, expiresAt: expiresAt)
             state.withLock { state in
+                // `replace` may have removed the issuer during the verification.
+                guard state.issuers.contains(where: { $0 === issuer }) else { return }
                 if state.cache.count >= Self.cacheSizeMax { state.cache = [:] }
                 state.cache[text] = entry
             }
