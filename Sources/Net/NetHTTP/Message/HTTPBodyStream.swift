@@ -120,7 +120,11 @@ final class BodyBuffer: Sendable {
                 state.readIndex += 1
                 let wasFull = state.bufferedBytes >= bytesMax
                 state.bufferedBytes -= chunk.readableBytes
-                if state.readIndex == state.chunks.count { (state.chunks, state.readIndex) = ([], 0) }
+                // Free the chunks that were read, also if a slow reader never empties the array.
+                if state.readIndex * 2 >= state.chunks.count {
+                    state.chunks.removeFirst(state.readIndex)
+                    state.readIndex = 0
+                }
                 let hasRoomAgain = wasFull && state.bufferedBytes < bytesMax
                 return (.success(chunk), hasRoomAgain ? state.wantsMore : nil)
             }
