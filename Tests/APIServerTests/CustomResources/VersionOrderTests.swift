@@ -8,6 +8,10 @@ import Testing
         #expect(ranks == ranks.sorted())
     }
 
+    @Test func `a year as the major number does not lift an alpha version above a stable one`() {
+        #expect(VersionOrder.rank("v2026alpha1") < VersionOrder.rank("v1"))
+    }
+
     @Test func `a huge number in a version does not overflow`() {
         #expect(VersionOrder.rank("v\(Int.max)") > VersionOrder.rank("v1"))
         #expect(VersionOrder.rank("v1beta\(Int.max)") > VersionOrder.rank("v1beta1"))
