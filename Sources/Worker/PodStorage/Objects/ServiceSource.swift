@@ -39,7 +39,8 @@ package final class ServiceSource: Sendable {
         do throws(StatusError) {
             let list = try await client.list(.services, namespace: namespace, ListOptions(resourceVersion: "0")).items
             entries.withLock { entries in
-                if entries.count < Self.namespacesMax { entries[namespace] = Entry(services: list, readAt: now) }
+                guard entries[namespace] != nil || entries.count < Self.namespacesMax else { return }
+                entries[namespace] = Entry(services: list, readAt: now)
             }
             return list
         } catch {
