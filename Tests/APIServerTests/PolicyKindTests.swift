@@ -276,6 +276,16 @@ import Testing
         #expect(write.guards.count == 5)
     }
 
+    @Test func `a health check port cannot be a node port of the same Service`() throws {
+        let error = #expect(throws: StatusError.self) {
+            try create([
+                "type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": 30080,
+                "ports": [["port": 80, "protocol": "TCP", "nodePort": 30080]]
+            ])
+        }
+        #expect(error?.lines == ["spec.healthCheckNodePort: Invalid value: 30080: provided port is already allocated"])
+    }
+
     @Test func `an address outside the range is refused in upstream's words`() throws {
         let error = #expect(throws: StatusError.self) {
             try create(["clusterIP": "10.9.0.1", "ports": [["port": 80]]])

@@ -277,7 +277,12 @@ extension ServiceAllocation {
 
     private mutating func allocateHealthCheckPort(_ heldKeys: Set<Key>) throws(StatusError) {
         if let requested = service["spec", "healthCheckNodePort"]?.int, requested > 0 {
-            return try reserveRequestedPort(requested, "TCP", heldKeys, "spec.healthCheckNodePort")
+            let path: FieldPath = "spec.healthCheckNodePort"
+            // One of the Service's own node ports has taken it.
+            if reservedKeys.contains(Self.portKey(requested, "TCP")) {
+                throw invalidError(path, .int(requested), "provided port is already allocated")
+            }
+            return try reserveRequestedPort(requested, "TCP", heldKeys, path)
         }
         service["spec", "healthCheckNodePort"] = .int(try allocatePort("TCP", preferred: nil, salt: 0))
     }
