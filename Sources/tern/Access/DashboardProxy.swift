@@ -21,7 +21,7 @@ struct DashboardProxy: HTTPService {
         gateRequest.host = request.header("host")
         gateRequest.cookie = request.header("cookie")
         gateRequest.key = request.query("key")
-        gateRequest.isUpgrade = request.isUpgrade != nil
+        gateRequest.isUpgrade = request.upgradeProtocol != nil
         switch gate.evaluate(gateRequest) {
         case .enter:
             // The URL has the right key: sets the session cookie, and redirects to a URL without the key.
