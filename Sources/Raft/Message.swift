@@ -105,7 +105,8 @@ extension Message {
         case .heartbeat(let commit, _), .commit(let commit), .readIndexResponse(_, let commit):
             return commit.rawValue <= counterMax
         case .installSnapshot(let metadata):
-            return metadata.id.isWellFormed(in: term) && metadata.index > .zero && !metadata.configuration.voters.isEmpty
+            return metadata.id.isWellFormed(in: term) && metadata.index > .zero
+                && !metadata.configuration.voters.isEmpty
         case .preVoteResponse, .voteResponse, .heartbeatResponse, .readIndex, .timeoutNow: return true
         }
     }

@@ -247,7 +247,8 @@ extension RaftCore {
     mutating func campaignEarly() {
         let voters = configuration.allVoters
         earlyCampaignAttempts += 1
-        earlyCampaignDelay = earlyCampaignAttempts < Self.earlyCampaignsMax ? voters.count + (voters.firstIndex(of: id) ?? 0) : nil
+        earlyCampaignDelay =
+            earlyCampaignAttempts < Self.earlyCampaignsMax ? voters.count + (voters.firstIndex(of: id) ?? 0) : nil
         if case .candidate = role { return }
         preCampaign()
     }

@@ -15,7 +15,8 @@ extension RaftCore {
     package var ticksUntilNextTimeout: Int {
         guard fault == nil, earlyCampaignDelay == nil else { return 1 }
         switch role {
-        case .follower(let state): return state.leader == nil ? 1 : max(1, electionTimeout + extraTimeoutTicks - electionElapsed)
+        case .follower(let state):
+            return state.leader == nil ? 1 : max(1, electionTimeout + extraTimeoutTicks - electionElapsed)
         case .leader(let state):
             return state.transfer == nil ? max(1, settings.heartbeatTicks - state.heartbeatElapsed) : 1
         case .preCandidate, .candidate: return 1
@@ -62,7 +63,9 @@ extension RaftCore {
     /// A description of the first local invariant that is broken; nil if all hold.
     package var brokenInvariant: String? {
         if let fault { return fault }
-        let order: [(name: String, index: LogIndex)] = [("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)]
+        let order: [(name: String, index: LogIndex)] = [
+            ("compacted", log.base.index), ("snapshot", snapshot.index), ("applied", appliedIndex)
+        ]
         for (low, high) in zip(order, order.dropFirst()) where low.index > high.index && installingSnapshot == nil {
             return "\(low.name) \(low.index) > \(high.name) \(high.index)"
         }

@@ -79,7 +79,8 @@ extension RaftCore {
         case .probe: leaderState.progress[position].state = .probe(isSent: false)
         // A peer with a damaged log ignores the commit index in heartbeats. It needs an append, which also identifies
         // an entry.
-        case .replicate where leaderState.progress[position].match < last || leaderState.progress[position].hasLostItsLog:
+        case .replicate
+        where leaderState.progress[position].match < last || leaderState.progress[position].hasLostItsLog:
             sendEmptyAppend(at: position)
         case .replicate, .snapshot: return
         }
@@ -113,7 +114,8 @@ extension RaftCore {
         let reached = quorumIndex(witness: leaderState.isWitnessEngaged ? nil : .zero)
         guard let index = reached, index > commitIndex else { return }
         guard log.term(at: index) == term else { return }
-        leaderState.uncommittedBytes = max(0, leaderState.uncommittedBytes - log.cost(after: commitIndex, through: index))
+        leaderState.uncommittedBytes = max(
+            0, leaderState.uncommittedBytes - log.cost(after: commitIndex, through: index))
         raiseCommit(to: index)
         beginDeferredReads()
         advanceConfiguration()
@@ -170,7 +172,8 @@ extension RaftCore {
 
     private mutating func recordSent(_ entries: [Entry], at position: Int) {
         let last = entries.last?.index ?? leaderState.progress[position].next.previous
-        leaderState.progress[position].commitSent = max(leaderState.progress[position].commitSent, min(commitIndex, last))
+        leaderState.progress[position].commitSent = max(
+            leaderState.progress[position].commitSent, min(commitIndex, last))
         switch leaderState.progress[position].state {
         case .replicate(var inflights):
             // The temporary state releases the enum's reference to `inflights`, so that the change copies no array.
@@ -208,7 +211,8 @@ extension RaftCore {
 extension RaftCore {
     /// Reports that the transport dropped messages to this peer. The leader goes back to probing it.
     package mutating func peerUnreachable(_ peer: PeerID) {
-        guard isLeader, let position = leaderState.position(of: peer), leaderState.progress[position].isReplicating else {
+        guard isLeader, let position = leaderState.position(of: peer), leaderState.progress[position].isReplicating
+        else {
             return
         }
         let match = leaderState.progress[position].match

@@ -126,7 +126,9 @@ extension RaftCore {
         guard let clock, !leaderState.hasAskedToCampaign else { return round }
         let oldest = clock &- settings.leaseUnits
         leaderState.reads.roundStarts.removeAll { $0.clock <= oldest }
-        if leaderState.reads.roundStarts.count >= LeaderReads.roundStartsMax { leaderState.reads.roundStarts.removeFirst() }
+        if leaderState.reads.roundStarts.count >= LeaderReads.roundStartsMax {
+            leaderState.reads.roundStarts.removeFirst()
+        }
         leaderState.reads.roundStarts.append((round, clock))
         return ReadRound.requestingPromise(round, length: settings.promiseUnits)
     }

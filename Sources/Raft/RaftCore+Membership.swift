@@ -149,7 +149,8 @@ extension RaftCore {
     /// loading its own state never chooses a voter that is loading too.
     private var transferTarget: PeerID? {
         let eligible = leaderState.progress.filter {
-            $0.isActive && $0.isReplicating && configuration.dataVoters.contains($0.id) && $0.matchForQuorum >= commitIndex
+            $0.isActive && $0.isReplicating && configuration.dataVoters.contains($0.id)
+                && $0.matchForQuorum >= commitIndex
         }
         let withState = eligible.filter { !peersWithoutState.contains($0.id) }
         // Among equally long logs the lowest ID wins.

@@ -11,7 +11,9 @@
 /// Leaders of earlier releases echo the context unchanged.
 enum ReadContext {
     private static let termConfirmedBit: UInt64 = 1 << 63
-    static func make(_ number: UInt64, confirmsTerm: Bool) -> UInt64 { confirmsTerm ? number | termConfirmedBit : number }
+    static func make(_ number: UInt64, confirmsTerm: Bool) -> UInt64 {
+        confirmsTerm ? number | termConfirmedBit : number
+    }
     static func number(_ context: UInt64) -> UInt64 { context & ~termConfirmedBit }
     static func confirmsTerm(_ context: UInt64) -> Bool { context & termConfirmedBit != 0 }
 }
@@ -42,7 +44,8 @@ extension RaftCore {
     /// Whether a follower's read needs no round of heartbeats, because that follower and the leader form a quorum.
     /// Always false with lease reads, so that the lease counters include every read.
     private func isConfirmedBySender(_ origin: LeaderReads.Origin) -> Bool {
-        guard case .peer(let sender, let context) = origin, ReadContext.confirmsTerm(context), !settings.leaseReads else {
+        guard case .peer(let sender, let context) = origin, ReadContext.confirmsTerm(context), !settings.leaseReads
+        else {
             return false
         }
         return configuration.outcome { $0 == id || $0 == sender } == .won
@@ -75,7 +78,9 @@ extension RaftCore {
         }
         guard let reached, reached > state.reads.confirmed else { return }
         leaderState.reads.confirmed = reached
-        if let confirmationRound = leaderState.confirmationRound, reached >= confirmationRound { leaderState.confirmationRound = nil }
+        if let confirmationRound = leaderState.confirmationRound, reached >= confirmationRound {
+            leaderState.confirmationRound = nil
+        }
         let ready = leaderState.reads.pending.prefix { $0.round <= reached }
         leaderState.reads.pending.removeFirst(ready.count)
         leaderState.reads.countAtLastClockReport = max(0, leaderState.reads.countAtLastClockReport - ready.count)
@@ -96,7 +101,9 @@ extension RaftCore {
         guard let leader, !forwardedReads.waiting.isEmpty || forwardedReads.needsRetry else { return }
         let context = forwardedReads.nextContext
         forwardedReads.nextContext += 1
-        if !forwardedReads.waiting.isEmpty { forwardedReads.sent.append(.init(context: context, ids: forwardedReads.waiting)) }
+        if !forwardedReads.waiting.isEmpty {
+            forwardedReads.sent.append(.init(context: context, ids: forwardedReads.waiting))
+        }
         forwardedReads.waiting = []
         forwardedReads.needsRetry = false
         forwardedReads.silentTicks = 0

@@ -53,7 +53,8 @@ extension RaftCore {
     /// Reports that a replacement for a wrong state has arrived, up to `metadata.index`. The next save installs it, and
     /// later entries stay in the log. Returns false and changes nothing if the state does not fit the log.
     package mutating func replaceState(with metadata: SnapshotMetadata) -> Bool {
-        guard isApplyingSuspended, installingSnapshot == nil, metadata.index >= appliedIndex, metadata.index >= log.base.index,
+        guard isApplyingSuspended, installingSnapshot == nil, metadata.index >= appliedIndex,
+            metadata.index >= log.base.index,
             log.contains(metadata.id)
         else { return false }
         // The sender had applied these entries, so they are committed, even if this peer has not heard so yet.
@@ -93,7 +94,8 @@ extension RaftCore {
         let entries = log.takeUnsaved()
         pendingSaves.append(
             PendingSave(
-                id: lastSave, through: entries.last?.index, snapshot: metadata, messages: heldMessages, startTick: ticks))
+                id: lastSave, through: entries.last?.index, snapshot: metadata, messages: heldMessages, startTick: ticks
+            ))
         heldMessages = []
         let state = HardState(term: term, vote: vote, commit: commitIndex)
         return Save(id: lastSave, hardState: state, entries: entries, snapshot: metadata)

@@ -11,7 +11,9 @@ extension RaftCore {
     /// Extends the timeouts of a peer whose machine is overloaded and delivers ticks late. A follower waits longer
     /// before it campaigns, and a leader before it steps down for lack of a quorum. Voting for another peer is not
     /// delayed.
-    package mutating func extendTimeouts(by ticks: Int) { extraTimeoutTicks = min(max(0, ticks), settings.extraTimeoutTicksMax) }
+    package mutating func extendTimeouts(by ticks: Int) {
+        extraTimeoutTicks = min(max(0, ticks), settings.extraTimeoutTicksMax)
+    }
 
     private mutating func tickFollower() {
         if !isWaitingForOwnDisk {
@@ -60,6 +62,8 @@ extension RaftCore {
     private mutating func tickTransfer() {
         guard leaderState.transfer != nil else { return }
         leaderState.transfer?.elapsed += 1
-        if let transfer = leaderState.transfer, transfer.elapsed >= settings.electionTicksMin { leaderState.transfer = nil }
+        if let transfer = leaderState.transfer, transfer.elapsed >= settings.electionTicksMin {
+            leaderState.transfer = nil
+        }
     }
 }

@@ -63,7 +63,8 @@ extension RaftCore {
 
     /// True for a silent follower, and for one that cannot store entries because its log is damaged or its disk hangs.
     private func isUnavailable(_ peer: Progress) -> Bool {
-        peer.silentTicks >= settings.electionTicksMin || peer.hasLostItsLog || peer.stalledTicks >= settings.saveStallTicks
+        peer.silentTicks >= settings.electionTicksMin || peer.hasLostItsLog
+            || peer.stalledTicks >= settings.saveStallTicks
     }
 
     /// Counts for each follower how long it has been silent, and how long it has acknowledged nothing new although it
@@ -73,7 +74,8 @@ extension RaftCore {
         for position in leaderState.progress.indices {
             leaderState.progress[position].silentTicks += 1
             let isWaiting = leaderState.progress[position].match < log.durable
-            leaderState.progress[position].stalledTicks = isWaiting ? leaderState.progress[position].stalledTicks + 1 : 0
+            leaderState.progress[position].stalledTicks =
+                isWaiting ? leaderState.progress[position].stalledTicks + 1 : 0
         }
         updateWitnessAndCommit()
     }

@@ -157,7 +157,9 @@ extension RaftCore {
     /// may have been lost entirely.
     package var hasLostItsLog: Bool { lostThroughIndex != nil || mayHaveLostItsDisk }
     /// Whether any decided change is not durable yet.
-    package var hasUnsaved: Bool { isHardStateDirty || log.hasUnsaved || installingSnapshot != nil || !pendingSaves.isEmpty }
+    package var hasUnsaved: Bool {
+        isHardStateDirty || log.hasUnsaved || installingSnapshot != nil || !pendingSaves.isEmpty
+    }
 
     package var leadership: Leadership {
         switch role {

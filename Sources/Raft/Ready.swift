@@ -94,7 +94,8 @@ package struct Restored: Hashable, Sendable {
     package var mayHaveLostItsDisk: Bool
 
     package init(
-        hardState: HardState, snapshot: SnapshotMetadata, base: EntryID, entries: [Entry], lostThroughIndex: LogIndex? = nil,
+        hardState: HardState, snapshot: SnapshotMetadata, base: EntryID, entries: [Entry],
+        lostThroughIndex: LogIndex? = nil,
         mayHaveLostItsDisk: Bool = false
     ) {
         self.mayHaveLostItsDisk = mayHaveLostItsDisk

@@ -64,7 +64,9 @@ struct TreeRemoval {
     private mutating func moveToTop(_ name: UnsafePointer<CChar>, _ directory: Int32, _ top: Int32) throws(FileError) {
         moveCount += 1
         let newName = ".removed-\(UInt64.random(in: 0 ... .max))"
-        guard renameat(directory, name, top, newName) == 0 || errno == ENOENT else { throw failure("rename", name, errno) }
+        guard renameat(directory, name, top, newName) == 0 || errno == ENOENT else {
+            throw failure("rename", name, errno)
+        }
     }
 
     private func failure(_ operation: String, _ name: UnsafePointer<CChar>, _ code: Int32) -> FileError {

@@ -104,7 +104,8 @@ private func nested(_ depth: Int) -> String {
         let server = try await TestServer()
         #expect(try server.curl("POST", configMaps, body: #"{"metadata":{"name":"x"}}"#).status == 201)
         let patched = try server.curl(
-            "PATCH", configMaps + "/x", body: #"{"data":{"a":"1"},"spec":{}}"#, contentType: "application/merge-patch+json",
+            "PATCH", configMaps + "/x", body: #"{"data":{"a":"1"},"spec":{}}"#,
+            contentType: "application/merge-patch+json",
             more: ["-i"])
         #expect(patched.status == 200)
         let warnings = patched.body.split(whereSeparator: \.isNewline).filter { $0.contains("unknown field") }

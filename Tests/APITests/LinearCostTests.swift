@@ -81,7 +81,8 @@ private let loads: [Load] = [
     },
     Load(testDescription: "server-side apply of a map") { count in
         let rules = ServerSideApply(table, kind: configMap)
-        let call = ServerSideApply.WriteContext(manager: "m", subresource: "", hasStatus: false, now: "2024-01-01T00:00:00Z")
+        let call = ServerSideApply.WriteContext(
+            manager: "m", subresource: "", hasStatus: false, now: "2024-01-01T00:00:00Z")
         let live: JSON = ["kind": "ConfigMap", "apiVersion": "v1", "data": map(keys(count))]
         let config: JSON = ["kind": "ConfigMap", "apiVersion": "v1", "data": map(keys(count, "a"))]
         return { _ = try rules.apply(config, to: live, ManagedFields(), call, force: true) }

@@ -36,7 +36,8 @@ struct PodResourceTests {
         #expect(requests.milliCPU == 4250 && requests.memoryBytes == 64 << 20 && requests.storageBytes == 1)
         #expect(PodResources.effectiveAmounts(spec, "requests", withOverhead: false).milliCPU == 4000)
         // Overhead alone makes no limit.
-        #expect(PodResources.effectiveAmounts(spec, "limits").byName.mapValues(\.text) == ["cpu": "2250m", "memory": "0"])
+        #expect(
+            PodResources.effectiveAmounts(spec, "limits").byName.mapValues(\.text) == ["cpu": "2250m", "memory": "0"])
         spec["resources"] = .none
         #expect(PodResources.effectiveAmounts(spec, "requests").milliCPU == 1250)
     }

@@ -47,7 +47,8 @@ struct DiagnosisTests {
         ("xyzzy", nil)
     ])
     func `a command that does not exist leads to the one that was meant`(_ word: String, _ suggestion: String?) {
-        #expect(CommandHint.suggestion(word, among: ["status", "stop", "init", "join", "master", "worker"]) == suggestion)
+        #expect(
+            CommandHint.suggestion(word, among: ["status", "stop", "init", "join", "master", "worker"]) == suggestion)
     }
 
     @Test func `the socket that listens is found in the kernel's table`() {

@@ -21,8 +21,9 @@ import Testing
         return DeletedObject(resource: resource, tree: tree)
     }
 
-    private func owned(_ resource: GroupVersionResource, _ name: String, by owner: String, controls: Bool) -> DeletedObject
-    {
+    private func owned(
+        _ resource: GroupVersionResource, _ name: String, by owner: String, controls: Bool
+    ) -> DeletedObject {
         var object = past(resource, name)
         object.tree["metadata", "ownerReferences"] = [
             ["kind": "Owner", "name": .string(owner), "uid": .string("uid-\(owner)"), "controller": .bool(controls)]

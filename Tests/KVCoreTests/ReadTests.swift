@@ -61,7 +61,8 @@ struct ReadTests {
             }
         }
         #expect(!Txn(success: [.txn(Txn(success: [], failure: [.delete(Key("a"))]))]).onlyReadsCurrentRevision)
-        #expect(!Txn(success: [], failure: [.range(RangeRequest(.all, revision: Revision(5)))]).onlyReadsCurrentRevision)
+        #expect(
+            !Txn(success: [], failure: [.range(RangeRequest(.all, revision: Revision(5)))]).onlyReadsCurrentRevision)
     }
 
     @Test func `a transaction that would visit too many records is refused before it writes`() {

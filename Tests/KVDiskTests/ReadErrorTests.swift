@@ -128,7 +128,9 @@ private func page(_ file: String, of key: String, times: Int) throws -> Int {
         }
         faults.lift()
         let disk = try open(directory, alone)
-        #expect(!disk.restored.mayHaveLostItsDisk && disk.restored.entries.count == 60 && disk.restored.lostThroughIndex == nil)
+        #expect(
+            !disk.restored.mayHaveLostItsDisk && disk.restored.entries.count == 60
+                && disk.restored.lostThroughIndex == nil)
     }
 
     /// The state may have an older member list than the log.

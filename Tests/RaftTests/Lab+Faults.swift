@@ -15,7 +15,8 @@ extension Lab {
             peers[peer]?.pending = []
         case "restart":
             boot(
-                peer, lostThroughIndex: words.count > 3 ? LogIndex(number(words, 3)) : nil, mayHaveLostItsDisk: words.last == "newborn")
+                peer, lostThroughIndex: words.count > 3 ? LogIndex(number(words, 3)) : nil,
+                mayHaveLostItsDisk: words.last == "newborn")
         case "truncate": peers[peer]?.entries.removeAll { $0.index > LogIndex(other.rawValue) }
         case "join":
             if words.last == "witness" { witnesses.insert(peer) }

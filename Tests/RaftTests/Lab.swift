@@ -220,7 +220,8 @@ extension Lab {
     mutating func sayLease(_ id: PeerID) {
         guard let core = peers[id]?.core else { return say("\(id) is down") }
         guard core.isLeader else {
-            return say("\(id) is \(core.remainingPromiseUnits > 0 ? "bound for \(core.remainingPromiseUnits)" : "free")")
+            return say(
+                "\(id) is \(core.remainingPromiseUnits > 0 ? "bound for \(core.remainingPromiseUnits)" : "free")")
         }
         let clock = clocks[id, default: 0]
         guard let end = core.leaseEnd, end > .min else { return say("\(id) has no lease") }

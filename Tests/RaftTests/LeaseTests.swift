@@ -179,7 +179,8 @@ private func answer(_ core: inout RaftCore, to round: UInt64) -> UInt64? {
 
 @Test func `a follower that uses the connection-loss hint gives no promise`() {
     var core = follower(RaftSettings())
-    #expect(answer(&core, to: ReadRound.requestingPromise(3, length: 150)) == ReadRound.requestingPromise(3, length: 150))
+    #expect(
+        answer(&core, to: ReadRound.requestingPromise(3, length: 150)) == ReadRound.requestingPromise(3, length: 150))
     #expect(core.remainingPromiseUnits == 0)
     // An answer is no promise either when the request itself has the bit of a given promise set.
     let odd = ReadRound.grantingPromise(ReadRound.requestingPromise(3, length: 150))

@@ -160,7 +160,8 @@ func `damage is noticed, and no vote is lost with it`(seed: UInt64) throws {
         #expect(found.hardState.keeps(lab.hard), "seed \(seed) round \(round): \(found.hardState) after \(lab.hard)")
         _ = lab.twin.losePower(mayTear: false)
         let again = try lab.restart()
-        #expect(again.lostThroughIndex == found.lostThroughIndex, "seed \(seed) round \(round): forgotten by a power cut")
+        #expect(
+            again.lostThroughIndex == found.lostThroughIndex, "seed \(seed) round \(round): forgotten by a power cut")
         #expect(again.hardState.keeps(lab.hard), "seed \(seed) round \(round): forgotten by a power cut")
         guard found.lostThroughIndex == nil else { return }
         lab.take(again)

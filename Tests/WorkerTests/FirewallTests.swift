@@ -9,7 +9,9 @@ import Worker
 struct FirewallRemedyTests {
     private let range = CIDR(IPAddress(v4: 0x0af4_0000), clamping: 16)
 
-    private func commands(_ chain: ChainID?, direction: PodTrafficDirection = .toNode, _ remedy: FirewallRemedy) -> [String] {
+    private func commands(
+        _ chain: ChainID?, direction: PodTrafficDirection = .toNode, _ remedy: FirewallRemedy
+    ) -> [String] {
         remedy.commands(FirewallDrop(direction, chain), range).map { $0.joined(separator: " ") }
     }
 
@@ -39,7 +41,8 @@ struct FirewallRemedyTests {
         let chains = ["INPUT", "FORWARD", "ufw-user-input"].map { ChainID("ip", "filter", $0) }
         let remedy = FirewallRemedy(chains: chains)
         #expect(commands(chains[0], remedy) == ["ufw allow from 10.244.0.0/16 comment tern-pods"])
-        #expect(commands(chains[1], direction: .toPods, remedy) == ["ufw route allow to 10.244.0.0/16 comment tern-pods"])
+        #expect(
+            commands(chains[1], direction: .toPods, remedy) == ["ufw route allow to 10.244.0.0/16 comment tern-pods"])
         // A table of another family is another program's.
         #expect(FirewallRemedy(chains: chains).manager(of: ChainID("ip6", "filter", "INPUT")) == .nft)
     }
@@ -201,7 +204,8 @@ struct FirewallTests {
         }
         if firewall == .ufw {
             try shell("ufw reload")
-            #expect(try open(false) == Set(PodTrafficDirection.allCases) && open(true) == Set(PodTrafficDirection.allCases))
+            #expect(
+                try open(false) == Set(PodTrafficDirection.allCases) && open(true) == Set(PodTrafficDirection.allCases))
         }
     }
 

@@ -152,7 +152,9 @@ struct ForeignNetworkTests {
             for name in ["10.244.2.0/24", "tern-network", "tern-policies", "tern-proxy"] {
                 #expect(untouched.contains(name))
             }
-            (configuration.overlay, configuration.proxiesServices, configuration.enforcesPolicies) = (.foreign, false, false)
+            (configuration.overlay, configuration.proxiesServices, configuration.enforcesPolicies) = (
+                .foreign, false, false
+            )
             #expect(ExternalNetworking(configuration, directory: folder, logger: logger).problem == nil)
             for _ in 0..<2 {
                 let left = try removeOwnSetup(configuration)

@@ -27,7 +27,8 @@ struct PodGroupTests {
                 "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod0a1b_2c.slice",
                 "/kubepods.slice/kubepods-pod0a1b_2c.slice"
             ])
-        #expect(PodCgroupPaths(root: "/a-b/c.slice", driver: .systemd).top == "/a_b.slice/a_b-c.slice/a_b-c-kubepods.slice")
+        #expect(
+            PodCgroupPaths(root: "/a-b/c.slice", driver: .systemd).top == "/a_b.slice/a_b-c.slice/a_b-c-kubepods.slice")
         #expect(PodCgroupPaths(root: "/a-b", driver: .cgroupfs).top == "/a-b/kubepods")
     }
 
@@ -125,7 +126,8 @@ struct GroupDriverTests {
         // An empty message: 0 stands for systemd, 1 for the runtime itself.
         let nothing = containerd("{}", type: "io.containerd.runsc.v1")
         for (answer, driver) in [
-            ([0x0a, 0x00], CgroupDriver.systemd), ([0x0a, 0x02, 0x08, 0x01], .cgroupfs), ([0x0a, 0x02, 0x08, 0x05], nil),
+            ([0x0a, 0x00], CgroupDriver.systemd), ([0x0a, 0x02, 0x08, 0x01], .cgroupfs),
+            ([0x0a, 0x02, 0x08, 0x05], nil),
             ([], nil)
         ] as [([UInt8], CgroupDriver?)] {
             #expect(try await runtime(answer, status: nothing).groupDriver() == driver)
@@ -153,7 +155,9 @@ struct GroupDriverTests {
         finding.recordSandboxError("slice:prefix:name, got /kubepods/pod1", group: "/kubepods/pod1", now: 0)
         finding.recordAnswer(nil, now: 0)
         #expect(finding.problem(now: 0)?.contains("start the worker with --cgroup-driver systemd") == true)
-        #expect(!finding.isDue(now: CgroupDriverDetection.queryInterval - 1) && finding.isDue(now: CgroupDriverDetection.queryInterval))
+        #expect(
+            !finding.isDue(now: CgroupDriverDetection.queryInterval - 1)
+                && finding.isDue(now: CgroupDriverDetection.queryInterval))
         finding.recordAnswer(.systemd, now: 0)
         #expect(finding.driver == .systemd && finding.problem(now: 0) == nil)
         finding.recordAnswer(nil, now: 0)

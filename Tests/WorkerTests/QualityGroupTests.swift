@@ -18,7 +18,8 @@ struct QualityGroupTests {
             let classes = QoSCgroups(cgroups: Cgroups(mount: mount), machine: MachineFacts())
             let places = PodCgroupPaths(driver: .cgroupfs)
             _ = try classes.applyShares(burstable: 500, places)
-            #expect(classes.areSharesApplied(burstable: 500, places) && !classes.areSharesApplied(burstable: 501, places))
+            #expect(
+                classes.areSharesApplied(burstable: 500, places) && !classes.areSharesApplied(burstable: 501, places))
             // Weights of 1024, 512 and 2 shares.
             #expect(try groups.map { try Files.text("\(mount)/\($0)/cpu.weight") } == ["39", "20", "1"])
         }

@@ -35,7 +35,8 @@ struct RuntimeHealthTests {
 
     @Test func `a network that is not ready counts at once, until it is`() {
         var health = RuntimeHealth()
-        health.recordConditions([Self.condition("RuntimeReady", true), Self.condition("NetworkReady", false)], now: start)
+        health.recordConditions(
+            [Self.condition("RuntimeReady", true), Self.condition("NetworkReady", false)], now: start)
         #expect(
             health.problem(polledAt: start, now: start)
                 == "container runtime network not ready: NetworkReady=false reason:NotYet "

@@ -100,7 +100,8 @@ struct ShutdownGuardTests {
                 kill(logind, SIGUSR1)
                 try await eventually("the shutdown goes on") { try delays(root) == "0" }
                 #expect(node.loop.isShuttingDown)
-                let verdicts = await node.loop.query { pods in pods.uids.map { pods.life($0)?.terminationCause?.reason } }
+                let verdicts = await node.loop.query { pods in pods.uids.map { pods.life($0)?.terminationCause?.reason }
+                }
                 #expect(verdicts == ["Terminated", "Terminated"])
                 #expect(await node.loop.query { $0.active } == [])
                 kill(logind, SIGUSR2)

@@ -330,7 +330,9 @@ extension Disk {
     }
 
     private mutating func mistake(_ restored: inout Restored) {
-        if planted == .corruptIsShort || (planted == .forgetsDamage && isDamageKnown) { restored.lostThroughIndex = nil }
+        if planted == .corruptIsShort || (planted == .forgetsDamage && isDamageKnown) {
+            restored.lostThroughIndex = nil
+        }
         if planted == .commitsTornEntries { restored.hardState.commit = max(restored.hardState.commit, tornCommit) }
         tornCommit = .zero
     }

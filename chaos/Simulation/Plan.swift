@@ -125,7 +125,8 @@ struct Plan {
     mutating func drawSessions(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 0x1d1e_1d1e_1d1e_1d1e)
         guard UInt64.random(in: 0...2, using: &random) == 0 else { return }
-        limits.sessionIdleMilliseconds = 2 * limits.requestTimeoutMilliseconds + Int64.random(in: 0...5_000, using: &random)
+        limits.sessionIdleMilliseconds =
+            2 * limits.requestTimeoutMilliseconds + Int64.random(in: 0...5_000, using: &random)
     }
 
     /// With its own random numbers, too: bits that flip in memory.

@@ -197,7 +197,8 @@ extension World {
     }
 
     private mutating func endNewborn(_ position: Int) {
-        guard hosts[position].disk.mayHaveLostItsDisk, let raft = hosts[position].life?.raft, !raft.mayHaveLostItsDisk, !raft.hasUnsaved
+        guard hosts[position].disk.mayHaveLostItsDisk, let raft = hosts[position].life?.raft, !raft.mayHaveLostItsDisk,
+            !raft.hasUnsaved
         else { return }
         hosts[position].withDisk { $0.forgetNewborn() }
     }

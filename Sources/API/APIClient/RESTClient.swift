@@ -209,7 +209,9 @@ extension RESTClient {
     private static func readError(_ stream: HTTPClientStream) async -> StatusError {
         var body = ByteBuffer()
         do {
-            while body.readableBytes < errorBodyBytesMax, var chunk = try await stream.body.next() { body.writeBuffer(&chunk) }
+            while body.readableBytes < errorBodyBytesMax, var chunk = try await stream.body.next() {
+                body.writeBuffer(&chunk)
+            }
             _ = try decodeResponse(stream.status, body)
             return Status.internalError("a watch was answered with \(stream.status)")
         } catch let error as StatusError {
@@ -235,7 +237,8 @@ extension RESTClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        try await requestJSON("PATCH", Target.path(resource, namespace, name, subresource), contentType: type.rawValue, patch)
+        try await requestJSON(
+            "PATCH", Target.path(resource, namespace, name, subresource), contentType: type.rawValue, patch)
     }
 
     package func delete(

@@ -13,7 +13,8 @@ package struct CELDevice: Sendable {
     ) throws(CELFailure) {
         var attributeValues: [(String, CELValue)] = []
         for member in attributes?.object?.members ?? [] {
-            do throws(CELFailure) { attributeValues.append((member.key, try Self.attributeValue(member.value))) } catch {
+            do throws(CELFailure) { attributeValues.append((member.key, try Self.attributeValue(member.value))) } catch
+            {
                 throw CELFailure("attribute \(member.key): \(error.message)")
             }
         }
@@ -41,7 +42,8 @@ package struct CELDevice: Sendable {
 
     /// Groups values by the domain in their names. Looking up a domain that the device does not have gives an empty
     /// map, so that an expression need not check for it.
-    private static func groupedByDomain(_ values: [(String, CELValue)], _ driver: String) throws(CELFailure) -> CELValue {
+    private static func groupedByDomain(_ values: [(String, CELValue)], _ driver: String) throws(CELFailure) -> CELValue
+    {
         var domains: [String: CELEntries] = [:]
         for (name, value) in values {
             let parts = name.split(separator: "/", maxSplits: 1).map(String.init)

@@ -72,7 +72,9 @@ package struct CELEnvironment: Sendable {
         if !types.isEmpty, !types.contains(type) { throw CELCompileError(result: type, expected: types, source) }
         var planner = Planner(self)
         let plan = planner.plan(expression)
-        if let constantFailure = planner.constantFailure { throw CELCompileError(constantFailure: constantFailure, source) }
+        if let constantFailure = planner.constantFailure {
+            throw CELCompileError(constantFailure: constantFailure, source)
+        }
         return CELProgram(
             type: type, cost: CostEstimator.estimate(expression, in: self), run: plan.run, variables: planner.variables,
             slotCount: planner.slotCount)

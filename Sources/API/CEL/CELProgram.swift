@@ -11,8 +11,10 @@ package struct CELProgram: Sendable {
     private let variables: [(name: String, slot: Int)]
     private let slotCount: Int
 
-    init(type: CELType, cost: CELCostRange, run: @escaping Evaluator, variables: [(name: String, slot: Int)], slotCount: Int)
-    {
+    init(
+        type: CELType, cost: CELCostRange, run: @escaping Evaluator, variables: [(name: String, slot: Int)],
+        slotCount: Int
+    ) {
         self.type = type
         self.cost = cost
         self.run = run

@@ -50,7 +50,8 @@ package struct LogSelection: Hashable, Sendable {
         if let since { selected = selected.drop { $0.time < since } }
         if let tailLines { selected = selected.suffix(tailLines) }
         tailLines = nil
-        let text = selected.map { (includesTimestamps ? Timestamp.microseconds($0.time) + " " : "") + $0.text + "\n" }.joined()
+        let text = selected.map { (includesTimestamps ? Timestamp.microseconds($0.time) + " " : "") + $0.text + "\n" }
+            .joined()
         guard let byteLimit = bytesLeft else { return text }
         bytesLeft = max(0, byteLimit - text.utf8.count)
         return text.utf8.count <= byteLimit ? text : String(decoding: text.utf8.prefix(byteLimit), as: UTF8.self)

@@ -53,7 +53,8 @@ extension StateMachine {
     }
 
     private func estimatedWork(_ txn: Txn) -> Int {
-        txn.compares.reduce(0) { $0 + estimatedWork($1.range) } + estimatedWork(txn.success) + estimatedWork(txn.failure)
+        txn.compares.reduce(0) { $0 + estimatedWork($1.range) } + estimatedWork(txn.success)
+            + estimatedWork(txn.failure)
     }
 
     private func estimatedWork(_ ops: [Op]) -> Int {

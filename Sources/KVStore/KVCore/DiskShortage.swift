@@ -54,12 +54,14 @@ extension ReplicaCore {
     /// True while proposals that make the state grow are refused here: the state is at its limit, or too many disks are
     /// nearly full.
     package var refusesGrowth: Bool {
-        state.stateBytes > limits.stateBytesMax || now < diskShortage.refusesUntil || (raft.isLeader && lacksQuorumWithSpace)
+        state.stateBytes > limits.stateBytesMax || now < diskShortage.refusesUntil
+            || (raft.isLeader && lacksQuorumWithSpace)
     }
 
     /// On the leader: whether the members with enough space are fewer than a quorum.
     private var lacksQuorumWithSpace: Bool {
-        diskShortage.isAnyLow && raft.configuration.withoutWitness.outcome { !diskShortage.isLow($0, own: id, at: now) } != .won
+        diskShortage.isAnyLow
+            && raft.configuration.withoutWitness.outcome { !diskShortage.isLow($0, own: id, at: now) } != .won
     }
 
     /// Sends the reports on disk space; called on each tick. A follower reports to the leader every second while its

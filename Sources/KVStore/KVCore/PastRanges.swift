@@ -36,7 +36,8 @@ extension Txn {
         _ result: TxnResult, _ answers: [RangeRequest: RangeResult], missing: inout [RangeRequest]
     ) -> TxnResult {
         var result = result
-        for (position, op) in (result.succeeded ? success : failure).enumerated() where position < result.results.count {
+        for (position, op) in (result.succeeded ? success : failure).enumerated() where position < result.results.count
+        {
             switch (op, result.results[position]) {
             case (.range(let request), .range) where request.readsPastRevision:
                 if let answer = answers[request] {

@@ -34,7 +34,8 @@ package struct PastView: Sendable {
     }
 
     private mutating func recordPreviousValues(_ item: RevisionEvents) {
-        for event in item.events where range.contains(event.current.key) && recordsAtRevision[event.current.key] == nil {
+        for event in item.events where range.contains(event.current.key) && recordsAtRevision[event.current.key] == nil
+        {
             recordsAtRevision[event.current.key] = .some(event.previous)
         }
     }

@@ -53,7 +53,9 @@ struct LeaderTasks: Sendable {
     }
 
     /// The log time of an entry that is appended now.
-    func currentLogTime(_ logTime: Int64, now: Int64) -> Int64 { max(logTime, logTimeAtTermStart &+ max(0, now - clockAtTermStart)) }
+    func currentLogTime(_ logTime: Int64, now: Int64) -> Int64 {
+        max(logTime, logTimeAtTermStart &+ max(0, now - clockAtTermStart))
+    }
 }
 
 extension ReplicaCore {
@@ -89,7 +91,9 @@ extension ReplicaCore {
         let idle = min(
             limits.sessionIdleMilliseconds, state.sessions.isFull ? limits.sessionIdleWhenFullMilliseconds : .max)
         let ids = state.sessions.expired(at: currentLogTime, idle: idle)
-        guard !ids.isEmpty, !isLeaderTaskPending({ if case .expireSessions = $0 { true } else { false } }) else { return }
+        guard !ids.isEmpty, !isLeaderTaskPending({ if case .expireSessions = $0 { true } else { false } }) else {
+            return
+        }
         proposeLeaderTask(.expireSessions(ids, idleMilliseconds: idle))
     }
 
@@ -105,7 +109,8 @@ extension ReplicaCore {
     /// Proposes an entry after which all members report their state hashes. One such entry serves all requests for a
     /// comparison so far.
     private mutating func proposeStateComparison() {
-        guard leaderTasks.needsStateComparison, !isLeaderTaskPending({ if case .tick = $0 { true } else { false } }) else { return }
+        guard leaderTasks.needsStateComparison, !isLeaderTaskPending({ if case .tick = $0 { true } else { false } })
+        else { return }
         leaderTasks.needsStateComparison = false
         proposeLeaderTask(.tick)
     }

@@ -120,7 +120,9 @@ extension ReplicaCore {
             for ticket in proposal.waiters { output.outcomes.append((ticket, result)) }
             return
         }
-        for (ticket, lifetime) in zip(proposal.waiters, lifetimes) { output.outcomes.append((ticket, .success(.kept([lifetime])))) }
+        for (ticket, lifetime) in zip(proposal.waiters, lifetimes) {
+            output.outcomes.append((ticket, .success(.kept([lifetime]))))
+        }
     }
 }
 
@@ -203,7 +205,8 @@ extension ReplicaCore {
         guard raft.logBytes <= limits.logBytesHardMax else { return .overloaded }
         leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         let entry = EntryFormat.entry(
-            logTime: leaderTasks.currentLogTime(state.logTime, now: now), proposal: data, version: max(state.clusterVersion, minimumVersion))
+            logTime: leaderTasks.currentLogTime(state.logTime, now: now), proposal: data,
+            version: max(state.clusterVersion, minimumVersion))
         do throws(ProposeRefusal) {
             _ = try raft.propose([Raft.Proposal(entry, fence: fence)])
             return nil
@@ -307,7 +310,9 @@ extension ReplicaCore {
         if case .forwarded(_, let term, _) = proposals.openStage, term != raft.term { proposals.openStage = .waiting }
         for serial in proposals.pending.keys.sorted() {
             guard let proposal = proposals.pending[serial] else { continue }
-            if proposal.isLeaderTask, proposal.fence != raft.term { proposals.pending.removeValue(forKey: serial); continue }
+            if proposal.isLeaderTask, proposal.fence != raft.term {
+                proposals.pending.removeValue(forKey: serial); continue
+            }
             if case .appended(let term) = proposal.stage, term == raft.term, raft.isLeader { continue }
             if case .forwarded(let peer, let term, _) = proposal.stage, term == raft.term, peer == raft.leader {
                 continue

@@ -116,7 +116,9 @@ extension ReplicaCore {
             snapshotSenders[i].sentAt = now
             output.messages.append(Envelope(to: snapshotSenders[i].peer, .snapshotChunk(snapshotSenders[i].chunk)))
         }
-        if let snapshotReceiver, now - snapshotReceiver.lastHeardAt >= 2 * Self.snapshotGiveUpMilliseconds { self.snapshotReceiver = nil }
+        if let snapshotReceiver, now - snapshotReceiver.lastHeardAt >= 2 * Self.snapshotGiveUpMilliseconds {
+            self.snapshotReceiver = nil
+        }
     }
 }
 

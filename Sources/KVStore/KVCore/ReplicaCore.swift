@@ -312,7 +312,8 @@ package struct ReplicaCore: Sendable {
     private var idleTicks: Int {
         guard pendingCount == 0, snapshotSenders.isEmpty, snapshotReceiver == nil, !isQuarantined else { return 1 }
         // A long gap between clock reports counts only in part toward the expiry of a promise.
-        return raft.settings.leaseReads ? min(raft.ticksUntilNextTimeout, raft.settings.leaseMarginTicks) : raft.ticksUntilNextTimeout
+        return raft.settings.leaseReads
+            ? min(raft.ticksUntilNextTimeout, raft.settings.leaseMarginTicks) : raft.ticksUntilNextTimeout
     }
 
     /// An overloaded member extends its election timeout by this multiple of its own scheduling delay. A heartbeat
@@ -369,7 +370,8 @@ package struct ReplicaCore: Sendable {
     @discardableResult
     private mutating func tick(atMost ticksMax: Int) -> Int {
         schedulingDelay.record(planned: lastTick + Int64(plannedSleepTicks) * limits.tickMilliseconds, now: now)
-        raft.extendTimeouts(by: Int(Self.timeoutExtensionFactor * schedulingDelay.milliseconds / limits.tickMilliseconds))
+        raft.extendTimeouts(
+            by: Int(Self.timeoutExtensionFactor * schedulingDelay.milliseconds / limits.tickMilliseconds))
         var due = Int((now - lastTick) / limits.tickMilliseconds)
         if due >= plannedSleepTicks + Self.lateTicksMax {
             raft.skip(ticks: due - Self.lateTicksMax)

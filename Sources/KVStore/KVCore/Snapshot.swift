@@ -40,7 +40,9 @@ package struct SnapshotSource: Sendable {
     package mutating func next() -> [UInt8] {
         var writer = ByteWriter(capacity: pieceBytes + 4096)
         if !hasWrittenHeader { putHeader(&writer) }
-        while writer.bytes.count < pieceBytes, let lease = leases.popFirst() { writer.put(byte: ItemTag.lease); writer.put(lease) }
+        while writer.bytes.count < pieceBytes, let lease = leases.popFirst() {
+            writer.put(byte: ItemTag.lease); writer.put(lease)
+        }
         while writer.bytes.count < pieceBytes, let session = sessions.popFirst() {
             writer.put(byte: ItemTag.session)
             writer.put(session)
@@ -58,7 +60,9 @@ package struct SnapshotSource: Sendable {
         hasWrittenHeader = true
         writer.put(byte: ItemTag.counters)
         writer.put(state.counters)
-        if state.clusterVersion != EntryFormat.oldest { writer.put(byte: ItemTag.clusterVersion); writer.put(byte: state.clusterVersion) }
+        if state.clusterVersion != EntryFormat.oldest {
+            writer.put(byte: ItemTag.clusterVersion); writer.put(byte: state.clusterVersion)
+        }
         if let auth = state.auth { writer.put(byte: ItemTag.auth); writer.put(auth: auth) }
         for member in state.sortedMembers { writer.put(byte: ItemTag.member); writer.put(member) }
     }

@@ -125,12 +125,16 @@ extension ReplicaCore {
     /// request is an ordinary report at the applied index; the leader starts a comparison if it has no hash for that
     /// index.
     mutating func requestComparisonIfNeeded() {
-        guard stateAgreement.needsComparison, !isQuarantined, !raft.settings.isWitness, let leader = raft.leader, leader != id,
-            stateAgreement.comparisonRequestedAt == .min || now - stateAgreement.comparisonRequestedAt >= Self.comparisonRequestIntervalMilliseconds
+        guard stateAgreement.needsComparison, !isQuarantined, !raft.settings.isWitness, let leader = raft.leader,
+            leader != id,
+            stateAgreement.comparisonRequestedAt == .min
+                || now - stateAgreement.comparisonRequestedAt >= Self.comparisonRequestIntervalMilliseconds
         else { return }
         stateAgreement.comparisonRequestedAt = now
         // Remembers the hash, to compare it with the majority's when that arrives.
-        if stateAgreement.hash(at: state.appliedIndex) == nil { stateAgreement.remember(state.appliedIndex, state.stateHash) }
+        if stateAgreement.hash(at: state.appliedIndex) == nil {
+            stateAgreement.remember(state.appliedIndex, state.stateHash)
+        }
         output.messages.append(Envelope(to: leader, .stateReport(state.appliedIndex, hash: state.stateHash)))
     }
 
@@ -160,7 +164,9 @@ extension ReplicaCore {
     /// Compares the majority's hash at an index with this replica's own, and quarantines the state if they differ.
     mutating func receiveVerdict(_ index: LogIndex, _ hash: UInt64) {
         // While another state is being installed, a mismatch of the old one does not count.
-        guard !isQuarantined, installSaveID == nil, stagedState == nil, let own = stateAgreement.hash(at: index), own != hash else {
+        guard !isQuarantined, installSaveID == nil, stagedState == nil, let own = stateAgreement.hash(at: index),
+            own != hash
+        else {
             return
         }
         distrustState(at: index)
@@ -188,7 +194,8 @@ extension ReplicaCore {
     /// Requests the leader's state, and repeats the request until it arrives.
     mutating func requestStateIfQuarantined() {
         guard isQuarantined, snapshotReceiver == nil, stagedState == nil, let leader = raft.leader, leader != id,
-            now - max(stateAgreement.stateRequestedAt, 0) >= Self.stateRequestIntervalMilliseconds || stateAgreement.stateRequestedAt == .min
+            now - max(stateAgreement.stateRequestedAt, 0) >= Self.stateRequestIntervalMilliseconds
+                || stateAgreement.stateRequestedAt == .min
         else { return }
         stateAgreement.stateRequestedAt = now
         output.messages.append(Envelope(to: leader, .stateWanted))

@@ -86,7 +86,9 @@ package struct StateMachine: Sendable {
         if case .openSession = proposal.command {
             return Applied(index: index, id: id, outcome: openSession(id.client), events: [])
         }
-        if let priorOutcome = sessions.priorOutcome(id) { return Applied(index: index, id: id, outcome: priorOutcome, events: []) }
+        if let priorOutcome = sessions.priorOutcome(id) {
+            return Applied(index: index, id: id, outcome: priorOutcome, events: [])
+        }
         var change = Change(at: revision.next)
         let outcome = perform(proposal.command, &change, seed: index)
         publish(change)

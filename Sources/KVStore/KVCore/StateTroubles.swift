@@ -65,7 +65,8 @@ extension ReplicaCore {
     package var stateTroubles: StateTroubles {
         var known =
             raft.isLeader
-            ? StateTroubles(wrong: troubleReports.wrongFollowers(at: now), isUndecided: stateAgreement.undecidedAt != nil)
+            ? StateTroubles(
+                wrong: troubleReports.wrongFollowers(at: now), isUndecided: stateAgreement.undecidedAt != nil)
             : troubleReports.fromLeader(at: now)
         known.set(id, isWrong: isQuarantined)
         return known
@@ -78,7 +79,10 @@ extension ReplicaCore {
         let isLeading = leader == id
         let report = isLeading ? stateTroubles : StateTroubles(wrong: isQuarantined ? [id] : [])
         let hasChanged = report != troubleReports.lastSent
-        guard hasChanged || (!report.isEmpty && now - troubleReports.lastSentAt >= TroubleReports.reportIntervalMilliseconds) else {
+        guard
+            hasChanged
+                || (!report.isEmpty && now - troubleReports.lastSentAt >= TroubleReports.reportIntervalMilliseconds)
+        else {
             return
         }
         (troubleReports.lastSent, troubleReports.lastSentAt) = (report, now)

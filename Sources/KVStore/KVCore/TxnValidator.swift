@@ -48,7 +48,9 @@ enum TxnValidator {
         var all = Writes()
         for case .delete(let range, _) in ops { all.deletes.append(range) }
         for case .txn(let nested) in ops {
-            guard let onSuccess = writes(of: nested.success), let onFailure = writes(of: nested.failure) else { return nil }
+            guard let onSuccess = writes(of: nested.success), let onFailure = writes(of: nested.failure) else {
+                return nil
+            }
             for key in onSuccess.puts where all.puts.contains(key) || all.deletes(key) { return nil }
             for key in onFailure.puts {
                 if all.puts.contains(key) || all.deletes(key) { return nil }

@@ -65,7 +65,8 @@ extension ReplicaCore {
     /// Reports the version to the leader, repeatedly, because messages may be lost.
     mutating func reportVersion() {
         guard let leader = raft.leader, leader != id, versionAgreement.wanted > state.clusterVersion,
-            versionAgreement.lastSentAt == .min || now - versionAgreement.lastSentAt >= Self.versionReportIntervalMilliseconds
+            versionAgreement.lastSentAt == .min
+                || now - versionAgreement.lastSentAt >= Self.versionReportIntervalMilliseconds
         else { return }
         versionAgreement.lastSentAt = now
         output.messages.append(Envelope(to: leader, .understands(versionAgreement.wanted)))

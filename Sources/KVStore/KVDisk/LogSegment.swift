@@ -46,7 +46,8 @@ final class LogSegment: LogMediumSegment, Sendable {
 
     static func error(_ context: String) -> DiskError {
         let code = errno
-        return code == ENOSPC || code == EDQUOT ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
+        return code == ENOSPC || code == EDQUOT
+            ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
     }
 
     func read() throws(DiskError) -> [UInt8] { try readAllowingLoss().bytes }

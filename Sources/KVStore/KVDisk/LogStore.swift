@@ -76,7 +76,8 @@ package final class LogStore: @unchecked Sendable {
         let isRepaired = unreachedMark.map { hardState.commit >= $0.index } ?? false
         if isRepaired { unreachedMark = nil }
         try writeMark(
-            index: unreachedMark?.index ?? last.index, checksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0, isSynced: isRepaired)
+            index: unreachedMark?.index ?? last.index,
+            checksum: unreachedMark?.entryChecksum ?? entryInfos.last?.checksum ?? 0, isSynced: isRepaired)
     }
 
     /// Encodes a batch in a crash-safe order, because only a prefix of it may reach the disk. Term and vote come first,
@@ -148,9 +149,12 @@ package final class LogStore: @unchecked Sendable {
                 }
             }
             guard let first = save.entries.first else { continue }
-            if first.index <= last.index { entryInfos.removeLast(Int(last.index.distance(after: first.index.previous))) }
+            if first.index <= last.index {
+                entryInfos.removeLast(Int(last.index.distance(after: first.index.previous)))
+            }
             for entry in save.entries {
-                entryInfos.append(EntryInfo(term: entry.term, checksum: batchChecksums[checksumIndex], segment: segment))
+                entryInfos.append(
+                    EntryInfo(term: entry.term, checksum: batchChecksums[checksumIndex], segment: segment))
                 last = EntryID(index: entry.index, term: entry.term)
                 checksumIndex += 1
             }
@@ -164,7 +168,9 @@ package final class LogStore: @unchecked Sendable {
         let number = (segments.last?.number ?? 0) + 1
         batch.begin(after: 0)
         batch.add(
-            .header(SegmentHeader(number: number, previousChecksum: checksum, hardState: hardState, base: base, last: last)))
+            .header(
+                SegmentHeader(number: number, previousChecksum: checksum, hardState: hardState, base: base, last: last))
+        )
         let segment = try medium.make(number, bytes: bytes + batch.count)
         try segment.write(batch.bytes, at: 0)
         segments.append(segment)
@@ -280,7 +286,9 @@ extension LogStore {
             segments.append(segment)
             writeOffset = replay.writeOffset
         }
-        if segments.isEmpty, !storedSegments.isEmpty { throw .damaged("the log has \(storedSegments.count) segments and no beginning") }
+        if segments.isEmpty, !storedSegments.isEmpty {
+            throw .damaged("the log has \(storedSegments.count) segments and no beginning")
+        }
         for segment in storedSegments.dropFirst(segments.count) { try medium.retire(segment) }
         guard replay.start.index <= replay.base.index || segments.isEmpty else {
             throw .damaged("the log begins after \(replay.start.index), its base is \(replay.base.index)")
@@ -311,7 +319,8 @@ extension LogStore {
         if mark.term > hardState.term || (mark.term == hardState.term && hardState.vote == nil) {
             (hardState.term, hardState.vote) = (mark.term, mark.vote)
         }
-        let reachesMark = mark.index <= max(base.index, hardState.commit) || entryInfo(of: mark.index)?.checksum == mark.entryChecksum
+        let reachesMark =
+            mark.index <= max(base.index, hardState.commit) || entryInfo(of: mark.index)?.checksum == mark.entryChecksum
         unreachedMark = reachesMark ? nil : mark
         return unreachedMark != nil || hardState != recordedHardState
     }

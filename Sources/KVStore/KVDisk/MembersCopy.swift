@@ -96,6 +96,7 @@ extension DiskError {
     /// The error of the last system call.
     static func errno(_ context: String) -> DiskError {
         let code = Glibc.errno
-        return code == ENOSPC || code == EDQUOT ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
+        return code == ENOSPC || code == EDQUOT
+            ? .full("\(context): errno \(code)") : .failed("\(context): errno \(code)")
     }
 }

@@ -118,7 +118,9 @@ private func writePaced(
     }
     let code = write(file, bytes, count, offset)
     state.pointee.bytesSinceWriteback += Int(count)
-    guard code == SQLITE_OK, state.pointee.bytesSinceWriteback >= PacedFiles.writebackBytes, !state.pointee.isUnsupported else { return code }
+    guard code == SQLITE_OK, state.pointee.bytesSinceWriteback >= PacedFiles.writebackBytes,
+        !state.pointee.isUnsupported
+    else { return code }
     state.pointee.bytesSinceWriteback = 0
     // This C function calls `sync_file_range`, and returns 0 on success.
     guard tern_file_send_on(state.pointee.descriptor) != 0, errno != EINTR else { return code }

@@ -92,7 +92,8 @@ extension StateStore {
     /// - A page cannot be read. The database stays in use, because the error may be temporary and the current state
     ///   does not depend on history. The next start then checks all history.
     /// - A row was altered. The database is marked as damaged at once.
-    func recordingHistoryDamage<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T {
+    func recordingHistoryDamage<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T
+    {
         try locked { mutable throws(DiskError) in
             // Clear the flag for the duration of `body`. If it is set afterwards, `body` hit an unreadable page; if it
             // is still clear, the damage is an altered row. An earlier true value is restored on return.
@@ -170,7 +171,9 @@ extension StateStore {
     /// Writes the current member list (`mutable.currentMembers`) to its separate file, unless the file already has it.
     /// Call this before removing log entries that change the membership.
     func saveMembersCopy(_ mutable: inout MutableState) throws(DiskError) {
-        guard let members, let currentMembers = mutable.currentMembers, currentMembers != mutable.savedMembers else { return }
+        guard let members, let currentMembers = mutable.currentMembers, currentMembers != mutable.savedMembers else {
+            return
+        }
         try members.write(currentMembers.encode())
         mutable.savedMembers = currentMembers
     }

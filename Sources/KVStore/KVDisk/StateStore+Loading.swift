@@ -45,7 +45,9 @@ extension StateStore {
         let condition = try storedCondition()
         if condition == .unreadable { database.isUnreadable = true }
         if let name = schema.altered { return .unusable("state.sqlite: the schema of its table \(name) was altered") }
-        guard !schema.missing.contains("meta") || schema.isNew else { return .unusable("state.sqlite: a table is gone") }
+        guard !schema.missing.contains("meta") || schema.isNew else {
+            return .unusable("state.sqlite: a table is gone")
+        }
         let meta = try database.prepare("SELECT format, counters, configuration, members FROM meta WHERE id = 0")
         defer { meta.reset() }
         guard try meta.step() else {
@@ -114,12 +116,14 @@ extension StateStore {
         guard var records = builder.finish() else { throw .damaged("state.sqlite: keys out of order") }
         let folding = try replay(onto: &records, through: counters.revision, isFormat1: isFormat1)
         var leases: [Lease] = []
-        try forEachRow("SELECT lease FROM leases ORDER BY id", { (r: inout ByteReader) throws(DecodeError) in try r.lease() })
-        {
+        try forEachRow(
+            "SELECT lease FROM leases ORDER BY id", { (r: inout ByteReader) throws(DecodeError) in try r.lease() }
+        ) {
             leases.append($0)
         }
         var sessions: [Session] = []
-        try forEachRow("SELECT session FROM sessions", { (r: inout ByteReader) throws(DecodeError) in try r.session() }) {
+        try forEachRow("SELECT session FROM sessions", { (r: inout ByteReader) throws(DecodeError) in try r.session() })
+        {
             sessions.append($0)
         }
         let history = try loadHistory(counters)
@@ -170,7 +174,9 @@ extension StateStore {
         while try statement.step() {
             body(try decode(statement.bytes(0), decodeRow))
             count += 1
-            if count % Self.rowsPerCancellationCheck == 0, !shouldContinue() { throw .failed("reading state.sqlite was cancelled") }
+            if count % Self.rowsPerCancellationCheck == 0, !shouldContinue() {
+                throw .failed("reading state.sqlite was cancelled")
+            }
         }
     }
 

@@ -85,7 +85,8 @@ package final class StateStore: Sendable {
         // Tried twice, because a read error may be temporary.
         for _ in 0..<2 {
             do throws(DiskError) {
-                return try StateStore(path: path, vfs: vfs, cluster: cluster, members: members, shouldContinue: shouldContinue)
+                return try StateStore(
+                    path: path, vfs: vfs, cluster: cluster, members: members, shouldContinue: shouldContinue)
             } catch {
                 guard case .damaged(let text) = error else { throw error }
                 damage = text
@@ -146,7 +147,9 @@ package final class StateStore: Sendable {
             try database.checkpoint()
             let savedMembers = mutable.savedMembers
             mutable = MutableState(applied: state.appliedIndex, folding: Folding(through: state.revision))
-            (mutable.currentMembers, mutable.savedMembers) = (makeMembersCopy(configuration, state.sortedMembers), savedMembers)
+            (mutable.currentMembers, mutable.savedMembers) = (
+                makeMembersCopy(configuration, state.sortedMembers), savedMembers
+            )
             try saveMembersCopy(&mutable)
         }
     }

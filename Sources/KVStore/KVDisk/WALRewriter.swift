@@ -66,7 +66,9 @@ struct WALRewriter {
         // The header has the magic number at offset 0 (its lowest bit varies), the page size at 8 and two salts at 16.
         // A frame is valid only if it repeats those salts, at its offset 8.
         let pageBytes = Int(bigEndianUInt32(header, 8))
-        guard bigEndianUInt32(header, 0) & ~1 == Self.magic, pageBytes >= 512, pageBytes <= Self.pageBytesMax else { return 0 }
+        guard bigEndianUInt32(header, 0) & ~1 == Self.magic, pageBytes >= 512, pageBytes <= Self.pageBytesMax else {
+            return 0
+        }
         let salts = header[16..<24]
         var end = Self.headerBytes
         var frame = [UInt8](repeating: 0, count: Self.frameHeaderBytes)

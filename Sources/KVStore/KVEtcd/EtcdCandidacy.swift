@@ -91,7 +91,9 @@ final class ChangeWaiter: Sendable {
 extension EtcdService {
     /// Answers a lock or election call. As in etcd, the errors `NotFound` and `InvalidArgument` keep their message but
     /// get the code `Unknown`.
-    func replyToLockOrElection(_ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]) {
+    func replyToLockOrElection(
+        _ call: GRPCServerCall, _ body: @escaping @Sendable () async throws(GRPCStatus) -> [UInt8]
+    ) {
         replyAsync(call) { () async throws(GRPCStatus) in
             do throws(GRPCStatus) { return try await body() } catch {
                 let isRefusal = [.notFound, .invalidArgument].contains(error.code)

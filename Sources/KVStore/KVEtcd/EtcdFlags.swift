@@ -38,7 +38,9 @@ package struct EtcdFlags: Hashable, Sendable {
         }
         explicitFlags.insert(name)
         if kind.isSwitch { return try apply(name, kind, inlineValue ?? "true") }
-        guard let value = inlineValue ?? rest.popFirst() else { throw EtcdFlagError("flag needs an argument: --\(name)") }
+        guard let value = inlineValue ?? rest.popFirst() else {
+            throw EtcdFlagError("flag needs an argument: --\(name)")
+        }
         try apply(name, kind, value)
     }
 

@@ -85,7 +85,8 @@ package final class EtcdServer: Sendable {
             settings.traffic = traffic
             settings.messageBytesMax = configuration.messageBytesMax
             settings.streamsMax = configuration.streamsMax
-            settings.otherProtocol = { channel, certificate in try http1Server.adopt(channel, certificate: certificate) }
+            settings.otherProtocol = { channel, certificate in try http1Server.adopt(channel, certificate: certificate)
+            }
             settings.refused = { address, reason in
                 logger.info("client refused", metadata: ["address": "\(address)", "why": "\(reason)"])
             }

@@ -16,7 +16,9 @@ extension EtcdService {
     func handleAuth(_ call: GRPCServerCall, _ method: Substring) {
         guard let users else { return handleWithoutUsers(call, method) }
         serveUnary(call) { [self] (call, message) throws(GRPCStatus) in
-            replyAsync(call) { [self] () async throws(GRPCStatus) in try await authResponse(call, method, message, users) }
+            replyAsync(call) { [self] () async throws(GRPCStatus) in
+                try await authResponse(call, method, message, users)
+            }
         }
     }
 
@@ -125,7 +127,9 @@ extension EtcdService {
     private func hashPassword(
         _ password: [UInt8], _ call: GRPCServerCall, _ users: EtcdUsers
     ) async throws(GRPCStatus) -> [UInt8] {
-        try await users.runOnHashThread(for: call) { try PasswordHash(password, rounds: users.settings.passwordRounds).stored }
+        try await users.runOnHashThread(for: call) {
+            try PasswordHash(password, rounds: users.settings.passwordRounds).stored
+        }
     }
 
     /// Replicates a change of the table, and returns the changed table.

@@ -61,7 +61,9 @@ extension EtcdService {
 
     private func proclaim(_ candidacy: EtcdCandidacy, _ value: [UInt8]) async throws(GRPCStatus) -> TxnResult {
         let result = try await transact(
-            Txn(compares: [candidacy.hasSameCreateRevision], success: [.put(candidacy.key, value, lease: candidacy.lease)]))
+            Txn(
+                compares: [candidacy.hasSameCreateRevision],
+                success: [.put(candidacy.key, value, lease: candidacy.lease)]))
         guard result.succeeded else { throw EtcdStatus.notElected }
         return result
     }
@@ -147,7 +149,10 @@ extension EtcdService {
 
     /// Returns false, and ends the call, if the observer may no longer read the election's keys.
     private func mayObserve(_ prefix: Key, _ call: GRPCServerCall) -> Bool {
-        guard let refused = permissionError(call, AuthRequirement(reads: [.prefix(prefix)]), replica.auth, ignoresAge: true) else {
+        guard
+            let refused = permissionError(
+                call, AuthRequirement(reads: [.prefix(prefix)]), replica.auth, ignoresAge: true)
+        else {
             return true
         }
         call.finish(refused)

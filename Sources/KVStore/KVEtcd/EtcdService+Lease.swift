@@ -34,8 +34,11 @@ extension EtcdService {
         replyAsync(call) { [self] () async throws(GRPCStatus) in
             if let prefix = configuration.readOnlyPrefix {
                 let readOnlyRange = KeyRange.prefix(prefix)
-                let (lease, _) = try await mappingErrors { () async throws(ProposeError) in try await replica.lease(id) }
-                guard lease?.keys.contains(where: { readOnlyRange.contains($0) }) != true else { throw EtcdStatus.readOnly }
+                let (lease, _) = try await mappingErrors { () async throws(ProposeError) in try await replica.lease(id)
+                }
+                guard lease?.keys.contains(where: { readOnlyRange.contains($0) }) != true else {
+                    throw EtcdStatus.readOnly
+                }
             }
             try await mappingErrors { () async throws(ProposeError) in try await replica.revokeLease(id) }
             return ProtobufWriter.response(header())

@@ -44,9 +44,12 @@ extension EtcdService {
     /// Throws unless the caller has the rights. Returns the version of the users and roles that permit the call; nil if
     /// authentication is disabled.
     @discardableResult
-    func authorize(_ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool = false) async throws(GRPCStatus) -> UInt64?
-    {
-        do throws(GRPCStatus) { return try await authorizeLocally(call, requirement, ignoresAge: ignoresAge) } catch let refused {
+    func authorize(
+        _ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool = false
+    ) async throws(GRPCStatus) -> UInt64? {
+        do throws(GRPCStatus) { return try await authorizeLocally(call, requirement, ignoresAge: ignoresAge) } catch let
+            refused
+        {
             do throws(ProposeError) { try await replica.barrier() } catch {
                 // This member may be too stale to know the token. Reports the barrier's error instead of
                 // `invalidToken`, so that the client keeps its token.
@@ -57,7 +60,9 @@ extension EtcdService {
     }
 
     /// Like `authorize`, but checks only against this member's current state.
-    private func authorizeLocally(_ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool) async throws(GRPCStatus) -> UInt64? {
+    private func authorizeLocally(
+        _ call: GRPCServerCall, _ requirement: AuthRequirement, ignoresAge: Bool
+    ) async throws(GRPCStatus) -> UInt64? {
         guard let users, let record = replica.auth, record.isEnforced else { return nil }
         let table = try users.table(record)
         let user = try users.user(of: call, table, ignoresAge: ignoresAge)
@@ -106,7 +111,10 @@ extension EtcdService {
 
     /// Serves a unary call if the caller has the rights that `needs` derives from the request. With `catchesUp`, the
     /// member first applies all committed changes of users and roles. Calls that must work without a leader pass false.
-    func serveAuthorized(_ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping UnaryHandler, needs: @escaping RequirementDecoder) {
+    func serveAuthorized(
+        _ call: GRPCServerCall, catchesUp: Bool = true, _ body: @escaping UnaryHandler,
+        needs: @escaping RequirementDecoder
+    ) {
         guard users != nil else { return serveUnary(call, body) }
         serveUnary(call) { [self] (call, message) throws(GRPCStatus) in
             guard catchesUp || replica.auth?.isEnforced == true else { return try body(call, message) }

@@ -72,7 +72,8 @@ final class EtcdUsers: Sendable {
     /// accepted however long it was not used.
     func user(of call: GRPCServerCall, _ table: AuthTable, ignoresAge: Bool = false) throws(GRPCStatus) -> Key {
         let metadataToken = call.metadata("token") ?? call.metadata("authorization")
-        guard let text = metadataToken ?? gatewayTokens.withLock({ $0[ObjectIdentifier(call)]?.token }), !text.isEmpty else {
+        guard let text = metadataToken ?? gatewayTokens.withLock({ $0[ObjectIdentifier(call)]?.token }), !text.isEmpty
+        else {
             guard settings.trustsCommonNames, let name = call.clientCertificate?.commonName, !name.isEmpty else {
                 throw EtcdStatus.userEmpty
             }

@@ -135,7 +135,9 @@ extension EtcdWatchStream {
         service.replica.barrier { [self] result in
             call.eventLoop.execute { [self] in
                 if case .failure(let error) = result { return call.finish(EtcdStatus.status(error)) }
-                if let refused = service.permissionError(call, requirement, service.replica.auth, ignoresAge: ignoresAge) {
+                if let refused = service.permissionError(
+                    call, requirement, service.replica.auth, ignoresAge: ignoresAge)
+                {
                     refuse(EtcdStatus.watchReason(refused))
                 } else {
                     wasPermitted.store(true, ordering: .relaxed)
@@ -171,7 +173,9 @@ extension EtcdWatchStream {
         }
         if !isStillNeeded { return service.replica.cancel(watch) }
         // A watch from a future revision has no deliveries at first: it is synced once the replica has registered it.
-        if request.startRevision > currentRevision.rawValue { service.replica.afterInputs { [self] in markSynced(handle) } }
+        if request.startRevision > currentRevision.rawValue {
+            service.replica.afterInputs { [self] in markSynced(handle) }
+        }
     }
 
     /// Rejects a create request. As in etcd, the response is marked both created and canceled.
@@ -214,7 +218,8 @@ extension EtcdWatchStream {
             }
             guard isDue else { return }
             let revision = service.replica.view().revision
-            call.send(ProtobufWriter.response(service.header(revision)) { $0.int64(ResponseField.watchID, Self.noWatchID) })
+            call.send(
+                ProtobufWriter.response(service.header(revision)) { $0.int64(ResponseField.watchID, Self.noWatchID) })
         }
     }
 
@@ -251,7 +256,9 @@ extension EtcdWatchStream {
         case .progress(let revision):
             markSynced(handle)
             guard request.wantsProgress else { return }
-            let message = ProtobufWriter.response(service.header(revision)) { $0.int64(ResponseField.watchID, handle.id) }
+            let message = ProtobufWriter.response(service.header(revision)) {
+                $0.int64(ResponseField.watchID, handle.id)
+            }
             whileOpen(handle) { call.send(message) }
         case .compacted(let revision): endWatch(handle, EtcdStatus.compacted.message, compacted: revision)
         case .tooMany: endWatch(handle, EtcdStatus.fullMember)
@@ -268,7 +275,8 @@ extension EtcdWatchStream {
         guard state.withLock({ $0.isOpen(handle) && $0.watches[handle.id]?.authVersion != record.version }) else {
             return true
         }
-        guard service.permissionError(call, AuthRequirement(reads: [request.range]), record, ignoresAge: true) == nil else {
+        guard service.permissionError(call, AuthRequirement(reads: [request.range]), record, ignoresAge: true) == nil
+        else {
             return false
         }
         whileOpen(handle) { state in state.watches[handle.id]?.authVersion = record.version }
@@ -297,7 +305,9 @@ extension EtcdWatchStream {
         state.withLock { if $0.isOpen(handle) { body(&$0) } }
     }
 
-    private func whileOpen(_ handle: WatchHandle, _ body: () -> Void) { whileOpen(handle) { (_: inout State) in body() } }
+    private func whileOpen(_ handle: WatchHandle, _ body: () -> Void) {
+        whileOpen(handle) { (_: inout State) in body() }
+    }
 
     private func markSynced(_ handle: WatchHandle) {
         let canSendProgress = state.withLock { state in
@@ -310,8 +320,9 @@ extension EtcdWatchStream {
 
     /// Sends one response, whose bytes are shared by all watches with the same events; or several fragments, if it is
     /// large and the client wants that.
-    private func send(_ events: [KVEvent], _ revision: Revision, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create)
-    {
+    private func send(
+        _ events: [KVEvent], _ revision: Revision, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create
+    ) {
         let bytes = service.encodedEvents.response(events, withPrevious: request.wantsPrevious) {
             service.header(revision)
         }
@@ -325,7 +336,9 @@ extension EtcdWatchStream {
             let part = ProtobufWriter.response(header) { writer in
                 writer.int64(ResponseField.watchID, handle.id)
                 writer.bool(ResponseField.fragment, end < events.count)
-                for event in events[start..<end] { writer.event(ResponseField.events, event, withPrevious: request.wantsPrevious) }
+                for event in events[start..<end] {
+                    writer.event(ResponseField.events, event, withPrevious: request.wantsPrevious)
+                }
             }
             whileOpen(handle) { call.send(part) }
             start = end

@@ -29,7 +29,9 @@ struct EtcdWeb: Sendable {
         guard ["GET", "HEAD"].contains(method) else {
             return completion(PlainAnswer(status: 405, body: "Method Not Allowed\n"))
         }
-        guard let target = RequestTarget(target) else { return completion(PlainAnswer(status: 400, body: "Bad Request\n")) }
+        guard let target = RequestTarget(target) else {
+            return completion(PlainAnswer(status: 400, body: "Bad Request\n"))
+        }
         switch target.path {
         case "/health": health(target, completion)
         case "/version":
@@ -62,7 +64,9 @@ struct EtcdWeb: Sendable {
         }
         let status = replica.status
         let excluded = EtcdProbe.excluded(target)
-        if let alarm = EtcdAlarm.affectingThisMember(status, isLocal: isLocal).first(where: { !excluded.contains($0.name) }) {
+        if let alarm = EtcdAlarm.affectingThisMember(status, isLocal: isLocal).first(where: {
+            !excluded.contains($0.name)
+        }) {
             return respond("ALARM \(alarm.name)")
         }
         if !isLocal, status.leader == nil { return respond("RAFT NO LEADER") }

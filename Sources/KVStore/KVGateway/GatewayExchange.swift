@@ -104,7 +104,8 @@ final class GatewayExchange {
             sendHeadOnce()
             return response.end()
         }
-        response.send(PlainAnswer(status: 200, contentType: GatewayError.contentType, body: unaryBody ?? Array("{}".utf8)))
+        response.send(
+            PlainAnswer(status: 200, contentType: GatewayError.contentType, body: unaryBody ?? Array("{}".utf8)))
     }
 }
 

@@ -99,5 +99,7 @@ package struct MessageTable: Sendable {
     }
 
     /// The message with this name. One that is not listed has no fields.
-    func message(_ name: String) -> MessageDescriptor { messageIndexes[name].map { messages[$0] } ?? MessageDescriptor(name: name) }
+    func message(_ name: String) -> MessageDescriptor {
+        messageIndexes[name].map { messages[$0] } ?? MessageDescriptor(name: name)
+    }
 }

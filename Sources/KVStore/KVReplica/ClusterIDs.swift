@@ -14,7 +14,8 @@ package struct ClusterIDs: Hashable, Sendable {
 
     /// The IDs of a new cluster.
     package init(token: String, members: [NamedAddress], witness: String? = nil) {
-        let memberList = members.map { "\($0.name)=\(Member.authority($0.host, $0.port))" }.sorted().joined(separator: ",")
+        let memberList = members.map { "\($0.name)=\(Member.authority($0.host, $0.port))" }.sorted().joined(
+            separator: ",")
         let clusterID = Self.hashedID("\(token)\n\(memberList)" + (witness.map { "\nwitness \($0)" } ?? ""))
         cluster = clusterID
         witnessName = witness

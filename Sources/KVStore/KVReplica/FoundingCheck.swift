@@ -71,7 +71,9 @@ struct FoundingCheck: Sendable {
                 // An unreachable peer may just start later, so it is logged only now and then. A peer that refuses this
                 // member's certificate or has other data will not change, so it is logged at once.
                 let isPermanent = PeerLink.isRefusedByTLS(error) || error is PeerProtocolError
-                if (isPermanent && !hasLogged) || ContinuousClock.now - lastLoggedAt >= .seconds(Self.logIntervalSeconds) {
+                if (isPermanent && !hasLogged)
+                    || ContinuousClock.now - lastLoggedAt >= .seconds(Self.logIntervalSeconds)
+                {
                     (lastLoggedAt, hasLogged) = (.now, true)
                     logWaiting(peer, error)
                 }

@@ -27,7 +27,9 @@ package struct HistoryCache: Sendable {
 
         /// Caches the deliveries for a key range, unless this batch would then exceed `bytesMax`.
         mutating func cache(_ range: KeyRange, _ piece: HistoryPiece) {
-            if piecesByRange.count >= HistoryCache.rangesMax { bytes -= piecesByRange.removeFirst().piece.overheadBytes }
+            if piecesByRange.count >= HistoryCache.rangesMax {
+                bytes -= piecesByRange.removeFirst().piece.overheadBytes
+            }
             guard bytes + piece.overheadBytes <= HistoryCache.bytesMax else { return }
             piecesByRange.append((range, piece))
             bytes += piece.overheadBytes
@@ -69,7 +71,9 @@ package struct HistoryCache: Sendable {
             evictExcess()
         }
         let startsAtBatchStart = batch.after == after
-        if startsAtBatchStart, let cached = batch.piecesByRange.first(where: { $0.range == range }) { return cached.piece }
+        if startsAtBatchStart, let cached = batch.piecesByRange.first(where: { $0.range == range }) {
+            return cached.piece
+        }
         let rest = batch.items[Int(after.rawValue &- batch.after.rawValue)...]
         guard let piece = HistoryPiece(rest, range) else { return nil }
         if startsAtBatchStart { batch.cache(range, piece) }

@@ -75,7 +75,9 @@ package final class LogWriter: Sendable {
     func compact(to index: LogIndex) {
         thread.submit { [self] in
             guard !isAbandoned.load(ordering: .relaxed) else { return }
-            reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) } }
+            reportingFailure { () throws(DiskError) in
+                try ignoringFullDisk { () throws(DiskError) in try log.compact(to: index) }
+            }
         }
     }
 

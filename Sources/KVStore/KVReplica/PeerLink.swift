@@ -67,7 +67,8 @@ final class PeerLink: @unchecked Sendable {
 
     private func setUp(_ channel: any Channel) throws {
         let reader = FrameReader(
-            onFrame: { [self] bytes in try handleSupersededNotice(bytes) }, onBatchEnd: {}, onEnd: { [self] error in handleDisconnect(error) })
+            onFrame: { [self] bytes in try handleSupersededNotice(bytes) }, onBatchEnd: {},
+            onEnd: { [self] error in handleDisconnect(error) })
         reader.frameBytesMax = PeerProtocol.helloBytesMax
         if let tls { try channel.pipeline.syncOperations.addHandler(tls.makeHandler(host: member.host)) }
         try channel.pipeline.syncOperations.addHandler(reader)
@@ -90,7 +91,8 @@ final class PeerLink: @unchecked Sendable {
             metrics.isConnected.store(true, ordering: .relaxed)
             wasConnected = true
             connectedAt = Clock.milliseconds()
-            writeFrame(PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id).encode(), channel)
+            writeFrame(
+                PeerHello(cluster: configuration.clusterID, from: configuration.id, to: member.id).encode(), channel)
             channel.flush()
             events.connected(member.id)
         case .failure(let error):
@@ -150,7 +152,8 @@ final class PeerLink: @unchecked Sendable {
 
     static func isConnectionRefused(_ error: any Error) -> Bool {
         if let typedError = error as? NIOConnectionError {
-            return !typedError.connectionErrors.isEmpty && typedError.connectionErrors.allSatisfy { isConnectionRefused($0.error) }
+            return !typedError.connectionErrors.isEmpty
+                && typedError.connectionErrors.allSatisfy { isConnectionRefused($0.error) }
         }
         guard let typedError = error as? IOError else { return false }
         return typedError.errnoCode == ECONNREFUSED || typedError.errnoCode == ECONNRESET

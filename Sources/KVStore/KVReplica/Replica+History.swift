@@ -119,7 +119,9 @@ extension Replica {
             }
             let readResult = await readPiece(id, range, after: next, through: floor)
             guard isReplaying(id) else { return nil }
-            guard case .success(let nextPiece) = readResult else { return .ended(loop.isMailboxClosed ? .stopped : .unreadable) }
+            guard case .success(let nextPiece) = readResult else {
+                return .ended(loop.isMailboxClosed ? .stopped : .unreadable)
+            }
             guard let piece = nextPiece else {
                 retries += 1
                 if next.next < view().compactRevision { return .compacted(view().compactRevision) }
@@ -135,7 +137,9 @@ extension Replica {
     }
 
     /// Delivers on the replica's thread, like every delivery.
-    private func deliverOnLoop(_ deliveries: [WatchDelivery], _ deliver: @escaping @Sendable (WatchDelivery) -> Void) async {
+    private func deliverOnLoop(
+        _ deliveries: [WatchDelivery], _ deliver: @escaping @Sendable (WatchDelivery) -> Void
+    ) async {
         await loop.call(orElse: ()) { _ in for delivery in deliveries { deliver(delivery) } }
     }
 

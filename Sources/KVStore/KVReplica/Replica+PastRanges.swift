@@ -10,7 +10,9 @@ extension Replica {
             let requests = txn.pastRanges
             if requests.contains(where: { $0.revision ?? .zero > view().revision }) { try await barrier() }
             var results: [RangeRequest: RangeResult] = [:]
-            for request in requests where results[request] == nil { results[request] = try await readPastRange(request) }
+            for request in requests where results[request] == nil {
+                results[request] = try await readPastRange(request)
+            }
             let result = await withUnsafeContinuation {
                 (continuation: UnsafeContinuation<Result<TxnResult, ProposeError>, Never>) in
                 proposeUnchanged(txn, fence: fence, auth: auth) { continuation.resume(returning: $0) }
@@ -19,7 +21,9 @@ extension Replica {
             let filled = txn.filled(try result.get(), results, missing: &missing)
             // Reads the ranges whose revisions did not exist yet when the transaction was proposed.
             for request in missing where results[request] == nil {
-                do throws(ProposeError) { results[request] = try await readPastRange(request) } catch { throw .unknownOutcome }
+                do throws(ProposeError) { results[request] = try await readPastRange(request) } catch {
+                    throw .unknownOutcome
+                }
             }
             guard !missing.isEmpty else { return .success(filled) }
             missing = []
@@ -33,7 +37,8 @@ extension Replica {
     /// read.
     private func readPastRange(_ request: RangeRequest) async throws(ProposeError) -> RangeResult? {
         guard let revision = request.revision else { return nil }
-        let viewResult = await withUnsafeContinuation { (continuation: UnsafeContinuation<Result<KVView, HistoryError>, Never>) in
+        let viewResult = await withUnsafeContinuation {
+            (continuation: UnsafeContinuation<Result<KVView, HistoryError>, Never>) in
             view(at: revision, request.range) { continuation.resume(returning: $0) }
         }
         switch viewResult {

@@ -37,7 +37,8 @@ extension ReplicaConfiguration {
             answer = try await PeerDirectory.ask(
                 host: other.host, port: other.port, cluster: configuredClusterID, tls: tls, group: group, seconds: 1)
         } catch {
-            logger.debug("cannot ask a member for its witness setting", metadata: ["peer": "\(other.name)", "error": "\(error)"])
+            logger.debug(
+                "cannot ask a member for its witness setting", metadata: ["peer": "\(other.name)", "error": "\(error)"])
             return nil
         }
         let theirs = answer.witness.map { id in answer.members.first { $0.id == id }?.name ?? "\(id)" }

@@ -40,7 +40,9 @@ package final class Replica: Sendable {
     /// can be served. There may be no leader yet; `onLeadership` reports one.
     package func start() async throws {
         loop.readmission.withLock { readmission in
-            readmission = .init { [weak self] peer in await self?.readmit(peer) ?? .refused("the member is shutting down") }
+            readmission = .init { [weak self] peer in
+                await self?.readmit(peer) ?? .refused("the member is shutting down")
+            }
         }
         port.store(try await loop.start().get(), ordering: .relaxed)
         try await loop.whenStateIsLoaded().get()
@@ -131,7 +133,8 @@ package final class Replica: Sendable {
             (continuation: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
             loop.post(.keepAlive(id) { continuation.resume(returning: $0) })
         }
-        guard case .kept(let remainingTTLs) = try ProposeError.checked(result).get(), let ttl = remainingTTLs.first else {
+        guard case .kept(let remainingTTLs) = try ProposeError.checked(result).get(), let ttl = remainingTTLs.first
+        else {
             throw .unknownOutcome
         }
         guard ttl > 0 else { throw .refused(.leaseNotFound) }
@@ -173,7 +176,8 @@ package final class Replica: Sendable {
 
     /// A linearizable read barrier: waits until `view()` shows everything that was committed before the call.
     package func barrier() async throws(ProposeError) {
-        let result = await withUnsafeContinuation { (continuation: UnsafeContinuation<Result<Void, ProposeError>, Never>) in
+        let result = await withUnsafeContinuation {
+            (continuation: UnsafeContinuation<Result<Void, ProposeError>, Never>) in
             barrier { continuation.resume(returning: $0) }
         }
         return try result.get()
@@ -280,7 +284,11 @@ extension ReplicaLoop {
     func call<T: Sendable>(orElse fallback: T, _ body: @escaping @Sendable (ReplicaLoop) -> T) async -> T {
         await withUnsafeContinuation { (continuation: UnsafeContinuation<T, Never>) in
             let input = ReplicaInput.run { loop in
-                if let loop { continuation.resume(returning: body(loop)) } else { continuation.resume(returning: fallback) }
+                if let loop {
+                    continuation.resume(returning: body(loop))
+                } else {
+                    continuation.resume(returning: fallback)
+                }
             }
             switch mailbox.post(input) {
             case .queued: return

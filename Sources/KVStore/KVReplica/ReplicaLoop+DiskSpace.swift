@@ -10,7 +10,9 @@ extension ReplicaLoop {
 
     /// Starts a measurement if one is due, unless the check is disabled (a negative threshold).
     func checkDiskSpace(_ now: Int64) {
-        guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace, now - lastDiskSpaceCheck >= Self.diskSpaceCheckMilliseconds else { return }
+        guard diskSpaceMonitor.configuredBytes >= 0, !isCheckingDiskSpace,
+            now - lastDiskSpaceCheck >= Self.diskSpaceCheckMilliseconds
+        else { return }
         (isCheckingDiskSpace, lastDiskSpaceCheck) = (true, now)
         let path = configuration.dataDirectory
         NIOThreadPool.singleton.submit { [self] state in
@@ -29,10 +31,13 @@ extension ReplicaLoop {
         guard hasChanged else { return }
         core.diskSpaceChanged(isLow: diskSpaceMonitor.isLow)
         let details: Logger.Metadata = [
-            "free": "\(space.freeBytes)", "threshold": "\(diskSpaceMonitor.bytesMin(of: space))", "freeInDatabase": "\(reusable)",
+            "free": "\(space.freeBytes)", "threshold": "\(diskSpaceMonitor.bytesMin(of: space))",
+            "freeInDatabase": "\(reusable)",
             "path": "\(configuration.dataDirectory)"
         ]
-        guard diskSpaceMonitor.isLow else { return configuration.logger.notice("the disk has room again", metadata: details) }
+        guard diskSpaceMonitor.isLow else {
+            return configuration.logger.notice("the disk has room again", metadata: details)
+        }
         configuration.logger.warning(
             "the disk is nearly full: once a majority of disks is, new writes are refused", metadata: details)
     }

@@ -32,7 +32,8 @@ extension ReplicaLoop {
             guard case .watch = inputs[index] else { continue }
             let now = Clock.milliseconds(), start = startTime ?? now
             startTime = start
-            let isRoundUsedUp = now - start >= configuration.roundMilliseconds || core.pendingNoticeCount >= Self.noticesMax
+            let isRoundUsedUp =
+                now - start >= configuration.roundMilliseconds || core.pendingNoticeCount >= Self.noticesMax
             guard !isRoundUsedUp || isEnded else {
                 pendingInputs = inputs[(index + 1)...]
                 return

@@ -160,7 +160,9 @@ final class ReplicaLoop: @unchecked Sendable {
             tookPart: { [self] peer in core.tookPart(peer) },
             founding: { [self] inquiry, reply in answer(inquiry, reply) },
             reentry: { [self] reentryRequest, reply in
-                guard let readmit = readmission.withLock({ $0 }) else { return reply(.refused("the member has not started yet")) }
+                guard let readmit = readmission.withLock({ $0 }) else {
+                    return reply(.refused("the member has not started yet"))
+                }
                 Task { reply(await readmit.ask(reentryRequest.member)) }
             },
             isStranger: { [self] peer in core.raft.isStranger(peer) },
@@ -303,7 +305,9 @@ extension ReplicaLoop {
     /// Carries out the core's outputs until none is left or the round's time is up. Does nothing before the start,
     /// because messages and saves would be lost without the transport and the log writer.
     func processOutputs() {
-        guard !isEnded, !isProcessingOutputs, !isNextRoundScheduled, transport != nil, !awaitsFoundingCheck else { return }
+        guard !isEnded, !isProcessingOutputs, !isNextRoundScheduled, transport != nil, !awaitsFoundingCheck else {
+            return
+        }
         isProcessingOutputs = true
         var isRoundUsedUp = false
         let now = Clock.milliseconds()
@@ -461,7 +465,9 @@ extension ReplicaLoop {
         return {
             let hasLogEnded = log?.end(isAbandoned: !isGraceful) ?? true
             let hasStateEnded = state?.end(changes) ?? load?.thread.end(within: Self.shutdownSeconds) ?? true
-            if !hasLogEnded || !hasStateEnded { logger.warning("the disk does not respond: stopping without waiting for pending writes") }
+            if !hasLogEnded || !hasStateEnded {
+                logger.warning("the disk does not respond: stopping without waiting for pending writes")
+            }
         }
     }
 }

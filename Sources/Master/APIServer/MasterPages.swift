@@ -62,7 +62,8 @@ package struct MasterPageRequest: Sendable {
         do {
             let answer = try await kubelets.http.send(request)
             if answer.status == 200 { return Wire.parse(answer.body) }
-            server.logger.debug("kubelet request refused", metadata: ["node": "\(node.name)", "status": "\(answer.status)"])
+            server.logger.debug(
+                "kubelet request refused", metadata: ["node": "\(node.name)", "status": "\(answer.status)"])
         } catch {
             server.logger.debug("kubelet request failed", metadata: ["node": "\(node.name)", "error": "\(error)"])
         }

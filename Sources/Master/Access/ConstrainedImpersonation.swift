@@ -28,7 +28,8 @@ enum ImpersonationMode: String {
         let hasOnlyName = wanted.uid.isEmpty && wanted.groups.isEmpty && wanted.extra.isEmpty
         if let node = node(wanted.name) {
             if !hasOnlyName { return [] }
-            let isCallersNode = Impersonation.serviceAccount(caller.name) != nil && caller.extra[nodeNameExtraKey] == [node]
+            let isCallersNode =
+                Impersonation.serviceAccount(caller.name) != nil && caller.extra[nodeNameExtraKey] == [node]
             return isCallersNode ? [.associatedNode, .arbitraryNode] : [.arbitraryNode]
         }
         if Impersonation.serviceAccount(wanted.name) != nil { return hasOnlyName ? [.serviceAccount] : [] }
@@ -87,7 +88,8 @@ struct ConstrainedImpersonation {
         }
         if groups.contains("system:masters") {
             throw Status.forbidden(
-                identityAttributes("groups", "system:masters"), reason: "impersonating the system:masters group is not allowed")
+                identityAttributes("groups", "system:masters"),
+                reason: "impersonating the system:masters group is not allowed")
         }
         if groups.count >= Self.wildcardThreshold, isAllowed(identityAttributes("groups", "*")) { return }
         for group in groups { try requirePermission("groups", group) }
@@ -95,9 +97,13 @@ struct ConstrainedImpersonation {
 
     private func checkExtra(_ extra: [String: [String]]) throws(StatusError) {
         if extra.isEmpty { return }
-        if let problem = Self.problem(extra) { throw Status.forbidden(identityAttributes("userextras", ""), reason: problem) }
+        if let problem = Self.problem(extra) {
+            throw Status.forbidden(identityAttributes("userextras", ""), reason: problem)
+        }
         let count = extra.values.reduce(0) { $0 + $1.count }
-        if count >= Self.wildcardThreshold, isAllowed(identityAttributes("userextras", "*", subresource: "*")) { return }
+        if count >= Self.wildcardThreshold, isAllowed(identityAttributes("userextras", "*", subresource: "*")) {
+            return
+        }
         for (key, values) in extra.sorted(by: { $0.key < $1.key }) {
             for value in values { try requirePermission(identityAttributes("userextras", value, subresource: key)) }
         }

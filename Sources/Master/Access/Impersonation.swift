@@ -55,7 +55,9 @@ package struct Impersonation: Sendable {
     }
 
     /// Requires the verb `impersonate` for the user name and for each group, UID and extra field.
-    private func checkLegacyPermissions(_ caller: UserInfo, _ user: UserInfo, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkLegacyPermissions(
+        _ caller: UserInfo, _ user: UserInfo, _ reader: any ObjectReader
+    ) throws(StatusError) {
         if let (namespace, name) = Self.serviceAccount(user.name) {
             try requirePermission(caller, "", "serviceaccounts", namespace: namespace, name: name, reader)
         } else {
@@ -64,7 +66,9 @@ package struct Impersonation: Sendable {
         for group in user.groups { try requirePermission(caller, "", "groups", name: group, reader) }
         if !user.uid.isEmpty { try requirePermission(caller, Self.group, "uids", name: user.uid, reader) }
         for (key, values) in user.extra.sorted(by: { $0.key < $1.key }) {
-            for value in values { try requirePermission(caller, Self.group, "userextras", subresource: key, name: value, reader) }
+            for value in values {
+                try requirePermission(caller, Self.group, "userextras", subresource: key, name: value, reader)
+            }
         }
     }
 

@@ -79,7 +79,9 @@ package final class ControllerGroup: Sendable {
         guard isCurrent else { return }
         await withTaskGroup(of: Void.self) { group in
             for lease in leases { group.addTask { await lease.run(leader.client) } }
-            group.addTask { await self.controllers.activateGarbageCollector(leader) { self.term.withLock { $0.number == number } } }
+            group.addTask {
+                await self.controllers.activateGarbageCollector(leader) { self.term.withLock { $0.number == number } }
+            }
             await group.waitForAll()
         }
     }

@@ -28,7 +28,9 @@ final class Controllers: Sendable {
     }
 
     /// The statistics of each work queue, with the name of its controller.
-    var statistics: [(name: String, queue: WorkQueueStatistics)] { (loops + [garbageLoop]).map { ($0.name, $0.statistics) } }
+    var statistics: [(name: String, queue: WorkQueueStatistics)] {
+        (loops + [garbageLoop]).map { ($0.name, $0.statistics) }
+    }
 
     /// Registers the cache handlers that enqueue keys when objects change.
     func registerHandlers() {

@@ -113,7 +113,8 @@ struct SecretKind: StoredKind {
                 case .bool: "bool"
                 default: "number"
                 }
-            return wrongType.isEmpty ? nil : "json: cannot unmarshal \(wrongType) into Go value of type map[string]interface {}"
+            return wrongType.isEmpty
+                ? nil : "json: cannot unmarshal \(wrongType) into Go value of type map[string]interface {}"
         } catch {
             return error.message
         }

@@ -148,7 +148,9 @@ struct NodeKind: StoredKind {
         var seen = Set<JSON>()
         for (i, address) in (node["status", "addresses"]?.elements ?? []).enumerated() {
             let printedAddress = address.printed(["type", "address"], stringFields: ["type", "address"])
-            if !seen.insert(printedAddress).inserted { issues.duplicate(FieldPath("status.addresses")[i], printedAddress) }
+            if !seen.insert(printedAddress).inserted {
+                issues.duplicate(FieldPath("status.addresses")[i], printedAddress)
+            }
         }
     }
 }

@@ -58,7 +58,9 @@ struct RoleBindingKind: StoredKind {
     private static let group = "rbac.authorization.k8s.io"
 
     func prepareForCreate(_ write: inout WriteRequest) { setDefaultAPIGroups(&write.object) }
-    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { setDefaultAPIGroups(&write.object) }
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        setDefaultAPIGroups(&write.object)
+    }
 
     private func setDefaultAPIGroups(_ object: inout JSON) {
         if (object["roleRef", "apiGroup"]?.string ?? "").isEmpty {

@@ -10,7 +10,9 @@ package struct ServiceAccountKind: StoredKind {
 
     package func prepareNewObject(_ write: inout WriteRequest) { reduceSecretsToNames(&write.object) }
 
-    package func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { reduceSecretsToNames(&write.object) }
+    package func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        reduceSecretsToNames(&write.object)
+    }
 
     /// Reduces each Secret reference to its name, because the Secrets are in the account's namespace.
     private func reduceSecretsToNames(_ account: inout JSON) {
@@ -20,7 +22,9 @@ package struct ServiceAccountKind: StoredKind {
     }
 
     package func warnings(_ write: WriteRequest) -> [String] {
-        guard write.object.annotations[Self.enforceMountableSecretsAnnotation] != nil, write.old?.annotations[Self.enforceMountableSecretsAnnotation] == nil else {
+        guard write.object.annotations[Self.enforceMountableSecretsAnnotation] != nil,
+            write.old?.annotations[Self.enforceMountableSecretsAnnotation] == nil
+        else {
             return []
         }
         return [
@@ -39,7 +43,9 @@ struct LeaseKind: StoredKind {
 
     func prepareNewObject(_ write: inout WriteRequest) { dropCoordinatedElectionFields(&write.object) }
 
-    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { dropCoordinatedElectionFields(&write.object) }
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        dropCoordinatedElectionFields(&write.object)
+    }
 
     /// Drops the fields of coordinated leader election, a feature that is disabled.
     private func dropCoordinatedElectionFields(_ lease: inout JSON) {
@@ -84,7 +90,9 @@ package struct PriorityClassKind: StoredKind {
     }
 
     private static func problem(ofSystemClass object: JSON, _ value: Int64) -> String? {
-        guard let expectedValue = systemPriorities[object.name] else { return "\(object.name) is not a known system priority class" }
+        guard let expectedValue = systemPriorities[object.name] else {
+            return "\(object.name) is not a known system priority class"
+        }
         if expectedValue != value { return "value of \(object.name) PriorityClass must be \(expectedValue)" }
         return object["globalDefault"] == true ? "globalDefault of \(object.name) PriorityClass must be false" : nil
     }

@@ -30,7 +30,9 @@ final class ClientDisconnector: Sendable {
 
     /// The pause before clients are disconnected again. It equals the time without a leader so far, between 1 and 30
     /// seconds.
-    private static func pause(after leaderlessTime: Duration) -> Duration { min(max(leaderlessTime, gracePeriod), pauseMax) }
+    private static func pause(after leaderlessTime: Duration) -> Duration {
+        min(max(leaderlessTime, gracePeriod), pauseMax)
+    }
 
     /// Follows leadership changes from now on.
     func start() {

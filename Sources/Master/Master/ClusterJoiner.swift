@@ -66,7 +66,8 @@ struct ClusterJoiner: Sendable {
     private func join(through peer: PeerAddress) async throws -> Bool {
         let me = try ownAddress(), cluster = configuration.configuredClusterID
         let directory = try await PeerDirectory.ask(
-            host: peer.host, port: peer.port, cluster: cluster, tls: tls, group: group, seconds: Self.lookupTimeoutSeconds)
+            host: peer.host, port: peer.port, cluster: cluster, tls: tls, group: group,
+            seconds: Self.lookupTimeoutSeconds)
         // The member that the cluster has at this master's address, if any.
         let registered = directory.members.first { $0.host == me.host && $0.port == me.port }
         let memberID: PeerID

@@ -28,7 +28,9 @@ struct ComponentPort: Sendable {
     }
 
     /// Whether a metric belongs on this port's `/metrics`.
-    func exposes(_ metric: String) -> Bool { (metricPrefixes + Self.commonMetricPrefixes).contains { metric.hasPrefix($0) } }
+    func exposes(_ metric: String) -> Bool {
+        (metricPrefixes + Self.commonMetricPrefixes).contains { metric.hasPrefix($0) }
+    }
 }
 
 /// Serves the health and metrics endpoints on a component's port.

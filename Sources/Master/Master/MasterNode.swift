@@ -120,7 +120,8 @@ package final class MasterNode: Sendable {
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
-        let controllerClient = AggregatedClient(local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
+        let controllerClient = AggregatedClient(
+            local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
         options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
         let controllers = ControllerGroup(client: controllerClient, options: options)
@@ -211,7 +212,9 @@ package final class MasterNode: Sendable {
     /// Starts the leader tasks, with clients whose writes are valid only during the term `fence`.
     private func startLeading(_ fence: Term) {
         logger.info("leading", metadata: ["term": "\(fence.rawValue)"])
-        for loop in ["kube-controller-manager", "kube-scheduler"] { logger.forComponent(loop).info("active on this master") }
+        for loop in ["kube-controller-manager", "kube-scheduler"] {
+            logger.forComponent(loop).info("active on this master")
+        }
         let client = server.client(fence: fence)
         let aggregated = AggregatedClient(local: client, remote: loopbackClient, catalogue: server.catalogue)
         leaderTasks.begin(LeaderTerm(fence, client: client, aggregatedClient: aggregated))

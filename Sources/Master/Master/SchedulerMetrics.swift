@@ -10,7 +10,9 @@ final class SchedulerMetrics: Sendable {
     private let volumeBindingDuration: MetricFamily
 
     init(_ registry: MetricsRegistry) {
-        func exponentialBuckets(_ first: Double, _ count: Int) -> [Double] { (0..<count).map { first * Double(1 << $0) } }
+        func exponentialBuckets(_ first: Double, _ count: Int) -> [Double] {
+            (0..<count).map { first * Double(1 << $0) }
+        }
         algorithmDuration = registry.histogram(
             "scheduler_scheduling_algorithm_duration_seconds", help: "Seconds in which a node is looked for.",
             buckets: exponentialBuckets(0.001, 15))
@@ -29,9 +31,11 @@ final class SchedulerMetrics: Sendable {
     func record(_ measure: SchedulerMeasure) {
         switch measure {
         case .algorithm(let time): algorithmDuration.observe(time / .seconds(1))
-        case .attempt(let result, let time): attemptDuration.observe(time / .seconds(1), [Self.profile, result.rawValue])
+        case .attempt(let result, let time):
+            attemptDuration.observe(time / .seconds(1), [Self.profile, result.rawValue])
         // Limit the number of label values by reporting more than 15 attempts as "15+".
-        case .scheduled(let time, let count): schedulingDuration.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])
+        case .scheduled(let time, let count):
+            schedulingDuration.observe(time / .seconds(1), [count > 15 ? "15+" : "\(count)"])
         case .volumes(let time): volumeBindingDuration.observe(time / .seconds(1), ["bind"])
         }
     }

@@ -33,7 +33,9 @@ package struct AddressChoice: Sendable {
     package func address(towards master: IPAddress? = nil, family: IPFamily = .v4) -> IPAddress? {
         let family = master?.family ?? family
         let usable = usable(family)
-        if let master, let sameNetwork = usable.first(where: { $0.network.contains(master) }) { return sameNetwork.address }
+        if let master, let sameNetwork = usable.first(where: { $0.network.contains(master) }) {
+            return sameNetwork.address
+        }
         let onDefaultRoute = usable.first { $0.interface == defaultInterface(family) }
         return onDefaultRoute?.address ?? (usable.count == 1 ? usable[0].address : nil)
     }
@@ -51,8 +53,12 @@ package struct AddressChoice: Sendable {
         let family = current?.family ?? master?.family ?? .v4
         let usable = usable(family)
         let sameNetwork = usable.filter { candidate in master.map { candidate.network.contains($0) } ?? false }
-        if let current, (sameNetwork.isEmpty ? usable : sameNetwork).contains(where: { $0.address == current }) { return (current, true) }
-        if let preferred = sameNetwork.first ?? usable.first(where: { $0.interface == interface }) { return (preferred.address, true) }
+        if let current, (sameNetwork.isEmpty ? usable : sameNetwork).contains(where: { $0.address == current }) {
+            return (current, true)
+        }
+        if let preferred = sameNetwork.first ?? usable.first(where: { $0.interface == interface }) {
+            return (preferred.address, true)
+        }
         return usable.first { $0.interface == defaultInterface(family) }.map { ($0.address, false) }
     }
 

@@ -47,7 +47,9 @@ package struct ClusterNetwork: Hashable, Sendable {
             throw Self.error("--cluster-dns names more addresses than --service-cluster-ip-range has ranges")
         }
         var addresses = [try Self.address(dns.first, "--cluster-dns", at: Self.dnsOffset, in: ranges[0])]
-        if dns.count == 2 { addresses.append(try Self.address(dns[1], "--cluster-dns", at: Self.dnsOffset, in: ranges[1])) }
+        if dns.count == 2 {
+            addresses.append(try Self.address(dns[1], "--cluster-dns", at: Self.dnsOffset, in: ranges[1]))
+        }
         self.dnsAddresses = addresses
     }
 

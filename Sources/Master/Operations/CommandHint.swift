@@ -17,7 +17,9 @@ package enum CommandHint {
         let prefixMatch = names.filter { !word.isEmpty && ($0.hasPrefix(word) || word.hasPrefix($0)) }.min {
             $0.count < $1.count
         }
-        let nearest = names.map { (name: $0, editDistance: editDistance(word, $0)) }.min { $0.editDistance < $1.editDistance }
+        let nearest = names.map { (name: $0, editDistance: editDistance(word, $0)) }.min {
+            $0.editDistance < $1.editDistance
+        }
         let distanceMax = min(distanceMax, word.count / 2)
         return (prefixMatch ?? nearest.flatMap { $0.editDistance <= distanceMax ? $0.name : nil }).map { "tern \($0)" }
     }

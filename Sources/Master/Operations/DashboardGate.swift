@@ -52,7 +52,8 @@ package struct DashboardGate: Sendable {
         }
         let path = String(request.target.prefix { $0 != "?" })
         if path == "/", let presentedKey = request.key {
-            return presentedKey == key ? .enter : .refused(status: 403, "the key is wrong: use the URL that was printed last")
+            return presentedKey == key
+                ? .enter : .refused(status: 403, "the key is wrong: use the URL that was printed last")
         }
         let cookies = (request.cookie ?? "").split(separator: ";").map { $0.drop { $0 == " " } }
         guard cookies.contains(where: { $0 == "\(cookieName)=\(key)" }) else {

@@ -78,7 +78,8 @@ package struct DeletedObject: Hashable, Sendable {
         case "events", "leases", "certificatesigningrequests": return "short-lived"
         case "configmaps" where tree.name == "kube-root-ca.crt": return "recreated automatically"
         case "secrets" where tree["type"]?.string == "bootstrap.kubernetes.io/token": return "short-lived"
-        case "pods" where Self.finishedPodPhases.contains(tree["status", "phase"]?.string ?? ""): return "it had finished"
+        case "pods" where Self.finishedPodPhases.contains(tree["status", "phase"]?.string ?? ""):
+            return "it had finished"
         case "jobs":
             for condition in tree["status", "conditions"]?.elements ?? [] where condition["status"]?.string == "True" {
                 if Self.finishedJobConditions.contains(condition["type"]?.string ?? "") { return "it had finished" }

@@ -130,7 +130,8 @@ package enum Diagnosis {
         if let started = metrics["process_start_time_seconds"], now - started > masterUptimeDaysMax * secondsPerDay {
             let daysLeft = Int(masterCertificateDays - (now - started) / secondsPerDay)
             var finding = Finding(
-                subject, "its certificates expire ten years after its start, in \(daysLeft) days", remedy: restartCommand)
+                subject, "its certificates expire ten years after its start, in \(daysLeft) days",
+                remedy: restartCommand)
             finding.allowsUpgrade = true
             findings.append(finding)
         }
@@ -166,7 +167,8 @@ package enum Diagnosis {
         }
         if metrics["etcd_server_is_learner"] == 1 {
             findings.append(
-                Finding(subject, "it is a learner and does not vote yet", remedy: "wait; it votes once it has caught up"))
+                Finding(
+                    subject, "it is a learner and does not vote yet", remedy: "wait; it votes once it has caught up"))
         }
         return findings
     }
@@ -259,7 +261,10 @@ package enum Diagnosis {
         let omittedCount = troubled.count - listedItemsMax
         return Array(troubled.prefix(listedItemsMax))
             + (omittedCount > 0
-                ? [Finding("pods", "\(omittedCount) more are in trouble", remedy: "kubectl get pods -A, or tern dashboard")]
+                ? [
+                    Finding(
+                        "pods", "\(omittedCount) more are in trouble", remedy: "kubectl get pods -A, or tern dashboard")
+                ]
                 : [])
     }
 

@@ -38,7 +38,9 @@ package struct JoinSecrets: Sendable, Hashable {
         JoinSecretError(description: "\(flag) and \(flag)-file exclude each other")
     }
 
-    private static func firstWord(_ words: [String], _ file: String, _ secretName: String) throws(JoinSecretError) -> String {
+    private static func firstWord(
+        _ words: [String], _ file: String, _ secretName: String
+    ) throws(JoinSecretError) -> String {
         guard let word = words.first else { throw JoinSecretError(description: "\(file) has no \(secretName)") }
         return word
     }

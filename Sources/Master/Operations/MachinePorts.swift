@@ -66,9 +66,11 @@ package struct MachinePorts: Hashable, Sendable {
     package static func tunnel(silent: [CIDR], firewall: Firewall?) -> Finding {
         guard !silent.isEmpty else { return Finding("overlay") }
         let names = silent.prefix(Diagnosis.listedItemsMax).map(\.description).joined(separator: ", ")
-        let overflowText = silent.count > Diagnosis.listedItemsMax ? " and \(silent.count - Diagnosis.listedItemsMax) more" : ""
+        let overflowText =
+            silent.count > Diagnosis.listedItemsMax ? " and \(silent.count - Diagnosis.listedItemsMax) more" : ""
         return Finding(
-            "overlay", "pods of \(names)\(overflowText) are not reached: their worker is off, or a firewall drops the tunnel",
+            "overlay",
+            "pods of \(names)\(overflowText) are not reached: their worker is off, or a firewall drops the tunnel",
             remedy: "on every worker: " + MachinePorts([vxlanPort]).openCommand(firewall))
     }
 }

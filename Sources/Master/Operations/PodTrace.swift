@@ -89,7 +89,8 @@ package struct PodTrace: Sendable {
         guard let proposed = write["proposed"]?.double, let committed = write["committed"]?.double else { return }
         let revision = write["revision"]?.int.map { ", revision \($0)" } ?? ""
         steps.append(
-            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(action) by a majority\(revision)"))
+            Step(part: "store", at: proposed, seconds: committed - proposed, text: "\(action) by a majority\(revision)")
+        )
     }
 
     private mutating func addBinding(_ write: JSON?) {
@@ -198,7 +199,9 @@ package struct PodTrace: Sendable {
     /// because they do not know how the workers are run.
     package static func adapted(_ tree: JSON, to environment: RunEnvironment) -> JSON {
         let node = tree["node"]?.string ?? ""
-        guard environment == .development, tree["remedy"]?.string == PodTrouble.restartCommand(node) else { return tree }
+        guard environment == .development, tree["remedy"]?.string == PodTrouble.restartCommand(node) else {
+            return tree
+        }
         var adapted = tree
         adapted["remedy"] = .string(environment.restartCommand(.worker, name: node, address: node))
         return adapted

@@ -34,7 +34,9 @@ package struct PodTrouble: Sendable {
 
     private var subject: String { "pod \(pod.namespace)/\(pod.name)" }
 
-    private func makeFinding(_ trouble: String, _ remedy: String) -> Finding { Finding(subject, trouble, remedy: remedy) }
+    private func makeFinding(_ trouble: String, _ remedy: String) -> Finding {
+        Finding(subject, trouble, remedy: remedy)
+    }
 
     private func kubectl(_ words: String) -> String { "kubectl -n \(pod.namespace) \(words)" }
 
@@ -177,7 +179,8 @@ package struct PodTrouble: Sendable {
         let reason = last["reason"]?.string ?? ""
         let message = last["message"]?.string ?? ""
         let isAboutVolumes = reason.contains("Mount") || reason.contains("Volume")
-        return makeFinding("\(reason): \(message)", isAboutVolumes ? kubectl("get pvc,configmaps,secrets") : describeCommand)
+        return makeFinding(
+            "\(reason): \(message)", isAboutVolumes ? kubectl("get pvc,configmaps,secrets") : describeCommand)
     }
 
     /// Like `setupProblem`, but based only on the pod's status, because `tern doctor` does not read pod events.

@@ -31,6 +31,7 @@ package enum SavedImages {
     package static func qualifiedName(_ name: String) -> String? {
         guard let reference = ImageReference(name) else { return nil }
         let tag = reference.effectiveTag
-        return reference.repository + (tag.isEmpty ? "" : ":\(tag)") + (reference.digest.isEmpty ? "" : "@\(reference.digest)")
+        return reference.repository + (tag.isEmpty ? "" : ":\(tag)")
+            + (reference.digest.isEmpty ? "" : "@\(reference.digest)")
     }
 }

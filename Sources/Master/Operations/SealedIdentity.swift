@@ -36,7 +36,8 @@ package enum SealedIdentity {
     package static func seal(_ contents: [String: String], key: String, ticket: String) throws(SealError) -> [UInt8] {
         let plaintext = JSON(contents.filter { (files + optionalFiles).contains($0.key) }).serialized()
         do {
-            let box = try AES.GCM.seal(plaintext, using: try parseKey(key), authenticating: Array((contextPrefix + ticket).utf8))
+            let box = try AES.GCM.seal(
+                plaintext, using: try parseKey(key), authenticating: Array((contextPrefix + ticket).utf8))
             guard let combined = box.combined else { throw SealError(description: "the identity cannot be encrypted") }
             return Array(combined)
         } catch let error as SealError { throw error } catch {
@@ -50,7 +51,8 @@ package enum SealedIdentity {
         let plaintext: [UInt8]
         do {
             let box = try AES.GCM.SealedBox(combined: bytes)
-            plaintext = Array(try AES.GCM.open(box, using: secret, authenticating: Array((contextPrefix + ticket).utf8)))
+            plaintext = Array(
+                try AES.GCM.open(box, using: secret, authenticating: Array((contextPrefix + ticket).utf8)))
         } catch { throw SealError(description: "the key does not open the identity: it belongs to another token") }
         let contents: [String: String]
         do { contents = try JSON.parse(plaintext).stringMap } catch {

@@ -65,14 +65,16 @@ package struct UndeletePlan: Sendable {
     /// The reason why an object is not restored; nil if it is. `availableOwners` has the uids of the objects that exist
     /// or were requested.
     private static func reasonToSkip(
-        _ past: DeletedObject, _ present: [String: String], _ availableOwners: Set<String>, _ servicesWithSelector: Set<String>
+        _ past: DeletedObject, _ present: [String: String], _ availableOwners: Set<String>,
+        _ servicesWithSelector: Set<String>
     ) -> String? {
         if present[past.key] != nil { return "it exists" }
         if let why = past.skipReason { return why }
         if past.resource == .endpoints, servicesWithSelector.contains("\(past.tree.namespace)/\(past.tree.name)") {
             return "its Service makes it anew"
         }
-        guard let controller = past.tree.controllerReference, availableOwners.contains(controller["uid"]?.string ?? "") else {
+        guard let controller = past.tree.controllerReference, availableOwners.contains(controller["uid"]?.string ?? "")
+        else {
             return nil
         }
         return "\(controller["kind"]?.string ?? "") \(controller["name"]?.string ?? "") makes it anew"
@@ -99,7 +101,9 @@ package struct UndeletePlan: Sendable {
                 isSeen[index] = true
                 var next: Int?
                 for owner in steps[index].owners where next == nil {
-                    if let ownerIndex = indexByUID[owner["uid"]?.string ?? ""], !isSeen[ownerIndex] { next = ownerIndex }
+                    if let ownerIndex = indexByUID[owner["uid"]?.string ?? ""], !isSeen[ownerIndex] {
+                        next = ownerIndex
+                    }
                 }
                 if let next {
                     stack.append(next)

@@ -168,7 +168,8 @@ package struct UpgradePlan: Sendable {
                 + ", one step after the other. 'tern upgrade plan' shows at any time what is left."
         ]
         for (number, step) in steps.enumerated() { lines += describe(step, number + 1) }
-        return (lines + ["", "What changes for good:"] + irreversibleChanges.map { "  - \($0)" }).joined(separator: "\n")
+        return (lines + ["", "What changes for good:"] + irreversibleChanges.map { "  - \($0)" }).joined(
+            separator: "\n")
     }
 
     private var table: [String] {
@@ -195,7 +196,8 @@ package struct UpgradePlan: Sendable {
             case (.master, true): "waits for the other masters; it leads and hands leadership over"
             case (.worker, _): "waits for all masters; its containers keep running"
             }
-        return ["", "  \(number). \(step.role.rawValue) \(step.name): \(explanation)"] + commands(step).map { "       \($0)" }
+        return ["", "  \(number). \(step.role.rawValue) \(step.name): \(explanation)"]
+            + commands(step).map { "       \($0)" }
     }
 
     /// The commands of one step. The last one returns when the member is ready.

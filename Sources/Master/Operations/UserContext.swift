@@ -49,7 +49,9 @@ package struct UserContext: Sendable {
             throw UserContextError(description: "the kubeconfig has no \(member) \(name)")
         }
         let context = try entry("contexts", "context", contextName).0
-        if let contextNamespace = context["namespace"]?.string, !contextNamespace.isEmpty { namespace = contextNamespace }
+        if let contextNamespace = context["namespace"]?.string, !contextNamespace.isEmpty {
+            namespace = contextNamespace
+        }
         let (cluster, clusterFolder) = try entry("clusters", "cluster", context["cluster"]?.string ?? "")
         server = cluster["server"]?.string ?? ""
         if server.isEmpty { throw UserContextError(description: "the context \(contextName) has no server") }

@@ -68,7 +68,9 @@ struct Binding: Sendable {
     /// Reports that the pod is unschedulable, and deletes the victims if there is a preemption.
     func reportUnschedulable(_ message: String, _ preemption: Preemption?) async {
         recordEvent(warning: true, "FailedScheduling", message)
-        if preemption != nil || pod.unscheduledMessage != message { await setNotScheduledCondition(message, nominated: preemption?.node) }
+        if preemption != nil || pod.unscheduledMessage != message {
+            await setNotScheduledCondition(message, nominated: preemption?.node)
+        }
         if let preemption { await preempt(preemption) }
     }
 
@@ -82,7 +84,9 @@ struct Binding: Sendable {
     }
 
     /// Sets the pod's condition `PodScheduled=False` and, with `nominated`, its `nominatedNodeName`.
-    private func setNotScheduledCondition(_ message: String, nominated: String? = nil, reason: String = "Unschedulable") async {
+    private func setNotScheduledCondition(
+        _ message: String, nominated: String? = nil, reason: String = "Unschedulable"
+    ) async {
         let condition: JSON = [
             "type": "PodScheduled", "status": "False", "lastProbeTime": .null,
             "lastTransitionTime": .string(Timestamp.seconds(now)),

@@ -79,7 +79,9 @@ extension SchedulingNode {
 extension NodeState {
     /// Whether the node has enough free resources for `pod`.
     func hasRoom(for pod: SchedulingPod) -> Bool {
-        func fits(_ needed: Int64, _ used: Int64, _ allocatable: Int64) -> Bool { needed == 0 || needed <= allocatable &- used }
+        func fits(_ needed: Int64, _ used: Int64, _ allocatable: Int64) -> Bool {
+            needed == 0 || needed <= allocatable &- used
+        }
         let allocatable = view.allocatable
         return exists && Int64(pods.count) < allocatable.pods
             && fits(pod.requests.milliCPU, requested.milliCPU, allocatable.milliCPU)
@@ -94,7 +96,8 @@ extension NodeState {
 extension Resources {
     /// Whether these resources exceed `old` in the number of pods or in any resource that `needed` requests.
     func hasMore(than old: Resources, for needed: Resources) -> Bool {
-        pods > old.pods || (needed.milliCPU > 0 && milliCPU > old.milliCPU) || (needed.memory > 0 && memory > old.memory)
+        pods > old.pods || (needed.milliCPU > 0 && milliCPU > old.milliCPU)
+            || (needed.memory > 0 && memory > old.memory)
             || (needed.ephemeralStorage > 0 && ephemeralStorage > old.ephemeralStorage)
             || needed.extended.keys.contains { (extended[$0] ?? 0) > (old.extended[$0] ?? 0) }
     }

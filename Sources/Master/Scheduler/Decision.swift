@@ -83,7 +83,8 @@ package enum Decider {
 
     /// Returns the feasible slot with the highest score. Ties are broken randomly.
     private static func highestScoringSlot(
-        _ cycle: SchedulingCycle, _ feasible: [Int], _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
+        _ cycle: SchedulingCycle, _ feasible: [Int], _ snapshot: Snapshot,
+        using random: inout some RandomNumberGenerator
     ) -> Int {
         if feasible.count == 1 { return feasible[0] }
         let scores = Scores(cycle.pod, feasible, snapshot).total(cycle.devices)

@@ -49,7 +49,9 @@ extension Binding {
         while true {
             do throws(StatusError) {
                 let object = try await read(claim)
-                if let problem = Self.concurrentChange(object, claim) { return .refused(problem, isOutcomeUnknown: false) }
+                if let problem = Self.concurrentChange(object, claim) {
+                    return .refused(problem, isOutcomeUnknown: false)
+                }
                 return .written(try await writeReservation(object, claim))
             } catch {
                 attempt += 1
@@ -120,7 +122,9 @@ extension Binding {
                 case .waiting: break
                 }
             } catch { if error.isNotFound { return error.message } }
-            if Task.isCancelled || ContinuousClock.now > deadline { return "device binding timeout: claim=\(claim.name)" }
+            if Task.isCancelled || ContinuousClock.now > deadline {
+                return "device binding timeout: claim=\(claim.name)"
+            }
             do { try await Task.sleep(for: retryDelay) } catch { return "cancelled" }
             retryDelay = min(retryDelay * 2, Self.retryDelayMax)
         }
@@ -170,7 +174,9 @@ enum DeviceReadiness: Equatable {
         self = .ready
         let deviceStatuses = claim["status", "devices"]?.elements ?? []
         for result in claim["status", "allocation", "devices", "results"]?.elements ?? [] {
-            guard let requiredConditions = result["bindingConditions"]?.elements, !requiredConditions.isEmpty else { continue }
+            guard let requiredConditions = result["bindingConditions"]?.elements, !requiredConditions.isEmpty else {
+                continue
+            }
             let deviceStatus = deviceStatuses.first { deviceStatus in
                 ["driver", "pool", "device"].allSatisfy { deviceStatus[$0] == result[$0] }
             }

@@ -60,7 +60,9 @@ package struct PreemptionSearch: Sendable {
         }
         guard cycle.pod.mayPreempt else { return refuse("not eligible due to preemptionPolicy=Never.") }
         if isWaitingForVictims { return refuse("not eligible due to a terminating pod on the nominated node.") }
-        if hasLowerPriorityPods, let preemption = cheapestPreemption() { return .refuse(message: message, preemption: preemption) }
+        if hasLowerPriorityPods, let preemption = cheapestPreemption() {
+            return .refuse(message: message, preemption: preemption)
+        }
         let reasons = refusals.map {
             $0.refusal.isUnresolvable
                 ? "Preemption is not helpful for scheduling" : "No preemption victims found for incoming pod"
@@ -129,7 +131,9 @@ package struct PreemptionSearch: Sendable {
         let highest = victims.map(\.priority).max() ?? 0
         // Add 2^31 to make every priority non-negative, so that an additional victim never lowers the sum.
         let sum = victims.reduce(Int64(0)) { $0 &+ $1.priority &+ (1 << 31) }
-        let creationTimes = victims.filter { $0.priority == highest }.compactMap { Timestamp.milliseconds($0.createdAt) }
+        let creationTimes = victims.filter { $0.priority == highest }.compactMap {
+            Timestamp.milliseconds($0.createdAt)
+        }
         return [highest, sum, Int64(victims.count), -(creationTimes.min() ?? 0)]
     }
 }

@@ -22,7 +22,9 @@ extension SchedulerCore {
     }
 
     /// Records a CSIStorageCapacity; nil removes it.
-    package mutating func apply(capacity key: String, _ capacity: SchedulingStorageCapacity?, now: Int64) { store(\.capacities, key, capacity, now) }
+    package mutating func apply(capacity key: String, _ capacity: SchedulingStorageCapacity?, now: Int64) {
+        store(\.capacities, key, capacity, now)
+    }
 
     /// Records a CSIDriver's `spec.storageCapacity`; nil removes the driver.
     package mutating func apply(driver name: String, reportsCapacity: Bool?, now: Int64) {

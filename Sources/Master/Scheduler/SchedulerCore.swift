@@ -93,7 +93,9 @@ package struct SchedulerCore: Sendable {
             switch Decider.findNode(cycle, snapshot, using: &random) {
             case .node(let node):
                 let reservations = cycle.devices?.reservations(on: node, using: &random) ?? []
-                for reservation in reservations { snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid) }
+                for reservation in reservations {
+                    snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid)
+                }
                 snapshot.put(pod, on: node)
                 assumed[key] = pod.uid
                 withdrawNomination(key)
@@ -106,7 +108,8 @@ package struct SchedulerCore: Sendable {
                 let search = PreemptionSearch(cycle, snapshot, refusals)
                 if search.isExpensive {
                     let decision = Decision.refuse(message: "", preemption: nil)
-                    return Attempt(pod: pod, decision: decision, needsPreemptionSearch: true, claimToDeallocate: claimToDeallocate)
+                    return Attempt(
+                        pod: pod, decision: decision, needsPreemptionSearch: true, claimToDeallocate: claimToDeallocate)
                 }
                 return Attempt(pod: pod, decision: search.run(), claimToDeallocate: claimToDeallocate)
             case .failed(let message):
@@ -161,7 +164,9 @@ package struct SchedulerCore: Sendable {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]
         snapshot.devices.releaseAll()
-        for key in nominations.keys.sorted() where pendingPods[key]?.nominatedNodeName.isEmpty ?? true { withdrawNomination(key) }
+        for key in nominations.keys.sorted() where pendingPods[key]?.nominatedNodeName.isEmpty ?? true {
+            withdrawNomination(key)
+        }
         queue.reset()
     }
 
@@ -205,7 +210,11 @@ extension SchedulerCore {
 
     /// Follows the nomination in the pod's status; an empty name withdraws it.
     private mutating func followNomination(of pod: SchedulingPod) {
-        if pod.nominatedNodeName.isEmpty { withdrawNomination(pod.key) } else { setNomination(for: pod, on: pod.nominatedNodeName) }
+        if pod.nominatedNodeName.isEmpty {
+            withdrawNomination(pod.key)
+        } else {
+            setNomination(for: pod, on: pod.nominatedNodeName)
+        }
     }
 
     private mutating func setNomination(for pod: SchedulingPod, on node: String) {

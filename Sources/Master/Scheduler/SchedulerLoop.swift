@@ -183,7 +183,9 @@ package final class SchedulerLoop: Sendable {
             options.measure(.algorithm(began - start))
             Task { await self.execute(attempt, client, term, since: start) }
         }
-        if state.writesInFlight < options.writesMax, let deadline = state.core.deadline() { scheduleWakeUp(at: deadline, now, &state) }
+        if state.writesInFlight < options.writesMax, let deadline = state.core.deadline() {
+            scheduleWakeUp(at: deadline, now, &state)
+        }
     }
 
     private func scheduleWakeUp(at deadline: Int64, _ now: Int64, _ state: inout State) {
@@ -215,7 +217,9 @@ package final class SchedulerLoop: Sendable {
         for pod in displaced { await Binding(pod, client, recorder, options.now()).withdrawNomination() }
         let binding = Binding(attempt.pod, client, recorder, options.now())
         await binding.reportUnschedulable(message, preemption)
-        if let claim = attempt.claimToDeallocate { await binding.unreserve([claim], { updateCache($0, term) }, deallocate: true) }
+        if let claim = attempt.claimToDeallocate {
+            await binding.unreserve([claim], { updateCache($0, term) }, deallocate: true)
+        }
     }
 
     /// Searches for victims without holding the scheduler's lock. Returns no decision if the pod was requeued instead.

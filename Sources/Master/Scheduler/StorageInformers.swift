@@ -49,6 +49,8 @@ struct StorageInformers: Sendable {
         classes.onChange { change in updateCore { $0.apply(storageClass: change.key, change.value, now: now()) } }
         limits.onChange { change in updateCore { $0.apply(limits: change.key, change.value, now: now()) } }
         capacities.onChange { change in updateCore { $0.apply(capacity: change.key, change.value, now: now()) } }
-        drivers.onChange { change in updateCore { $0.apply(driver: change.key, reportsCapacity: change.value, now: now()) } }
+        drivers.onChange { change in
+            updateCore { $0.apply(driver: change.key, reportsCapacity: change.value, now: now()) }
+        }
     }
 }

@@ -84,7 +84,10 @@ extension Balancer {
             let cutOff = state.table.cutOff
             // Reports newly cut-off backends only if another backend is healthy. During an election, or without a
             // majority, all masters say that they are cut off.
-            return (failed, healthByBackend.values.contains(.healthy) ? cutOff.filter { !previouslyCutOff.contains($0) } : [])
+            return (
+                failed,
+                healthByBackend.values.contains(.healthy) ? cutOff.filter { !previouslyCutOff.contains($0) } : []
+            )
         }
         logCutOff(cutOff)
         disconnectFailed(failed)

@@ -79,7 +79,8 @@ package final class Balancer: Sendable {
         self.executor = executor
         self.probe = probe
         self.logger = logger
-        connectionLimiter = ConnectionLimiter(hosts: configuration.outsideConnectionsMax, local: configuration.connectionsMax)
+        connectionLimiter = ConnectionLimiter(
+            hosts: configuration.outsideConnectionsMax, local: configuration.connectionsMax)
         state = Mutex(
             State(
                 table: BackendTable(backends, probeFailuresMax: configuration.probeFailuresMax),
@@ -150,7 +151,9 @@ package final class Balancer: Sendable {
 
     /// Tries the backends in `candidates` in order. If none accepts, fails `joined`, which closes the client's
     /// connection.
-    private func connectToBackend(_ client: any Channel, _ candidates: ArraySlice<Backend>, _ joined: EventLoopPromise<Void>) {
+    private func connectToBackend(
+        _ client: any Channel, _ candidates: ArraySlice<Backend>, _ joined: EventLoopPromise<Void>
+    ) {
         guard let backend = candidates.first else { return joined.fail(ChannelError.ioOnClosedChannel) }
         let loop = connectGroup.next()
         loop.execute { [self] in
@@ -193,7 +196,8 @@ package final class Balancer: Sendable {
             }
         }
         splice(
-            client, server, onRead: { [self] in if responseWait.clientSent() { scheduleSilenceCheck() } }, onResponse: responseWait.backendSent
+            client, server, onRead: { [self] in if responseWait.clientSent() { scheduleSilenceCheck() } },
+            onResponse: responseWait.backendSent
         ).cascade(to: joined)
     }
 

@@ -115,7 +115,9 @@ package final class GRPCChannel: Sendable {
     }
 
     /// Returns either the usable connection or the dial in progress, which it starts if necessary.
-    private func connectionOrDial() throws(GRPCStatus) -> (GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?) {
+    private func connectionOrDial() throws(GRPCStatus) -> (
+        GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?
+    ) {
         let (usable, pending, isClosed) = connection.withLock {
             connection -> (GRPCClientConnection?, EventLoopFuture<GRPCClientConnection>?, Bool) in
             switch connection {

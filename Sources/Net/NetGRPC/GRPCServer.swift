@@ -122,7 +122,9 @@ package final class GRPCServer: Sendable {
 
     private func admit(_ channel: any Channel) -> Bool {
         let id = ObjectIdentifier(channel)
-        let isWithinLimit = connectionLimiter.admit(channel) { configuration.refused($0, "its host has too many connections") }
+        let isWithinLimit = connectionLimiter.admit(channel) {
+            configuration.refused($0, "its host has too many connections")
+        }
         guard isWithinLimit else { return false }
         let isAdmitted = state.withLock { state -> Bool in
             guard !state.isStopped else { return false }

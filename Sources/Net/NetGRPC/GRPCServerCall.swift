@@ -191,7 +191,11 @@ package final class GRPCServerCall: Sendable {
             if !box.fill(message) { self.finish(GRPCStatus(.internal, "more than one request message")) }
         }
         onEnd {
-            if let message = box.take() { callback(message) } else { self.finish(GRPCStatus(.internal, "no request message")) }
+            if let message = box.take() {
+                callback(message)
+            } else {
+                self.finish(GRPCStatus(.internal, "no request message"))
+            }
         }
     }
 
@@ -206,7 +210,9 @@ package final class GRPCServerCall: Sendable {
 
     /// Calls `callback` exactly once, on any thread, with the call's status code, or with `.cancelled` if the client
     /// went away first. Set it as soon as the call begins. `callback` must return quickly.
-    package func onOutcome(_ callback: @escaping @Sendable (GRPCCode) -> Void) { state.withLock { $0.outcome = callback } }
+    package func onOutcome(_ callback: @escaping @Sendable (GRPCCode) -> Void) {
+        state.withLock { $0.outcome = callback }
+    }
 
     /// Calls `callback` once, as soon as the call is writable or closed.
     package func onWritable(_ callback: @escaping @Sendable () -> Void) {
@@ -276,7 +282,9 @@ private final class UnaryBox: Sendable {
 
 // Called by the stream handler, on the event loop.
 extension GRPCServerCall {
-    var wantsInput: Bool { state.withLock { $0.messageHandler != nil && !$0.isPaused && (!$0.isInputEnded || $0.isInputReleased) } }
+    var wantsInput: Bool {
+        state.withLock { $0.messageHandler != nil && !$0.isPaused && (!$0.isInputEnded || $0.isInputReleased) }
+    }
 
     func received(_ message: [UInt8]) {
         state.withLock { $0.waiting.append(message) }

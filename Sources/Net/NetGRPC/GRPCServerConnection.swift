@@ -21,7 +21,9 @@ final class GRPCServerConnection: HTTP2Service {
     /// The timer that closes a connection whose client does not start speaking HTTP/2.
     private var timeoutTask: Scheduled<Void>?
 
-    private init(_ configuration: GRPCServerConfiguration, _ service: any GRPCService, _ certificate: ClientCertificate?) {
+    private init(
+        _ configuration: GRPCServerConfiguration, _ service: any GRPCService, _ certificate: ClientCertificate?
+    ) {
         self.configuration = configuration
         self.service = service
         clientCertificate = certificate
@@ -52,7 +54,9 @@ final class GRPCServerConnection: HTTP2Service {
         case .began(let connection, let context):
             let channel = context.channel
             (http2, self.channel, outbox) = (connection, channel, GRPCOutbox(context.eventLoop))
-            timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) { channel.close(promise: nil) }
+            timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) {
+                channel.close(promise: nil)
+            }
         case .handshakeCompleted: timeoutTask.take()?.cancel()
         case .failed(let error): configuration.refused(address(of: channel), "\(error.code): \(error.reason)")
         case .user(is Stopping):

@@ -87,7 +87,8 @@ extension GRPCServerStream {
 
     /// Lets the service write on, once the client has read most of the answer.
     func wakePlainWriters() {
-        guard stream.waitingBytes <= Self.plainHighWatermarkBytes / 2, let callbacks = plain?.onWritable, !callbacks.isEmpty
+        guard stream.waitingBytes <= Self.plainHighWatermarkBytes / 2, let callbacks = plain?.onWritable,
+            !callbacks.isEmpty
         else {
             return
         }

@@ -134,7 +134,8 @@ final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
     func resetIfStalled() {
         let previousBytes = stream.waitingBytes
         guard previousBytes > 0 else { return }
-        stallTimer = eventLoop.assumeIsolated().scheduleTask(in: connection.configuration.responseStallTimeout) { [self] in
+        stallTimer = eventLoop.assumeIsolated().scheduleTask(in: connection.configuration.responseStallTimeout) {
+            [self] in
             if stream.waitingBytes < previousBytes { resetIfStalled() } else { stream.reset(.cancel) }
         }
     }

@@ -213,7 +213,9 @@ extension HTTP2Connection {
         guard head.stream != 0, head.stream <= input.lastStream else {
             throw HTTP2ConnectionError(.protocolError, "DATA of an idle stream")
         }
-        guard input.window.recordReceived(head.length) else { throw HTTP2ConnectionError(.flowControl, "connection window") }
+        guard input.window.recordReceived(head.length) else {
+            throw HTTP2ConnectionError(.flowControl, "connection window")
+        }
         let isLast = head.has(HTTP2Flag.endStream)
         let bytes = try removingPadding(head, body)
         let isEmptyFrame = bytes.readableBytes == 0 && !isLast

@@ -68,7 +68,8 @@ package final class HTTP2Stream {
     package func sendAtOnce(
         length: Int, payloadBytes: Int, isLast: Bool = false, _ write: (inout ByteBuffer) -> Void
     ) -> Bool {
-        guard let connection = writableConnection, waiting.count == 0, length <= connection.sendableBytes(of: self) else {
+        guard let connection = writableConnection, waiting.count == 0, length <= connection.sendableBytes(of: self)
+        else {
             return false
         }
         connection.writeData(self, length: length, isLast: isLast) { output in

@@ -52,7 +52,9 @@ package struct TrustBundle: Sendable {
     }
 
     /// Checks a CA's constraints against the certificates below it, and its validity period. Returns its expiry.
-    private func checkAuthority(_ authority: Certificate, above path: [Certificate], _ now: Int64) throws(PKIError) -> Int64 {
+    private func checkAuthority(
+        _ authority: Certificate, above path: [Certificate], _ now: Int64
+    ) throws(PKIError) -> Int64 {
         try CAConstraints(authority).check(path)
         return try checkValidityPeriod(authority, now)
     }

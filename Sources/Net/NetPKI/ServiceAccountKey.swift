@@ -71,10 +71,12 @@ package struct ServiceAccountKey: Sendable {
         do {
             switch pair {
             case .rsa(let key):
-                let signature = try key.signature(for: SHA256.hash(data: Array(signingInput.utf8)), padding: .insecurePKCS1v1_5)
+                let signature = try key.signature(
+                    for: SHA256.hash(data: Array(signingInput.utf8)), padding: .insecurePKCS1v1_5)
                 return signingInput + "." + Base64URL.encode(signature.rawRepresentation)
             case .p256(let key):
-                return signingInput + "." + Base64URL.encode(try key.signature(for: Array(signingInput.utf8)).rawRepresentation)
+                return signingInput + "."
+                    + Base64URL.encode(try key.signature(for: Array(signingInput.utf8)).rawRepresentation)
             }
         } catch {
             throw .badSignature("signing: \(error)")

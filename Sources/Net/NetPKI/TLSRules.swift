@@ -95,7 +95,9 @@ package struct TLSRules: Hashable, Sendable {
     ]
 
     /// The suites of TLS 1.3, which are always enabled.
-    private static let tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]
+    private static let tls13Suites = [
+        "TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"
+    ]
 
     /// The suites of a listener that names none, best first.
     private static let listenerDefaultSuites: [NIOTLSCipher] = [

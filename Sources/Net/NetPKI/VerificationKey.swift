@@ -45,7 +45,9 @@ package struct VerificationKey: Sendable {
         guard let coordinateBytes = ["P-256": 32, "P-384": 48, "P-521": 66][curve] else {
             throw .unsupported("the curve \(curve) is not known")
         }
-        guard x.count <= coordinateBytes, y.count <= coordinateBytes else { throw .malformed("EC key: a coordinate is too long") }
+        guard x.count <= coordinateBytes, y.count <= coordinateBytes else {
+            throw .malformed("EC key: a coordinate is too long")
+        }
         func padded(_ bytes: [UInt8]) -> [UInt8] { [UInt8](repeating: 0, count: coordinateBytes - bytes.count) + bytes }
         // In the X9.63 format, the first byte 4 marks an uncompressed point.
         let point = [4] + padded(x) + padded(y)

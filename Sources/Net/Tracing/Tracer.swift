@@ -138,7 +138,9 @@ package final class Tracer: Sendable {
             if isReachable {
                 pause = Self.sendInterval
             } else {
-                if pause == Self.sendInterval { tracer.logger.warning("cannot send spans to the trace collector; retrying") }
+                if pause == Self.sendInterval {
+                    tracer.logger.warning("cannot send spans to the trace collector; retrying")
+                }
                 pause = min(pause * 2, Self.backoffMax)
             }
         }

@@ -78,7 +78,8 @@ extension RuntimeClient {
         } catch {
             throw RuntimeError(code: RuntimeErrorCode.internalError, message: "details of image \(reference): \(error)")
         }
-        throw RuntimeError(code: RuntimeErrorCode.unimplemented, message: "the runtime reports no chain ID for image \(reference)")
+        throw RuntimeError(
+            code: RuntimeErrorCode.unimplemented, message: "the runtime reports no chain ID for image \(reference)")
     }
 
     /// The snapshotter's name, taken from its directory: `.../io.containerd.snapshotter.v1.overlayfs`.

@@ -33,7 +33,8 @@ package struct RuntimeClient: ContainerRuntime {
 
     func decode<Message: ProtobufMessage>(_ bytes: [UInt8]) throws(RuntimeError) -> Message {
         do { return try Message(proto: bytes) } catch {
-            throw RuntimeError(code: RuntimeErrorCode.internalError, message: "cannot decode the runtime's response: \(error.message)")
+            throw RuntimeError(
+                code: RuntimeErrorCode.internalError, message: "cannot decode the runtime's response: \(error.message)")
         }
     }
 
@@ -65,8 +66,11 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func sandboxStatus(_ id: String) async throws(RuntimeError) -> SandboxStatus {
-        let response: SingleMessage<SandboxStatus> = try decode(try await unary("PodSandboxStatus") { $0.string(1, id) })
-        guard let status = response.value else { throw RuntimeError(code: RuntimeErrorCode.notFound, message: "sandbox \(id) has no status") }
+        let response: SingleMessage<SandboxStatus> = try decode(
+            try await unary("PodSandboxStatus") { $0.string(1, id) })
+        guard let status = response.value else {
+            throw RuntimeError(code: RuntimeErrorCode.notFound, message: "sandbox \(id) has no status")
+        }
         return status
     }
 
@@ -110,8 +114,11 @@ package struct RuntimeClient: ContainerRuntime {
     }
 
     package func containerStatus(_ id: String) async throws(RuntimeError) -> ContainerStatus {
-        let response: SingleMessage<ContainerStatus> = try decode(try await unary("ContainerStatus") { $0.string(1, id) })
-        guard let status = response.value else { throw RuntimeError(code: RuntimeErrorCode.notFound, message: "container \(id) has no status") }
+        let response: SingleMessage<ContainerStatus> = try decode(
+            try await unary("ContainerStatus") { $0.string(1, id) })
+        guard let status = response.value else {
+            throw RuntimeError(code: RuntimeErrorCode.notFound, message: "container \(id) has no status")
+        }
         return status
     }
 

@@ -56,7 +56,9 @@ package struct AnswerCache: Sendable {
         insertionOrder.append((key, serial))
         bytes += answer.size
         // Evict the oldest entries. The last condition bounds the outdated keys in `insertionOrder`.
-        while entries.count > Self.entriesMax || bytes > Self.bytesMax || insertionOrder.count - orderStart > 2 * Self.entriesMax {
+        while entries.count > Self.entriesMax || bytes > Self.bytesMax
+            || insertionOrder.count - orderStart > 2 * Self.entriesMax
+        {
             let oldest = insertionOrder[orderStart]
             orderStart += 1
             if entries[oldest.key]?.serial == oldest.serial { remove(oldest.key) }

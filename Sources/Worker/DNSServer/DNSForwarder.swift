@@ -141,7 +141,8 @@ final class DNSForwarder: Sendable {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([
-                        ByteToMessageHandler(DNSMessageDecoder()), MessageToByteHandler(DNSMessageEncoder()), makeWaiter()
+                        ByteToMessageHandler(DNSMessageDecoder()), MessageToByteHandler(DNSMessageEncoder()),
+                        makeWaiter()
                     ])
                 }
             }

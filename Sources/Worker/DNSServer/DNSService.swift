@@ -197,7 +197,9 @@ final class DNSStreamHandler: ChannelInboundHandler {
     }
 
     private func updateAutoRead(_ channel: any Channel) {
-        channel.setOption(.autoRead, value: pendingQueries < Self.pendingQueriesMax).whenFailure { _ in channel.close(promise: nil) }
+        channel.setOption(.autoRead, value: pendingQueries < Self.pendingQueriesMax).whenFailure { _ in
+            channel.close(promise: nil)
+        }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

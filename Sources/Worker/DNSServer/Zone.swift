@@ -190,7 +190,9 @@ package struct Zone: Sendable {
         }
         let targets = names.compactMap { DNSName(labels: $0 + ["svc"] + origin.labels) }
         guard !targets.isEmpty else { return .notInZone }
-        guard [DNSType.ptr, DNSType.any].contains(question.type) else { return .answer(negativeResponse(DNSCode.noError)) }
+        guard [DNSType.ptr, DNSType.any].contains(question.type) else {
+            return .answer(negativeResponse(DNSCode.noError))
+        }
         return .answer(DNSResponse(answers: targets.map { record(question.name, .ptr($0)) }))
     }
 

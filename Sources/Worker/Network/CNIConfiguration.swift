@@ -40,11 +40,14 @@ package enum CNIConfiguration {
         let (generated, existing) = (try JSON.parse(generatedText), try JSON.parse(current))
         let (generatedPlugins, plugins) = (generated["plugins"]?.elements ?? [], existing["plugins"]?.elements ?? [])
         // Locate `ptp` in the existing list. In the generated list it is always the last plugin.
-        guard let index = plugins.firstIndex(where: { $0["type"]?.string == interfacePlugin }), let new = generatedPlugins.last else {
+        guard let index = plugins.firstIndex(where: { $0["type"]?.string == interfacePlugin }),
+            let new = generatedPlugins.last
+        else {
             throw CNIConfigurationError(description: "it has no plugin \(interfacePlugin)")
         }
         // Build the new list: others' plugins that precede `ptp`, Tern's IPv6 plugins, the updated `ptp`, and the rest.
-        let precedingPlugins = plugins[..<index].filter { !noDuplicateDetection.contains($0) } + generatedPlugins.dropLast()
+        let precedingPlugins =
+            plugins[..<index].filter { !noDuplicateDetection.contains($0) } + generatedPlugins.dropLast()
         var merged = existing
         for key in ["cniVersion", "name"] where existing[key]?.string == nil { merged[key] = generated[key] }
         let changed = precedingPlugins + [updated(plugins[index], by: new)]

@@ -67,7 +67,8 @@ package struct Conntrack {
             let server = attributes[UInt16(CTA_TUPLE_REPLY.rawValue)].flatMap(tuple)
         else { return nil }
         return UDPFlow(
-            destination: client.to.address, destinationPort: client.to.port, server: server.from.address, serverPort: server.from.port,
+            destination: client.to.address, destinationPort: client.to.port, server: server.from.address,
+            serverPort: server.from.port,
             original: original, zone: attributes[UInt16(CTA_ZONE.rawValue)])
     }
 

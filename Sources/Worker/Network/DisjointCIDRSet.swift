@@ -17,7 +17,8 @@ struct DisjointCIDRSet {
         let supernets = new.map { range in
             prefixLengths.filter { $0 <= range.prefix }.map { CIDR(range.address, clamping: $0) }
         }
-        guard !new.contains(where: enclosingRanges.contains), !supernets.joined().contains(where: ranges.contains) else {
+        guard !new.contains(where: enclosingRanges.contains), !supernets.joined().contains(where: ranges.contains)
+        else {
             return false
         }
         ranges.formUnion(new)

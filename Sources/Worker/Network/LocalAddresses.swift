@@ -10,7 +10,8 @@ package enum LocalAddresses {
     package static func add(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
-        let widelyScoped = Set(try links.interfaceAddresses(.v4).filter { $0.device == loopback && $0.hasWideScope }.map(\.address))
+        let widelyScoped = Set(
+            try links.interfaceAddresses(.v4).filter { $0.device == loopback && $0.hasWideScope }.map(\.address))
         for address in addresses.compactMap({ IPAddress($0) }) {
             // Remove an address with a wider scope first, because the kernel cannot change an address's scope.
             if widelyScoped.contains(address) { try links.removeAddress(address, from: loopback) }

@@ -33,7 +33,10 @@ package final class NetfilterSocket {
             guard count > 0 else { break }
             for acknowledgement in Self.acknowledgements(buffer[..<count]) {
                 if acknowledgement.code != 0 {
-                    firstError = firstError ?? NetlinkError(request: "rules, message \(acknowledgement.sequence)", errno: acknowledgement.code)
+                    firstError =
+                        firstError
+                        ?? NetlinkError(
+                            request: "rules, message \(acknowledgement.sequence)", errno: acknowledgement.code)
                 } else if acknowledgement.sequence == last {
                     isCommitted = true
                 }
@@ -74,7 +77,8 @@ package final class NetfilterSocket {
             Self.dumpRequest(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
         var (all, base): ([ChainID], [BaseChain]) = ([], [])
         for reply in replies {
-            guard let tableFamily = reply.payload.first.flatMap(ChainID.family), ["inet", family.keyword].contains(tableFamily)
+            guard let tableFamily = reply.payload.first.flatMap(ChainID.family),
+                ["inet", family.keyword].contains(tableFamily)
             else { continue }
             let chain = reply.attributes(after: MemoryLayout<nfgenmsg>.size)
             let place = ChainID(

@@ -123,7 +123,8 @@ package final class Overlay {
     package func reconcile(_ nodes: [OverlayPeer]) throws(NetlinkError) {
         let before = current
         let change = OverlayChange.plan(
-            current: before ?? [], desired: nodes.compactMap(reachable), except: localNode.node, own: localNode.podNetworks)
+            current: before ?? [], desired: nodes.compactMap(reachable), except: localNode.node,
+            own: localNode.podNetworks)
         let wanted = (before ?? []).subtracting(change.remove).union(change.add)
         if backend == .vxlan { tunnelPeers = Set(wanted.compactMap { $0.address(outerFamily) }) }
         let (old, new) = (entries(change.remove), entries(change.add))
@@ -176,7 +177,8 @@ package final class Overlay {
     }
 
     /// Returns those of `routes` in this family whose destination already has a route in the main table.
-    private func routesAlreadyPresent(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute] {
+    private func routesAlreadyPresent(_ routes: Set<LinkRoute>, _ family: IPFamily) throws(NetlinkError) -> [LinkRoute]
+    {
         let present = try links.destinations(family)
         return routes.filter { $0.destination.family == family && present.contains($0.destination) }
     }

@@ -24,7 +24,8 @@ package enum RemoteAddresses {
             guard let address = entry.pointee.ai_addr else { return nil }
             // In `sockaddr_in` the address starts at byte 4, and in `sockaddr_in6` at byte 8.
             let (start, count) = entry.pointee.ai_family == AF_INET6 ? (8, 16) : (4, 4)
-            return unmappedAddress(Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
+            return unmappedAddress(
+                Array(UnsafeRawBufferPointer(start: UnsafeRawPointer(address) + start, count: count)))
         }
     }
 

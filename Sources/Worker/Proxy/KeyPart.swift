@@ -21,7 +21,9 @@ enum KeyPart {
     /// Encodes the `typeof` expression that `nft` stores in a set's user data and needs to print the set, such as `ip
     /// daddr . meta l4proto . th dport . numgen random mod 65536`.
     static func typeofExpression(_ parts: [KeyPart], _ family: IPFamily) -> [UInt8] {
-        let all = parts.enumerated().flatMap { index, part in userDataAttribute(UInt8(index), part.typeofExpression(family)) }
+        let all = parts.enumerated().flatMap { index, part in
+            userDataAttribute(UInt8(index), part.typeofExpression(family))
+        }
         return expression(concatExpression, all)
     }
 
@@ -40,7 +42,10 @@ enum KeyPart {
         // The meta key 16 is `l4proto`.
         case .transport: Self.expression(Self.metaExpression, Self.userDataAttribute(0, 16))
         // The mode (1 is random), the modulus and the offset.
-        case .endpointIndex: Self.expression(Self.numgenExpression, Self.userDataAttribute(0, 1) + Self.userDataAttribute(1, 65536) + Self.userDataAttribute(2, 0))
+        case .endpointIndex:
+            Self.expression(
+                Self.numgenExpression,
+                Self.userDataAttribute(0, 1) + Self.userDataAttribute(1, 65536) + Self.userDataAttribute(2, 0))
         }
     }
 
@@ -49,9 +54,13 @@ enum KeyPart {
         expression(payloadExpression, userDataAttribute(0, header) + userDataAttribute(1, field))
     }
 
-    private static func expression(_ expressionType: UInt32, _ content: [UInt8]) -> [UInt8] { userDataAttribute(0, expressionType) + userDataAttribute(1, content) }
+    private static func expression(_ expressionType: UInt32, _ content: [UInt8]) -> [UInt8] {
+        userDataAttribute(0, expressionType) + userDataAttribute(1, content)
+    }
 
-    static func userDataAttribute(_ type: UInt8, _ value: UInt32) -> [UInt8] { userDataAttribute(type, RuleExpression.hostOrderBytes(value)) }
+    static func userDataAttribute(_ type: UInt8, _ value: UInt32) -> [UInt8] {
+        userDataAttribute(type, RuleExpression.hostOrderBytes(value))
+    }
 
     /// Encodes one attribute of nft's user data: type, length and value.
     static func userDataAttribute(_ type: UInt8, _ value: [UInt8]) -> [UInt8] { [type, UInt8(value.count)] + value }

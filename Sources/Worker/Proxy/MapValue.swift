@@ -10,7 +10,11 @@ package enum MapValue: Hashable, Sendable {
 
     /// The shared chain that this value needs.
     var chain: SpreadChain? {
-        if case .spread(let targets, let frontend) = self { SpreadChain(frontend: frontend, count: targets.count) } else { nil }
+        if case .spread(let targets, let frontend) = self {
+            SpreadChain(frontend: frontend, count: targets.count)
+        } else {
+            nil
+        }
     }
 
     /// The kernel elements for the key: first the one in its own map, then the endpoints by index.

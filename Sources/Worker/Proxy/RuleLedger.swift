@@ -91,7 +91,9 @@ package struct RuleLedger: Sendable {
 
     /// Updates the reference counts of the shared chains for the changed keys; `oldValues` has their old values.
     /// Returns the chains that have become necessary and those that are no longer used.
-    private mutating func updateSharedChainReferences(_ oldValues: [MapKey: MapValue?]) -> (new: [SpreadChain], gone: [SpreadChain]) {
+    private mutating func updateSharedChainReferences(
+        _ oldValues: [MapKey: MapValue?]
+    ) -> (new: [SpreadChain], gone: [SpreadChain]) {
         var changes: [SpreadChain: Int] = [:]
         for (key, old) in oldValues {
             if let chain = old?.chain { changes[chain, default: 0] -= 1 }
@@ -107,7 +109,9 @@ package struct RuleLedger: Sendable {
         return (new, gone)
     }
 
-    private mutating func replaceClaims(_ elements: [MapKey: MapValue], _ change: ServiceChange, replacing old: ServiceRules) {
+    private mutating func replaceClaims(
+        _ elements: [MapKey: MapValue], _ change: ServiceChange, replacing old: ServiceRules
+    ) {
         for key in old.elements.keys {
             claims[key]?.removeAll { $0.service == change.key }
             if claims[key]?.isEmpty == true { claims[key] = nil }
@@ -123,7 +127,8 @@ package struct RuleLedger: Sendable {
 
     private func write(chains: [String: [ServiceRule]], _ sets: [String], _ batch: inout RuleBatch) {
         for set in sets {
-            batch.addSet(SetDeclaration(name: set, key: [.address], timeoutMilliseconds: Self.defaultAffinityMilliseconds))
+            batch.addSet(
+                SetDeclaration(name: set, key: [.address], timeoutMilliseconds: Self.defaultAffinityMilliseconds))
         }
         let names = chains.keys.sorted()
         for chain in names { batch.addChain(chain) }

@@ -252,7 +252,9 @@ package struct ServiceRules: Hashable, Sendable {
             let suffix = "\(name)/\(address)/\(target.port)"
             let (set, endpointChain) = ("clients/\(suffix)", "endpoint/\(suffix)")
             affinitySets.insert(set)
-            chains[endpointChain] = [.remember(set: set, seconds: service.affinitySeconds), .spread(transport, [target])]
+            chains[endpointChain] = [
+                .remember(set: set, seconds: service.affinitySeconds), .spread(transport, [target])
+            ]
             affinityRules.append(.matchAffinity(set: set, chain: endpointChain))
             endpointChains.append(endpointChain)
         }

@@ -68,7 +68,8 @@ package struct ServiceTable: Sendable {
     ]
     private static func matchStates(_ bits: UInt32) -> [RuleExpression] {
         [
-            .loadConnectionState, .bits(mask: RuleExpression.hostOrderBytes(bits), xor: RuleExpression.hostOrderBytes(0)),
+            .loadConnectionState,
+            .bits(mask: RuleExpression.hostOrderBytes(bits), xor: RuleExpression.hostOrderBytes(0)),
             .compare(RuleExpression.hostOrderBytes(0), isEqual: false)
         ]
     }
@@ -104,9 +105,11 @@ package struct ServiceTable: Sendable {
     /// Writes the chains that reject or drop packets to Services without endpoints ("silent" in chain names) and to
     /// unknown ports.
     private func writeRefusals(_ batch: inout RuleBatch) {
-        batch.addRule(Self.refuse, [.loadProtocol(), .compare([TransportProtocol.tcp.number]), .reject(withReset: true)])
+        batch.addRule(
+            Self.refuse, [.loadProtocol(), .compare([TransportProtocol.tcp.number]), .reject(withReset: true)])
         batch.addRule(Self.refuse, [.reject(withReset: false)])
-        batch.addRule("find-silent", Self.loadServiceKey, [.lookup(ServiceMap.noEndpointServices.rawValue, map: .verdict)])
+        batch.addRule(
+            "find-silent", Self.loadServiceKey, [.lookup(ServiceMap.noEndpointServices.rawValue, map: .verdict)])
         batch.addRule(
             "find-silent-node-port",
             ServiceRule.match(.destination, batch.family.loopback, isInside: false), Self.loadNodePortKey,
@@ -123,11 +126,14 @@ package struct ServiceTable: Sendable {
         func hook(_ name: String, _ type: String, _ point: ChainHook.Point, _ priority: Int32) {
             batch.addChain(name, hook: ChainHook(type: type, point: point, priority: priority))
         }
-        let sourceCheckHooks: [(String, ChainHook.Point)] = [("check-source", .prerouting), ("check-own-source", .output)]
+        let sourceCheckHooks: [(String, ChainHook.Point)] = [
+            ("check-source", .prerouting), ("check-own-source", .output)
+        ]
         for (chain, point) in sourceCheckHooks {
             hook(chain, "filter", point, -110)
             batch.addRule(
-                chain, Self.isNew, Self.loadServiceKey, [.lookup(ServiceMap.sourceRestrictedServices.rawValue, map: .verdict)])
+                chain, Self.isNew, Self.loadServiceKey,
+                [.lookup(ServiceMap.sourceRestrictedServices.rawValue, map: .verdict)])
         }
         hook("nat-prerouting", "nat", .prerouting, -100)
         batch.addRule("nat-prerouting", [.verdict(.jump("find-service"))])

@@ -45,7 +45,8 @@ struct SetDeclaration {
         let keyOrder = KeyPart.userDataAttribute(0, byteOrder)
         guard key.contains(.endpointIndex), !isAnonymous else { return keyOrder }
         // `nft` has no named type for a plain number, so describe the key and the value with `typeof` expressions.
-        return keyOrder + KeyPart.userDataAttribute(1, 0) + KeyPart.userDataAttribute(3, KeyPart.typeofExpression(key, family))
+        return keyOrder + KeyPart.userDataAttribute(1, 0)
+            + KeyPart.userDataAttribute(3, KeyPart.typeofExpression(key, family))
             + KeyPart.userDataAttribute(4, KeyPart.typeofExpression([.address, .port], family))
     }
 }

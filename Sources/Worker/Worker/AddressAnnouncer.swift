@@ -157,7 +157,8 @@ private final class AnnouncerLoop {
     private func waitForEvent() {
         let ports = networks.values.flatMap { $0.port.descriptors }
         var pollDescriptors = ([mailbox.reader] + ports).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        let deadlines = networks.values.compactMap(\.group.due) + (currentAddresses.known.isEmpty ? [] : [nextDeviceRefresh])
+        let deadlines =
+            networks.values.compactMap(\.group.due) + (currentAddresses.known.isEmpty ? [] : [nextDeviceRefresh])
         // A timeout of -1 makes `poll` wait indefinitely.
         let timeout = deadlines.min().map { Int32(clamping: max(0, $0 - Self.nowMilliseconds())) } ?? -1
         poll(&pollDescriptors, nfds_t(pollDescriptors.count), timeout)

@@ -37,7 +37,9 @@ package struct NameServerWatch: Sendable {
         }
         guard text != previousText else { return text }
         let servers = Self.servers(text).filter { server in !own.contains { $0.description == server } }
-        if previousText != nil { logger.notice("dns: the machine's servers are \(servers.joined(separator: ", ")) now") }
+        if previousText != nil {
+            logger.notice("dns: the machine's servers are \(servers.joined(separator: ", ")) now")
+        }
         dns.use(upstreams: servers)
         return text
     }

@@ -242,7 +242,9 @@ final class ServiceAgent: Sendable {
 
     private func updateSlice(old: WatchedSlice?, new: WatchedSlice?) {
         states.withLock { states in
-            if let removed = old?.proxy, removed.service != new?.proxy?.service { states[removed.family]?.remove(removed) }
+            if let removed = old?.proxy, removed.service != new?.proxy?.service {
+                states[removed.family]?.remove(removed)
+            }
             if let slice = new?.proxy { states[slice.family]?.set(slice) }
         }
         if let key = new?.key ?? old?.key { dnsZone.apply(old: old?.dns, new: new?.dns, sliceKey: key) }

@@ -47,7 +47,11 @@ package struct SocketKeeper: Sendable {
         let inherited = previousHolder.map(copySockets) ?? []
         var sockets: [ListenEndpoint: Int32] = [:]
         for (endpoint, socket) in inherited {
-            if endpoints.contains(endpoint), sockets[endpoint] == nil { sockets[endpoint] = socket } else { close(socket) }
+            if endpoints.contains(endpoint), sockets[endpoint] == nil {
+                sockets[endpoint] = socket
+            } else {
+                close(socket)
+            }
         }
         // The old holder can stay if it has exactly the requested sockets.
         if sockets.count == endpoints.count, inherited.count == endpoints.count { return sockets }

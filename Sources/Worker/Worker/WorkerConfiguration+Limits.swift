@@ -9,7 +9,8 @@ extension WorkerConfiguration {
     package mutating func setLabels(_ texts: [String]) throws(WorkerError) {
         var labels: [String: String] = [:]
         for pair in texts.flatMap({ $0.split(separator: ",") }) {
-            let keyAndValue = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            let keyAndValue = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(
+                String.init)
             let value = keyAndValue.count > 1 ? keyAndValue[1] : ""
             if let problem = (Names.qualifiedName(keyAndValue[0]) + Names.labelValue(value)).first {
                 throw WorkerError("\(pair): \(problem)")

@@ -267,7 +267,8 @@ extension WorkerConfiguration {
             }
         }
         return ReservedAddresses(
-            addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(ownPorts + [Overlay.vxlanPort]))
+            addresses: Set(localServices.map(\.address)), places: places, nodePorts: Set(ownPorts + [Overlay.vxlanPort])
+        )
     }
 
     /// The proxy's settings for each of the cluster's IP families; empty if the proxy is disabled.

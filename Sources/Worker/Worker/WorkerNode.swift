@@ -51,7 +51,8 @@ package final class WorkerNode: Sendable {
         clientTLS = tls
         servingTLS = try ServerTLS(
             identity: try configuration.files.servingIdentity(), clientCAPEM: authority, rules: configuration.tlsRules)
-        let probeClient = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
+        let probeClient = HTTPClient(
+            configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
         balancer = Balancer(
             backends: configuration.masters + MasterList.saved(configuration.mastersFile),
             listenGroup: urgentLoop.group, executor: urgentLoop,

@@ -47,7 +47,9 @@ struct DashboardProxy: HTTPService {
         do {
             let stream = try await cluster.http.stream(cluster.request(request.target, headers: headers))
             response.onClose { stream.body.cancel() }
-            let responseHeaders = Self.forwardedResponseHeaders.compactMap { name in stream.header(name).map { (name, $0) } }
+            let responseHeaders = Self.forwardedResponseHeaders.compactMap { name in
+                stream.header(name).map { (name, $0) }
+            }
             response.sendHead(status: stream.status, headers: responseHeaders)
             do {
                 while let chunk = try await stream.body.next() {

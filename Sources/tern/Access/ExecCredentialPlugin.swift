@@ -63,7 +63,9 @@ final class ExecCredentialPlugin: Sendable {
         var credentials = Credentials(
             token: status?["token"]?.string, certificate: status?["clientCertificateData"]?.string,
             key: status?["clientKeyData"]?.string)
-        if let expiresAt = status?["expirationTimestamp"]?.string.flatMap({ Timestamp.parse($0) }) { credentials.expiresAt = expiresAt }
+        if let expiresAt = status?["expirationTimestamp"]?.string.flatMap({ Timestamp.parse($0) }) {
+            credentials.expiresAt = expiresAt
+        }
         return credentials
     }
 }

@@ -42,9 +42,13 @@ struct UserClusterArguments: ParsableArguments {
             guard Files.exists(kubeconfig) else { throw CommandFailure("\(kubeconfig) is not there") }
             return [kubeconfig]
         }
-        if let list = environmentVariable("KUBECONFIG"), !list.isEmpty { return list.split(separator: ":").map(String.init) }
+        if let list = environmentVariable("KUBECONFIG"), !list.isEmpty {
+            return list.split(separator: ":").map(String.init)
+        }
         var candidates: [String] = []
-        if case .success(let layout) = Result(catching: { try Layout.current() }) { candidates.append(layout.kubeconfig) }
+        if case .success(let layout) = Result(catching: { try Layout.current() }) {
+            candidates.append(layout.kubeconfig)
+        }
         if let home = environmentVariable("HOME") { candidates.append("\(home)/.kube/config") }
         candidates.append("/etc/tern/kubeconfig")
         return Array(candidates.filter(Files.exists).prefix(1))

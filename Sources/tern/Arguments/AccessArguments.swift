@@ -108,7 +108,9 @@ struct AccessArguments: ParsableArguments {
         }
     }
 
-    private static func readAuthentication(_ path: String, ownIssuers issuers: [String]) throws -> AuthenticationSettings {
+    private static func readAuthentication(
+        _ path: String, ownIssuers issuers: [String]
+    ) throws -> AuthenticationSettings {
         do {
             return try AuthenticationSettings(
                 file: try ConfigurationFile.read(path), disallowed: issuers)

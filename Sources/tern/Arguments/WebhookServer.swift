@@ -21,7 +21,8 @@ struct WebhookServer {
         let context = try UserContext(files: [(folder: folder, content: try ConfigurationFile.read(path))])
         let unsupportedFields = context.unread + (context.program == nil ? [] : ["exec"])
         guard unsupportedFields.isEmpty else {
-            throw CommandFailure("\(unsupportedFields.joined(separator: ", ")): use a token or a certificate, and no proxy")
+            throw CommandFailure(
+                "\(unsupportedFields.joined(separator: ", ")): use a token or a certificate, and no proxy")
         }
         guard let (endpoint, target) = HTTPEndpoint.parse(url: context.server) else {
             throw CommandFailure("the server is no URL: \(context.server)")

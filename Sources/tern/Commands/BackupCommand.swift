@@ -39,7 +39,8 @@ struct BackupCommand: AsyncParsableCommand {
         guard mkdir(workDirectory, 0o700) == 0 else { throw FileError("mkdir", workDirectory) }
         defer { Self.removeDirectory(workDirectory) }
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
-        let member = EndpointArguments(master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort)", identity: identity)
+        let member = EndpointArguments(
+            master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort)", identity: identity)
         try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
         let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
         try copyIdentity(identity, to: "\(workDirectory)/pki")
@@ -52,7 +53,9 @@ struct BackupCommand: AsyncParsableCommand {
     private func copyIdentity(_ identity: String, to target: String) throws {
         guard mkdir(target, 0o700) == 0 else { throw FileError("mkdir", target) }
         let optionalFiles = SealedIdentity.optionalFiles.filter { Files.exists("\(identity)/\($0)") }
-        for file in SealedIdentity.files + optionalFiles { try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target]) }
+        for file in SealedIdentity.files + optionalFiles {
+            try Subprocess.run(["cp", "-p", "\(identity)/\(file)", target])
+        }
     }
 
     /// Packs `workDirectory` into the gzipped tar archive `file`, which appears only once it is complete.

@@ -133,11 +133,14 @@ struct DoctorCommand: AsyncParsableCommand {
             let pods = try await connection.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
             // These events show that two machines use the same node name.
             let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
-            findings += Diagnosis.duplicateNodes(try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
+            findings += Diagnosis.duplicateNodes(
+                try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
             // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
-            findings += Diagnosis.pods(pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
+            findings += Diagnosis.pods(
+                pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
         } catch {
-            findings.append(Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
+            findings.append(
+                Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
         }
         await connection.client.shutdown()
         return findings
@@ -161,7 +164,8 @@ struct DoctorCommand: AsyncParsableCommand {
                 try MachineAddress.problem(ofMaster: $0)
             }
             return Finding(
-                "masters", "none answers at \(servers.joined(separator: ", ")): \(addressProblem?.trouble ?? "\(error)")",
+                "masters",
+                "none answers at \(servers.joined(separator: ", ")): \(addressProblem?.trouble ?? "\(error)")",
                 remedy: addressProblem?.remedy ?? "systemctl restart tern-master; its log: journalctl -u tern-master")
         }
     }

@@ -103,7 +103,9 @@ struct EncryptionCommand: ParsableCommand {
             }
             let rows = counts.map { $0.key + ["\($0.value)"] }.sorted { $0.lexicographicallyPrecedes($1) }
             Self.printTable([["RESOURCE", "KEY", "VALUES"]] + rows)
-            printLine(staleCount == 0 ? "all values are stored as configured" : "\(staleCount) values are still to be written anew")
+            printLine(
+                staleCount == 0
+                    ? "all values are stored as configured" : "\(staleCount) values are still to be written anew")
         }
 
         /// Turns `/registry/<group>/<plural>/...` into `<plural>.<group>`, or into `<plural>` for the core group.
@@ -167,7 +169,8 @@ struct EncryptionCommand: ParsableCommand {
             guard !removed.isEmpty else { return printLine("every key is in use") }
             try options.write(pruned)
             printLine("removed \(removed.joined(separator: ", ")) from \(try options.configurationPath())")
-            printLine("Copy the file to the same place on the other masters. Older backups have the old keys with them.")
+            printLine(
+                "Copy the file to the same place on the other masters. Older backups have the old keys with them.")
         }
     }
 }

@@ -120,7 +120,8 @@ struct InitCommand: AsyncParsableCommand {
             throw CommandFailure("this machine is a master already, with --name \(current)")
         }
         guard existing.contains(masterFlags) else {
-            throw CommandFailure("this machine is a master already: change \(machine.settingsFile(.master)) and restart it")
+            throw CommandFailure(
+                "this machine is a master already: change \(machine.settingsFile(.master)) and restart it")
         }
         guard let advertiseAddress, let current = existing["--advertise-address"] else { return existing }
         let address = try MachineAddress.resolve(advertiseAddress)

@@ -120,14 +120,19 @@ struct JoinCommand: AsyncParsableCommand {
             files: NodeFiles(dataDirectory: directory))
         let existing = try machine.settings(.worker)
         if let existing { try requireSameJoin(existing, join, directory) }
-        let removedExpiredCertificates = try existing != nil && join.files.removeExpiredCertificates(now: Timestamp.nowSeconds())
+        let removedExpiredCertificates =
+            try existing != nil && join.files.removeExpiredCertificates(now: Timestamp.nowSeconds())
         if let master = try machine.settings(.master) {
             try await issueCertificateLocally(join, directory, InstalledMaster(master).identity)
         } else {
             try await join.run(group: group, logger: logger)
         }
         let settings: ServiceFlags
-        if let existing { settings = existing } else { settings = try await createWorkerSettings(join, directory, group, logger) }
+        if let existing {
+            settings = existing
+        } else {
+            settings = try await createWorkerSettings(join, directory, group, logger)
+        }
         try start(settings, hasNewCertificates: removedExpiredCertificates)
     }
 

@@ -98,7 +98,9 @@ extension KVCommand {
                 let remote = try await PeerDirectory.ask(
                     host: peer.host, port: peer.port, cluster: configuration.configuredClusterID,
                     tls: configuration.tls, group: group)
-                guard let ownMember = remote.members.first(where: { $0.host == ownPeer.host && $0.port == ownPeer.port }) else {
+                guard
+                    let ownMember = remote.members.first(where: { $0.host == ownPeer.host && $0.port == ownPeer.port })
+                else {
                     throw CommandFailure("\(ownPeer.host):\(ownPeer.port) is not a member: add it first ('member add')")
                 }
                 let isWitness = remote.witness == ownMember.id

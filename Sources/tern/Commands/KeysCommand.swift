@@ -112,7 +112,8 @@ struct KeysCommand: AsyncParsableCommand {
                 case .signing:
                     try rollout.renewKubeconfigs(key)
                     await rollout.close()
-                    return printLine((["", "The new key signs. Left to do:"] + plan.remainingSteps).joined(separator: "\n"))
+                    return printLine(
+                        (["", "The new key signs. Left to do:"] + plan.remainingSteps).joined(separator: "\n"))
                 }
                 try files.write(rollout.directory)
             }

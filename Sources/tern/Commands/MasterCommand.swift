@@ -25,7 +25,9 @@ struct LogArguments: ParsableArguments {
             throw ValidationError("no such log level: \(logLevel)")
         }
         // Log lines that are written for a request contain its ID.
-        let auditIDProvider = Logger.MetadataProvider { RequestScope.auditID.map { ["audit-id": "\($0.prefix(64))"] } ?? [:] }
+        let auditIDProvider = Logger.MetadataProvider {
+            RequestScope.auditID.map { ["audit-id": "\($0.prefix(64))"] } ?? [:]
+        }
         var logger = Logger(label: label) { label -> any LogHandler in
             let output = StreamLogHandler.standardError(label: label, metadataProvider: auditIDProvider)
             guard let buffer else { return output }
@@ -165,7 +167,8 @@ struct MasterCommand: AsyncParsableCommand {
         let baseFlags = MasterWorker.flags(
             name: try NodeName.normalized(name), address: advertiseAddress, directory: directory, cluster: cluster)
         let extraFlags = workerOptions.split(separator: " ").map(String.init)
-        return try MasterWorker(directory: directory, flags: baseFlags + ["--identity-dir", pki] + extraFlags, logger: logger)
+        return try MasterWorker(
+            directory: directory, flags: baseFlags + ["--identity-dir", pki] + extraFlags, logger: logger)
     }
 
     /// Logs warnings about settings that will not work as the operator expects.

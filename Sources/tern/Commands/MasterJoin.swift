@@ -41,7 +41,9 @@ struct MasterJoin {
     func run(group: MultiThreadedEventLoopGroup, logger: Logger) async throws {
         let previousSettings = try machine.settings(.master)
         let progress = JoinProgress(machine.dataDir, token: token)
-        if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) { return try await start(previousSettings) }
+        if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) {
+            return try await start(previousSettings)
+        }
         guard previousSettings == nil || replacesExisting else {
             throw CommandFailure(
                 "this machine is a master already. To join again, stop it and repeat with --replace")
@@ -54,7 +56,9 @@ struct MasterJoin {
         if replacesExisting, try progress.stage == nil {
             try await removeFormerMember(identityFiles)
             for path in [store, identity] {
-                if let movedPath = try MachineServices.moveAside(path, "join") { printLine("\(path) is now \(movedPath)") }
+                if let movedPath = try MachineServices.moveAside(path, "join") {
+                    printLine("\(path) is now \(movedPath)")
+                }
             }
         }
         try progress.record(.begun)
@@ -174,7 +178,9 @@ struct MasterJoin {
 
     /// Adds this machine as a member unless it already is one, then writes and returns the master's settings. Of
     /// `previousSettings`, the lines other than the flags are kept.
-    private func registerMember(_ connection: ClusterAccess.Connection, _ previousSettings: ServiceFlags?) async throws -> ServiceFlags {
+    private func registerMember(
+        _ connection: ClusterAccess.Connection, _ previousSettings: ServiceFlags?
+    ) async throws -> ServiceFlags {
         let members = try await connection.members()
         if let other = members.first(where: { $0.name == name && $0.host != address }) {
             throw CommandFailure("a master \(name) exists at \(other.host): choose another --name")
@@ -183,7 +189,9 @@ struct MasterJoin {
         // under this master's address.
         try await connection.requireNodeNameAvailable(name, for: address)
         let cluster = try await connection.settings()
-        if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) { try await addMember(members.map(\.host)) }
+        if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
+            try await addMember(members.map(\.host))
+        }
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
         let initialCluster =
             others.map { "\($0.name)=https://\($0.host.bracketed):\($0.port)" } + [
@@ -212,7 +220,8 @@ struct MasterJoin {
     ) async throws {
         var lastError = ""
         for host in hosts {
-            let endpoint = EndpointArguments(master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
+            let endpoint = EndpointArguments(
+                master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
             do {
                 _ = try await endpoint.call(method, request.bytes)
                 return
@@ -231,7 +240,8 @@ struct MasterJoin {
         // Without systemd, the operator must start the master. It is ready here only if this is a repeated command.
         if !isReady && !isStarted {
             await connection.client.shutdown()
-            return printLine("This machine is set up. Start the master as root:\n  \(machine.manualStartCommand(.master))")
+            return printLine(
+                "This machine is set up. Start the master as root:\n  \(machine.manualStartCommand(.master))")
         }
         var count = 0
         if isReady {

@@ -42,7 +42,9 @@ struct RestartCommand: AsyncParsableCommand {
         var lastError = ""
         while monotonicMilliseconds() < deadline {
             do {
-                if try await isReady(process.host, connection.client, since: restartedAt, processStartedAt: processStartedAt) {
+                if try await isReady(
+                    process.host, connection.client, since: restartedAt, processStartedAt: processStartedAt)
+                {
                     return await connection.client.shutdown()
                 }
             } catch { lastError = ": \(error)" }
@@ -53,8 +55,9 @@ struct RestartCommand: AsyncParsableCommand {
 
     private func logPath(_ process: HostProcess) -> String { process.layout.log(process.host.name) }
 
-    private func isReady(_ host: Host, _ client: RESTClient, since restartedAt: WallTime, processStartedAt: WallTime) async throws -> Bool
-    {
+    private func isReady(
+        _ host: Host, _ client: RESTClient, since restartedAt: WallTime, processStartedAt: WallTime
+    ) async throws -> Bool {
         guard host.role == .worker else { return try await client.raw("GET", "/readyz").status == 200 }
         let node = try await client.get(.nodes, namespace: nil, name: host.name)
         let lease = try await client.get(.leases, namespace: "kube-node-lease", name: host.name)

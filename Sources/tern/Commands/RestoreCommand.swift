@@ -69,7 +69,9 @@ struct RestoreCommand: AsyncParsableCommand {
         let settings = try self.settings()
         try write(contents, settings, to: "\(workDirectory)/store")
         for (path, restored) in [(store, "\(workDirectory)/store"), (identity, "\(workDirectory)/pki")] {
-            if let movedPath = try MachineServices.moveAside(path, "restore") { printLine("\(path) is now \(movedPath)") }
+            if let movedPath = try MachineServices.moveAside(path, "restore") {
+                printLine("\(path) is now \(movedPath)")
+            }
             try Files.rename(restored, to: path)
         }
         try machine.write(settings)
@@ -97,7 +99,9 @@ struct RestoreCommand: AsyncParsableCommand {
         settings["--advertise-address"] = ownAddress
         if settings["--bind-address"] == saved { settings["--bind-address"] = ownAddress }
         printLine("This master's address is \(ownAddress): the backup's, \(saved), is not this machine's.")
-        printLine(MasterAddressChange.workerUpdateInstructions("\(ownAddress.bracketed):\(settings["--secure-port"] ?? "6443")"))
+        printLine(
+            MasterAddressChange.workerUpdateInstructions(
+                "\(ownAddress.bracketed):\(settings["--secure-port"] ?? "6443")"))
     }
 
     /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.

@@ -66,7 +66,8 @@ struct SnapshotCommand: AsyncParsableCommand {
             try store.write(
                 to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.id,
                 witness: cluster.witness)
-            printLine("restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
+            printLine(
+                "restored \(contents.records.count) keys of revision \(contents.target) as revision \(store.revision)")
             printLine("cluster \(String(cluster.id, radix: 16)), member \(newCluster.name) in \(dataDir)")
             if store.auth != nil { printLine("restored \(contents.auth.summary)") }
             if !lockedUsers.isEmpty {
@@ -105,7 +106,8 @@ struct SnapshotCommand: AsyncParsableCommand {
             if !contents.auth.isEmpty { printLine("auth      \(contents.auth.summary)") }
             for member in contents.members { printLine("member    \(member)") }
             if let first = contents.times.first, let last = contents.times.last {
-                printLine("times     \(UnixTime.text(first.unixMilliseconds)) to \(UnixTime.text(last.unixMilliseconds))")
+                printLine(
+                    "times     \(UnixTime.text(first.unixMilliseconds)) to \(UnixTime.text(last.unixMilliseconds))")
             }
             printLine("sha256    \(contents.digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())")
             guard keys else { return }

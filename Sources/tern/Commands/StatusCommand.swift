@@ -64,7 +64,9 @@ struct MasterClients: Sendable {
 
     /// The clients for the development cluster or, without one, for this machine's cluster.
     static func current() async throws -> (clients: MasterClients, masters: [Host]) {
-        if let layout = try Layout.current(unlessInstalled: .master) { return (try MasterClients(layout), layout.masters) }
+        if let layout = try Layout.current(unlessInstalled: .master) {
+            return (try MasterClients(layout), layout.masters)
+        }
         guard let master = try InstalledMaster.current() else { throw CommandFailure("this machine has no master") }
         try requireRoot("to read the cluster's identity")
         let connection = try master.open()
@@ -174,7 +176,8 @@ struct StatusCommand: AsyncParsableCommand {
             ])
         }
         for host in workers {
-            rows.append([host.name, host.address, isRunningByHost[host.name] == true ? "yes" : "no", "worker", "-", "-"])
+            rows.append([host.name, host.address, isRunningByHost[host.name] == true ? "yes" : "no", "worker", "-", "-"]
+            )
         }
         // Each column is at least 12 characters wide.
         let widths = rows[0].indices.map { column in rows.map { $0[column].count + 1 }.reduce(12, max) }

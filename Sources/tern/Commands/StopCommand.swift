@@ -43,7 +43,8 @@ struct StopCommand: ParsableCommand {
         }
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
-        let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(graceSeconds: grace.seconds)
+        let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
+            graceSeconds: grace.seconds)
         // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])

@@ -28,7 +28,8 @@ struct TraceCommand: AsyncParsableCommand {
         func run() async throws {
             let connection = try cluster.open()
             let podPath = [namespace ?? connection.namespace, name].map { percentEncode($0) }.joined(separator: "/")
-            let trace = PodTrace.adapted(try await connection.read("/dashboard/pods/\(podPath)"), to: try cluster.clusterKind())
+            let trace = PodTrace.adapted(
+                try await connection.read("/dashboard/pods/\(podPath)"), to: try cluster.clusterKind())
             await connection.http.shutdown()
             switch output {
             case .json: printLine(trace.text)

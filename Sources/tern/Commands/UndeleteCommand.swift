@@ -107,7 +107,8 @@ struct UndeleteCommand: AsyncParsableCommand {
             }
         } else if from == nil {
             let host = try await connection.members().first?.host ?? "127.0.0.1"
-            let member = EndpointArguments(master: endpoint ?? "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
+            let member = EndpointArguments(
+                master: endpoint ?? "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
             try await member.saveSnapshot(to: file)
         }
         let contents = try SnapshotContents(path: file, target: try target())
@@ -152,7 +153,9 @@ struct UndeleteCommand: AsyncParsableCommand {
             var options = ListOptions(limit: 500)
             repeat {
                 let list = try await client.list(scope.resource, namespace: namespace, options)
-                for item in list.items { found[DeletedObject.key(scope.resource, item.namespace, item.name)] = item.uid }
+                for item in list.items {
+                    found[DeletedObject.key(scope.resource, item.namespace, item.name)] = item.uid
+                }
                 options.continueToken = list.continueToken
             } while !options.continueToken.isEmpty
         }
@@ -215,7 +218,9 @@ private enum ObjectRestorer {
             // are allocated.
             var withoutAllocations = object
             if object["spec", "clusterIP"]?.string != "None" {
-                for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] { withoutAllocations["spec", member] = nil }
+                for member in ["clusterIP", "clusterIPs", "healthCheckNodePort"] {
+                    withoutAllocations["spec", member] = nil
+                }
             }
             var ports: [JSON] = object["spec", "ports"]?.elements ?? []
             for index in ports.indices { ports[index]["nodePort"] = nil }

@@ -87,7 +87,9 @@ struct UpCommand: AsyncParsableCommand {
         let versionFile = "\(folder)/recipe"
         if Files.exists(versionFile), try Files.text(versionFile) == "\(ClusterImages.contentVersion)\n" { return }
         let wget = try ProgramFiles("wget")
-        if wget == nil { printLine("wget is not there: the image tern.local/tools:1 gets busybox's, which may not know -T") }
+        if wget == nil {
+            printLine("wget is not there: the image tern.local/tools:1 gets busybox's, which may not know -T")
+        }
         for (file, image) in ClusterImages.all(busybox: try Files.read(busybox), wget: wget) {
             try Files.write(image.archive(), to: "\(folder)/\(file)")
         }

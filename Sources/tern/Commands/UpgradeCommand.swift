@@ -80,7 +80,9 @@ struct UpgradeCommand: ParsableCommand {
             for index in workers.indices { workers[index].isSilent = true }
             await withTaskGroup(of: (Int, MemberVersion).self) { group in
                 for (startedCount, index) in indicesToQuery.enumerated() {
-                    if startedCount >= concurrentRequestsMax, let (finishedIndex, worker) = await group.next() { workers[finishedIndex] = worker }
+                    if startedCount >= concurrentRequestsMax, let (finishedIndex, worker) = await group.next() {
+                        workers[finishedIndex] = worker
+                    }
                     group.addTask { [worker = workers[index]] in (index, await withBuild(worker, client)) }
                 }
                 for await (finishedIndex, worker) in group { workers[finishedIndex] = worker }
@@ -96,7 +98,8 @@ struct UpgradeCommand: ParsableCommand {
                 if response.status == 200 {
                     (worker.build, worker.isSilent) = (MetricsText(String(buffer: response.body)).build, false)
                 } else {
-                    printError("warning: the commit of worker \(worker.name) is unknown: HTTP status \(response.status)")
+                    printError(
+                        "warning: the commit of worker \(worker.name) is unknown: HTTP status \(response.status)")
                 }
             } catch { printError("warning: the commit of worker \(worker.name) is unknown: \(error)") }
             return worker
@@ -118,7 +121,8 @@ struct UpgradeCommand: ParsableCommand {
                 let host = master?["--advertise-address"] ?? "127.0.0.1"
                 let ownServer = "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
                 let folder = backups ?? "/var/backups/tern"
-                let connection = try ClusterAccess(identity: identity, servers: [pkiDir == nil ? ownServer : server]).open()
+                let connection = try ClusterAccess(identity: identity, servers: [pkiDir == nil ? ownServer : server])
+                    .open()
                 return Cluster(
                     home: .services, identity: identity, connection: connection, backups: folder,
                     backupCommand: "tern backup \(folder)")
@@ -132,9 +136,11 @@ struct UpgradeCommand: ParsableCommand {
             // folder, the command enters only the host's network namespace.
             let enterCommand =
                 backups == nil
-                ? "tern host \(firstMaster.name)" : "nsenter --net=\(layout.namespacePath(layout.namespace(firstMaster)))"
+                ? "tern host \(firstMaster.name)"
+                : "nsenter --net=\(layout.namespacePath(layout.namespace(firstMaster)))"
             return Cluster(
-                home: .developmentCluster, identity: layout.pki, connection: try layout.connectToMasters(), backups: folder,
+                home: .developmentCluster, identity: layout.pki, connection: try layout.connectToMasters(),
+                backups: folder,
                 backupCommand:
                     "\(enterCommand) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
                     + "--endpoint https://\(firstMaster.address.bracketed):\(layout.etcdPort)")
@@ -144,7 +150,8 @@ struct UpgradeCommand: ParsableCommand {
         private func requireUnexpiredCA(_ connection: ClusterAccess.Connection) throws {
             let expiresAt = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
             guard expiresAt < Timestamp.nowSeconds() else { return }
-            throw CommandFailure("the cluster's certificate authority ended on \(Timestamp.text(expiresAt)): docs/keys.md")
+            throw CommandFailure(
+                "the cluster's certificate authority ended on \(Timestamp.text(expiresAt)): docs/keys.md")
         }
     }
 }

@@ -293,7 +293,8 @@ struct WorkerCommand: AsyncParsableCommand {
         _ logger: Logger
     ) async throws {
         // Does not read the token file once the node has its certificates, because the file may have been deleted.
-        let hasCertificates = [configuration.files.certificate, configuration.files.servingCertificate].allSatisfy(Files.exists)
+        let hasCertificates = [configuration.files.certificate, configuration.files.servingCertificate].allSatisfy(
+            Files.exists)
         if hasCertificates && tokenFile != nil { return }
         let secrets = try JoinSecrets(
             token: token, tokenFile: tokenFile, identityKey: nil, identityKeyFile: nil, read: SecretFile.words)

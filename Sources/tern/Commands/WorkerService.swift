@@ -9,7 +9,9 @@ enum WorkerService {
         if let path = KubeletSettings.path(operatorFlags), !path.hasPrefix("/") {
             throw ValidationError("--config \(path): the service needs the whole path, from / on")
         }
-        let flags = ownFlags + cluster.workerFlags(without: try KubeletSettings(operatorFlags).flagNamesFromFile) + operatorFlags
+        let flags =
+            ownFlags + cluster.workerFlags(without: try KubeletSettings(operatorFlags).flagNamesFromFile)
+            + operatorFlags
         _ = try WorkerCommand.parse(try KubeletSettings(flags).arguments)
         return flags
     }

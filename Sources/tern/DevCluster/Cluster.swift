@@ -20,7 +20,8 @@ struct Cluster {
         guard descriptor >= 0 else { throw FileError("open", file) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             close(descriptor)
-            throw CommandFailure("another 'tern up' runs in \(layout.baseDirectory): wait for it, or end it with Ctrl-C")
+            throw CommandFailure(
+                "another 'tern up' runs in \(layout.baseDirectory): wait for it, or end it with Ctrl-C")
         }
         return descriptor
     }

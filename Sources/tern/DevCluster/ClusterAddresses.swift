@@ -10,7 +10,8 @@ struct ClusterAddresses: Hashable {
     /// Reads `IPv4`, `IPv6`, `IPv4,IPv6` or `IPv6,IPv4`.
     init?(_ text: String) {
         let names = text.split(separator: ",", omittingEmptySubsequences: false)
-        let parsed = names.compactMap { name in IPFamily.allCases.first { $0.rawValue.lowercased() == name.lowercased() }
+        let parsed = names.compactMap { name in
+            IPFamily.allCases.first { $0.rawValue.lowercased() == name.lowercased() }
         }
         guard parsed.count == names.count, Set(parsed).count == parsed.count else { return nil }
         families = parsed
@@ -32,7 +33,9 @@ struct ClusterAddresses: Hashable {
     }
 
     /// The addresses of a host on the switch's network, one per IP family. `number` is the last part of each address.
-    func hostAddresses(_ number: Int) -> [String] { families.map { $0 == .v4 ? "10.89.0.\(number)" : "fd00:10:89::\(number)" } }
+    func hostAddresses(_ number: Int) -> [String] {
+        families.map { $0 == .v4 ? "10.89.0.\(number)" : "fd00:10:89::\(number)" }
+    }
 
     /// The prefix length of the switch's network.
     static func prefixLength(of address: String) -> Int { address.contains(":") ? 64 : 24 }
@@ -47,11 +50,13 @@ struct ClusterAddresses: Hashable {
     /// Flags that differ from the defaults, which are those of a cluster with IPv4 alone.
     var masterFlags: [String] {
         families == [.v4]
-            ? [] : ["--cluster-cidr", podRanges, "--service-cluster-ip-range", serviceRanges, "--cluster-dns", dnsAddresses]
+            ? []
+            : ["--cluster-cidr", podRanges, "--service-cluster-ip-range", serviceRanges, "--cluster-dns", dnsAddresses]
     }
 
     var workerFlags: [String] {
-        families == [.v4] ? [] : ["--cluster-cidr", podRanges, "--service-address", apiAddress, "--cluster-dns", dnsAddresses]
+        families == [.v4]
+            ? [] : ["--cluster-cidr", podRanges, "--service-address", apiAddress, "--cluster-dns", dnsAddresses]
     }
 
     /// The value of `NO_PROXY`: the ranges that containerd's pulls reach without the gateway's proxy.

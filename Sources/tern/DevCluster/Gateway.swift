@@ -29,7 +29,8 @@ struct Gateway {
         try Files.write("\(port)\n", to: layout.portFile)
         let pidFile = layout.pidFile(Self.name)
         let pid = try Subprocess.launch(
-            ["sh", "-c", Self.supervisorScript, binary, layout.baseDirectory, "\(port)", pidFile], log: layout.log(Self.name))
+            ["sh", "-c", Self.supervisorScript, binary, layout.baseDirectory, "\(port)", pidFile],
+            log: layout.log(Self.name))
         let process = TrackedProcess(pidFile: pidFile)
         try process.record(pid)
         let deadline = monotonicMilliseconds() + 10_000
@@ -131,7 +132,8 @@ struct GatewayServer {
         let probeClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: switchGroup, logger: logger)
         let balancer = Balancer(
-            backends: backends, listenGroup: machineGroup, connectGroup: switchGroup, probe: MasterProbe(probeClient).check(_:within:),
+            backends: backends, listenGroup: machineGroup, connectGroup: switchGroup,
+            probe: MasterProbe(probeClient).check(_:within:),
             logger: logger)
         let proxy = EgressProxy(listenGroup: switchGroup, connectGroup: machineGroup, targets: targets, logger: logger)
         try await proxy.listen(host: layout.gatewayAddress, port: layout.proxyPort)

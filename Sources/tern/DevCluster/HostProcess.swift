@@ -79,7 +79,8 @@ struct HostProcess {
     var isFrozen: Bool {
         let cgroupRoot = "/sys/fs/cgroup"
         let files = [
-            "\(cgroupRoot)/\(layout.cgroup(host))/cgroup.freeze", "\(cgroupRoot)/freezer/\(layout.cgroup(host))/freezer.state"
+            "\(cgroupRoot)/\(layout.cgroup(host))/cgroup.freeze",
+            "\(cgroupRoot)/freezer/\(layout.cgroup(host))/freezer.state"
         ]
         return files.contains { file in
             let state = Result(catching: { try Files.text(file) }).success?.filter { !$0.isWhitespace }
@@ -109,9 +110,10 @@ struct HostProcess {
     private var cgroupFolders: [String] {
         let cgroupRoot = "/sys/fs/cgroup"
         if Files.exists("\(cgroupRoot)/cgroup.controllers") { return ["\(cgroupRoot)/\(layout.cgroup(host))"] }
-        return Files.names(in: cgroupRoot).map { "\(cgroupRoot)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }.map {
-            "\($0)/\(layout.cgroup(host))"
-        }
+        return Files.names(in: cgroupRoot).map { "\(cgroupRoot)/\($0)" }.filter { Files.exists("\($0)/cgroup.procs") }
+            .map {
+                "\($0)/\(layout.cgroup(host))"
+            }
     }
 
     private func makeCgroups() {
@@ -154,8 +156,10 @@ struct HostProcess {
 
     private func processes(below folder: String) -> [pid_t] {
         guard Files.exists(folder) else { return [] }
-        let ownPids = (Result(catching: { try Files.text("\(folder)/cgroup.procs") }).success ?? "").split(separator: "\n")
-            .compactMap { pid_t($0) }
+        let ownPids = (Result(catching: { try Files.text("\(folder)/cgroup.procs") }).success ?? "").split(
+            separator: "\n"
+        )
+        .compactMap { pid_t($0) }
         return ownPids + children(of: folder).flatMap(processes(below:))
     }
 

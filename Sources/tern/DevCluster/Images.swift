@@ -26,7 +26,8 @@ enum ClusterImages {
         ]
     }
 
-    private static func addBaseFiles(_ image: inout ImageArchive, _ busybox: [UInt8], without hiddenApplet: String = "") {
+    private static func addBaseFiles(_ image: inout ImageArchive, _ busybox: [UInt8], without hiddenApplet: String = "")
+    {
         for folder in ["bin", "etc", "root", "tmp", "www", "var", "usr", "usr/bin"] {
             image.add(directory: folder, mode: folder == "tmp" ? 0o1777 : 0o755)
         }

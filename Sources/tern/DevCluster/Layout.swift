@@ -116,7 +116,8 @@ struct Layout {
     static func forUp() throws -> Layout {
         let layout = try currentOrNew()
         // Refuses characters that would break the options of overlay mounts, or a string in containerd's configuration.
-        if let character = layout.baseDirectory.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
+        if let character = layout.baseDirectory.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) })
+        {
             throw CommandFailure(
                 "the cluster cannot stand in \(layout.baseDirectory): containerd cannot use a path that contains "
                     + "\(Go.quote(String(character))); rename the directory or use another one")
@@ -127,7 +128,9 @@ struct Layout {
     private static func currentOrNew() throws -> Layout {
         do { return try current() } catch is CommandFailure {
             let folder = currentDirectory()
-            if let reason = reasonUnusable(folder) { throw CommandFailure("the cluster cannot stand in \(folder): \(reason)") }
+            if let reason = reasonUnusable(folder) {
+                throw CommandFailure("the cluster cannot stand in \(folder): \(reason)")
+            }
             return Layout(baseDirectory: folder)
         }
     }

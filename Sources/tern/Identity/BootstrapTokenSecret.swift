@@ -59,6 +59,7 @@ enum BootstrapTokenSecret {
         let expiration = value("expiration")
         let limits = TokenLimits(secret).text
         return padded("\(value("token-id")).\(value("token-secret"))", 26)
-            + padded(expiration.isEmpty ? "<never>" : expiration, 23) + value("description") + (limits.isEmpty ? "" : " (\(limits))")
+            + padded(expiration.isEmpty ? "<never>" : expiration, 23) + value("description")
+            + (limits.isEmpty ? "" : " (\(limits))")
     }
 }

@@ -6,7 +6,9 @@ import Worker
 extension Administrator {
     /// Reissues this machine's files, after the cluster's CA has changed.
     static func renewKubeconfigs(_ directory: String) throws {
-        if let layout = try Layout.current(unlessInstalled: .master) { return try Cluster(layout: layout).renewClientFiles() }
+        if let layout = try Layout.current(unlessInstalled: .master) {
+            return try Cluster(layout: layout).renewClientFiles()
+        }
         guard let master = try InstalledMaster.current() else { return }
         try write(
             try ClusterIdentity(existing: directory), server: master.server,

@@ -129,7 +129,8 @@ struct KeyRollout {
         for master in endpoints {
             let state: (keys: [ClusterKey: KeyFacts], isReady: Bool)
             do { state = try await keys(of: master) } catch let error as StatusError {
-                throw CommandFailure("\(master.name) does not answer: \(error.message). Start it, or remove it for good")
+                throw CommandFailure(
+                    "\(master.name) does not answer: \(error.message). Start it, or remove it for good")
             }
             guard state.isReady else { throw CommandFailure("\(master.name) is not ready: see its log") }
             let isUpToDate = state.keys[plan.key].map(plan.isUsed) == true
@@ -155,7 +156,9 @@ struct KeyRollout {
             try await Task.sleep(for: .milliseconds(200))
             do {
                 let state = try await keys(of: master)
-                if state.isReady, state.keys[plan.key].map(plan.isUsed) == true { return printLine("  master \(master.name)") }
+                if state.isReady, state.keys[plan.key].map(plan.isUsed) == true {
+                    return printLine("  master \(master.name)")
+                }
             } catch is StatusError { continue }
         }
         throw CommandFailure("\(master.name) is not ready again: see its log, then repeat the command")
@@ -180,7 +183,8 @@ struct KeyRollout {
             }
             if problems.isEmpty { return }
             if !hasPrintedWait {
-                printLine("  waiting for \(problems.count) nodes: \(problems.prefix(5).map(\.node).joined(separator: " "))")
+                printLine(
+                    "  waiting for \(problems.count) nodes: \(problems.prefix(5).map(\.node).joined(separator: " "))")
             }
             hasPrintedWait = true
             guard monotonicMilliseconds() < deadline else {

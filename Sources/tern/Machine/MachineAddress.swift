@@ -33,7 +33,8 @@ enum MachineAddress {
     /// `peerHost`, or else an address of `family`. Addresses in `excludedRanges` are skipped, because they belong to
     /// pods and Services.
     static func resolve(
-        _ requested: String?, towards peerHost: String? = nil, family: IPFamily = .v4, excluding excludedRanges: [CIDR] = []
+        _ requested: String?, towards peerHost: String? = nil, family: IPFamily = .v4,
+        excluding excludedRanges: [CIDR] = []
     ) throws -> String {
         if let requested {
             guard let address = IPAddress(requested), !address.isUnspecified else {
@@ -53,7 +54,8 @@ enum MachineAddress {
     static func choice(excluding excludedRanges: [CIDR]) throws -> AddressChoice {
         let tableV6 = "/proc/net/ipv6_route"
         return AddressChoice(
-            candidates: candidates().filter { candidate in !excludedRanges.contains { $0.contains(candidate.address) } },
+            candidates: candidates().filter { candidate in !excludedRanges.contains { $0.contains(candidate.address) }
+            },
             routes: try Files.text("/proc/net/route"),
             routesV6: Files.exists(tableV6) ? try Files.text(tableV6) : "")
     }

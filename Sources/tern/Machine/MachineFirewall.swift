@@ -19,7 +19,9 @@ enum MachineFirewall {
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
         guard !unnamed.ports.isEmpty else { return }
         let ports = unnamed.ports.joined(separator: ", ")
-        printLine("firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.openCommand(program))")
+        printLine(
+            "firewall: no rule names \(ports), which the other machines must reach\n  -> \(unnamed.openCommand(program))"
+        )
     }
 
     /// The active firewall and its rules; nil unless it is ufw or firewalld.

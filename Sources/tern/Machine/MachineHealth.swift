@@ -14,7 +14,8 @@ struct MachineHealth {
     }
 
     func checkWorker(_ settings: ServiceFlags) throws -> [Finding] {
-        try checkService(.worker, settings) + checkCertificate(settings) + checkAddress(settings) + checkNetwork(settings)
+        try checkService(.worker, settings) + checkCertificate(settings) + checkAddress(settings)
+            + checkNetwork(settings)
     }
 
     /// Checks the firewall and the default route. `settings` are the worker's, if there is one already.

@@ -10,7 +10,8 @@ struct MachineServices: ParsableArguments {
     static let defaultSettingsDirectory = "/etc/tern"
     private static let startTimeoutSeconds = 120
     @Option(help: "The data directory.") var dataDir = MachineServices.defaultDataDirectory
-    @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices.defaultSettingsDirectory
+    @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices
+        .defaultSettingsDirectory
 
     /// The systemd environment file that holds the service's flags.
     func settingsFile(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }

@@ -48,7 +48,9 @@ struct MasterReachability {
         if let trouble = clock?.trouble { return [Finding("clock", trouble, remedy: ClockDifference.remedy)] }
         // Ignores unreachable masters that the cluster no longer lists, since the settings may still name them.
         let isAnyReachable = masters.contains { healthByMaster[$0] != .failed }
-        if isAnyReachable, !learned.isEmpty { masters.removeAll { !learned.contains($0) && healthByMaster[$0] == .failed } }
+        if isAnyReachable, !learned.isEmpty {
+            masters.removeAll { !learned.contains($0) && healthByMaster[$0] == .failed }
+        }
         return Diagnosis.mastersOfWorker(masters.map { ("\($0)", healthByMaster[$0] != .failed) })
     }
 }

@@ -28,7 +28,8 @@ struct NodeAddressDetector {
         }
         let next: IPAddress?
         do {
-            next = try MachineAddress.choice(excluding: excludedRanges).next(after: saved, on: nil, towards: masterAddress())?.address
+            next = try MachineAddress.choice(excluding: excludedRanges).next(
+                after: saved, on: nil, towards: masterAddress())?.address
         } catch is UnknownHost { next = nil }
         if let next, next != saved { try Files.write(next.description, to: file) }
         return (next ?? saved).description
@@ -51,7 +52,9 @@ struct NodeAddressDetector {
                     continue
                 }
                 checksWithoutAddress += 1
-                guard let next = choice.next(after: IPAddress(currentAddress), on: interface, towards: try masterAddress()),
+                guard
+                    let next = choice.next(
+                        after: IPAddress(currentAddress), on: interface, towards: try masterAddress()),
                     next.isSure || checksWithoutAddress >= Self.uncertainChecksMax
                 else { continue }
                 logger.notice("the address changed from \(currentAddress) to \(next.address); restarting the worker")

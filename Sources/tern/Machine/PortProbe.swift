@@ -25,7 +25,9 @@ enum PortProbe {
     static func overlay() async throws -> [Finding] {
         let ends = try Overlay.tunnelRoutes()
         guard !ends.isEmpty else { return [] }
-        let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map { ends[$0].pods }
+        let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map {
+            ends[$0].pods
+        }
         return [MachinePorts.tunnel(silent: unreachable, firewall: MachineFirewall.active()?.program)]
     }
 

@@ -33,7 +33,9 @@ struct SavedArchive {
         defer { unlink(uncompressedFile) }
         try Subprocess.run(
             // The shell redirects the output to a private file: `$0` is that file and `$@` the decompression command.
-            ["sh", "-c", "umask 077; target=$0; exec \"$@\" >\"$target\"", uncompressedFile] + unpacker.command + [file],
+            ["sh", "-c", "umask 077; target=$0; exec \"$@\" >\"$target\"", uncompressedFile] + unpacker.command + [
+                file
+            ],
             timeoutSeconds: timeoutSeconds)
         try body(SavedArchive(file: file, uncompressedFile: uncompressedFile))
     }
@@ -64,7 +66,9 @@ struct SavedArchive {
 
     /// Returns the fully qualified name, such as `docker.io/library/nginx:latest` for `nginx`. Throws if it is invalid.
     private func qualifiedName(_ name: String) throws -> String {
-        guard let qualifiedName = SavedImages.qualifiedName(name) else { throw CommandFailure("'\(name)' is no name of an image") }
+        guard let qualifiedName = SavedImages.qualifiedName(name) else {
+            throw CommandFailure("'\(name)' is no name of an image")
+        }
         return qualifiedName
     }
 

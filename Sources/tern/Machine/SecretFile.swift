@@ -10,7 +10,9 @@ enum SecretFile {
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
         defer { if descriptor != STDIN_FILENO { close(descriptor) } }
-        if descriptor == STDIN_FILENO && isatty(descriptor) == 1 { printError(count == 1 ? "The secret:" : "The token, then the identity key:") }
+        if descriptor == STDIN_FILENO && isatty(descriptor) == 1 {
+            printError(count == 1 ? "The secret:" : "The token, then the identity key:")
+        }
         var bytes: [UInt8] = []
         var byte: UInt8 = 0
         while bytes.count < bytesMax {

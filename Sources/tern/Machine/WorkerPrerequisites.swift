@@ -20,13 +20,17 @@ enum WorkerPrerequisites {
     private static func prerequisites(hasExternalRuntime: Bool) -> [Prerequisite] {
         var prerequisites: [Prerequisite] = []
         for (program, debianPackage) in (hasExternalRuntime ? [] : runtimePrograms) + systemPrograms {
-            prerequisites.append(Prerequisite(subject: program, isInstalled: Subprocess.find(program) != nil, debianPackage: debianPackage))
+            prerequisites.append(
+                Prerequisite(
+                    subject: program, isInstalled: Subprocess.find(program) != nil, debianPackage: debianPackage))
         }
         let hasNftables = dlopen("libnftables.so.1", RTLD_NOW) != nil
-        prerequisites.append(Prerequisite(subject: "libnftables", isInstalled: hasNftables, debianPackage: "libnftables1"))
+        prerequisites.append(
+            Prerequisite(subject: "libnftables", isInstalled: hasNftables, debianPackage: "libnftables1"))
         // Does not check the CNI plugins of an external runtime, which may keep them anywhere.
         let hasPlugins = hasExternalRuntime || CNIPlugins().areInstalled
-        prerequisites.append(Prerequisite(subject: "CNI plugins", isInstalled: hasPlugins, debianPackage: "containernetworking-plugins"))
+        prerequisites.append(
+            Prerequisite(subject: "CNI plugins", isInstalled: hasPlugins, debianPackage: "containernetworking-plugins"))
         return prerequisites
     }
 

@@ -8,7 +8,9 @@ private struct FailingProvider: CloudProvider {
     let name = "failing"
     let isAnnouncedByWorkers = false
 
-    func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup { throw CloudError("down") }
+    func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup {
+        throw CloudError("down")
+    }
 
     func ensureLoadBalancer(
         _ service: JSON, nodes: [String], taken: [String: [String]]

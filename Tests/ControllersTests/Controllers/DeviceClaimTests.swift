@@ -59,7 +59,8 @@ import Testing
     }
 
     @Test func `long names of pod and entry are cut in proportion`() {
-        let namePrefix = DeviceClaimPlan.namePrefix(String(repeating: "p", count: 60), String(repeating: "e", count: 20))
+        let namePrefix = DeviceClaimPlan.namePrefix(
+            String(repeating: "p", count: 60), String(repeating: "e", count: 20))
         #expect(base == String(repeating: "p", count: 41) + "-" + String(repeating: "e", count: 13))
     }
 

@@ -351,7 +351,9 @@ private func text(_ decision: Decision?) -> String {
             "spec": ["storageClassName": "fast", "resources": ["requests": ["storage": "10Gi"]]]
         ])
         snapshot.storage.driverReportsCapacity["disks.example"] = tells
-        for (i, room) in capacities.enumerated() { snapshot.storage.capacities["r\(i)"] = SchedulingStorageCapacity(room) }
+        for (i, room) in capacities.enumerated() {
+            snapshot.storage.capacities["r\(i)"] = SchedulingStorageCapacity(room)
+        }
         let volume: JSON = ["name": "v", "persistentVolumeClaim": ["claimName": "c"]]
         var chance = NoChance()
         return Decider.decide(SchedulingPod(pod("p", spec: ["volumes": [volume]])), snapshot, using: &chance)

@@ -155,7 +155,9 @@ struct UpgradeTests {
 
     @Test func `broken frames end a WebSocket with 1002 and leave the server alive`() async throws {
         try await withServer(service: { request, response in
-            guard request.upgradeProtocol != nil else { return response.send(status: 200, headers: [], body: ByteBuffer()) }
+            guard request.upgradeProtocol != nil else {
+                return response.send(status: 200, headers: [], body: ByteBuffer())
+            }
             response.upgradeToWebSocket(protocol: nil) { socket in
                 socket.onMessage { bytes, _ in socket.send(binary: bytes) }
             }

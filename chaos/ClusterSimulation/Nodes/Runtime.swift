@@ -37,7 +37,9 @@ final class Runtime: @unchecked Sendable {
             pods[sandbox.metadata.uid, default: ObservedPod()].sandboxes.append(sandbox)
             if sandbox.isReady { pods[sandbox.metadata.uid]?.ips = [address] }
         }
-        for container in containers { pods[container.pod.uid, default: ObservedPod()].containers.append(container.seen) }
+        for container in containers {
+            pods[container.pod.uid, default: ObservedPod()].containers.append(container.seen)
+        }
         return pods
     }
 

@@ -121,7 +121,8 @@ package struct ManagedFields: Sendable, Hashable {
                 continue
             }
             let combined = FieldManager(
-                name: Self.combinedEntryName, operation: "Update", apiVersion: updateEntry.apiVersion, time: updateEntry.time,
+                name: Self.combinedEntryName, operation: "Update", apiVersion: updateEntry.apiVersion,
+                time: updateEntry.time,
                 fields: oldest.fields.union(updateEntry.fields))
             kept.removeAll { $0.isSameManager(oldest) || $0.isSameManager(updateEntry) }
             kept.append(combined)

@@ -119,7 +119,9 @@ package struct ServerSideApply: Sendable {
     /// Whether this is kubectl moving from client-side to server-side apply: all conflicting fields are in its
     /// last-applied annotation. It may take those over without `force`.
     private func isClientSideApplyMigration(of live: JSON, _ context: WriteContext, _ conflicts: [FieldSet]) -> Bool {
-        guard context.manager == "kubectl", let text = live.annotations[Self.lastAppliedAnnotation] else { return false }
+        guard context.manager == "kubectl", let text = live.annotations[Self.lastAppliedAnnotation] else {
+            return false
+        }
         do {
             let lastAppliedFields = typedFields.fieldSet(try JSON.parse(text), type, nil, includingContainers: false)
             return conflicts.allSatisfy { $0.subtracting(lastAppliedFields).isEmpty }
@@ -152,7 +154,9 @@ package struct ServerSideApply: Sendable {
 
     /// Returns `managedFields` after a write that is not an apply. Its manager owns the fields that it changed, and
     /// removed fields have no owner.
-    package func updated(_ managers: ManagedFields, from old: JSON?, to new: JSON, _ context: WriteContext) -> ManagedFields {
+    package func updated(
+        _ managers: ManagedFields, from old: JSON?, to new: JSON, _ context: WriteContext
+    ) -> ManagedFields {
         let difference = typedFields.difference(old ?? .object([:]), new, type, nil)
         let changed = ownableFields(difference.added.union(difference.modified), context)
         let removed = ownableFields(difference.removed, context)

@@ -33,7 +33,9 @@ struct TypedFields {
             case .schema(let schema, let metadata):
                 if let metadata, name == "metadata" { return (metadata, nil) }
                 if metadata != nil, name == "apiVersion" || name == "kind" { return (.string, nil) }
-                if let nestedSchema = schema.member(name) { return (.structural(nestedSchema, isResource: nestedSchema.isEmbeddedResource), nil) }
+                if let nestedSchema = schema.member(name) {
+                    return (.structural(nestedSchema, isResource: nestedSchema.isEmbeddedResource), nil)
+                }
                 return schema.preservesUnknownFields ? (.open, nil) : nil
             }
         }
@@ -84,7 +86,9 @@ struct TypedFields {
         let metadata =
             isResource ? table.type(named: ObjectNormalizer.metadataType).map { FieldType.reference($0.id) } : nil
         if metadata != nil || !schema.properties.isEmpty { return .structure(.schema(schema, metadata: metadata)) }
-        if case .schema(let nestedSchema) = schema.additionalProperties { return .map(.structural(nestedSchema, isResource: nestedSchema.isEmbeddedResource)) }
+        if case .schema(let nestedSchema) = schema.additionalProperties {
+            return .map(.structural(nestedSchema, isResource: nestedSchema.isEmbeddedResource))
+        }
         return schema.type == "object" || schema.preservesUnknownFields ? .map(.open) : .atomic
     }
 
@@ -116,7 +120,9 @@ extension TypedFields {
             result.isMember = includingContainers
             for member in object {
                 guard let (type, field) = schema.member(member.key) else { continue }
-                result.add(fieldSet(member.value, type, field, includingContainers: includingContainers), at: "f:\(member.key)")
+                result.add(
+                    fieldSet(member.value, type, field, includingContainers: includingContainers), at: "f:\(member.key)"
+                )
             }
         case (.map(let element), .object(let object)) where !object.isEmpty:
             result.isMember = includingContainers
@@ -140,7 +146,9 @@ extension TypedFields {
 
     /// Describes list elements with duplicate keys, in upstream's words: `.spec.ports: duplicate entries for key
     /// [port=80]`.
-    func duplicateKeyErrors(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, at parentSteps: [String] = []) -> [String] {
+    func duplicateKeyErrors(
+        _ value: JSON, _ type: FieldType, _ field: FieldSchema?, at parentSteps: [String] = []
+    ) -> [String] {
         guard let childValues = children(value, type, field) else { return [] }
         var errors: [String] = []
         if case .array = value {
@@ -152,7 +160,8 @@ extension TypedFields {
         }
         for child in childValues where errors.count < Self.duplicatesMax {
             switch child.value {
-            case .array, .object: errors += duplicateKeyErrors(child.value, child.type, child.field, at: parentSteps + [child.step])
+            case .array, .object:
+                errors += duplicateKeyErrors(child.value, child.type, child.field, at: parentSteps + [child.step])
             default: break
             }
         }
@@ -163,7 +172,8 @@ extension TypedFields {
     private static let duplicatesMax = 100
 
     /// The paths of the lists and structs that can only be replaced as a whole.
-    func atomicPaths(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, at parentSteps: [String] = []) -> [String] {
+    func atomicPaths(_ value: JSON, _ type: FieldType, _ field: FieldSchema?, at parentSteps: [String] = []) -> [String]
+    {
         switch value {
         case .array, .object: break
         default: return []
@@ -206,7 +216,8 @@ extension TypedFields {
                 result.add(difference(child.value, new, child.type, child.field, of: child), at: child.step)
             }
             for child in newChildren where oldByStep[child.step] == nil {
-                result.add(difference(child.valueWhenAbsent, child.value, child.type, child.field, of: child), at: child.step)
+                result.add(
+                    difference(child.valueWhenAbsent, child.value, child.type, child.field, of: child), at: child.step)
             }
         }
         return result

@@ -75,14 +75,17 @@ package struct EventCounter: Sendable {
 
     /// Counts one occurrence and returns the write that records it. `now` is in milliseconds since 1970.
     package mutating func record(
-        _ involvedObject: ObjectReference, warning: Bool, reason: String, message: String, component: String, host: String,
+        _ involvedObject: ObjectReference, warning: Bool, reason: String, message: String, component: String,
+        host: String,
         now: Int64
     ) -> Write {
         var unversioned = involvedObject
         unversioned.resourceVersion = ""
         let key = EventKey(involvedObject: unversioned, reason: reason, message: message, component: component)
         let namespace = involvedObject.namespace.isEmpty ? "default" : involvedObject.namespace
-        var series = seriesByKey[key] ?? EventSeries(name: newEventName(involvedObject, now: now), count: 0, firstTime: now, lastTime: now)
+        var series =
+            seriesByKey[key]
+            ?? EventSeries(name: newEventName(involvedObject, now: now), count: 0, firstTime: now, lastTime: now)
         series.count += 1
         series.lastTime = now
         if seriesByKey.count >= Self.trackedEventsMax { evictOldest() }
@@ -90,7 +93,8 @@ package struct EventCounter: Sendable {
         let event: JSON = [
             "kind": "Event", "apiVersion": "v1",
             "metadata": ["name": .string(series.name), "namespace": .string(namespace)],
-            "involvedObject": involvedObject.tree, "reason": .string(reason), "message": .string(String(message.prefix(Self.messageLengthMax))),
+            "involvedObject": involvedObject.tree, "reason": .string(reason),
+            "message": .string(String(message.prefix(Self.messageLengthMax))),
             "type": warning ? "Warning" : "Normal", "count": .int(series.count),
             "source": host.isEmpty
                 ? ["component": .string(component)] : ["component": .string(component), "host": .string(host)],
@@ -150,12 +154,14 @@ package final class EventRecorder: Sendable {
     deinit { for queue in queues { queue.finish() } }
 
     package func record(
-        _ involvedObject: ObjectReference, warning: Bool = false, reason: String, message: String, component: String? = nil,
+        _ involvedObject: ObjectReference, warning: Bool = false, reason: String, message: String,
+        component: String? = nil,
         through client: any ObjectClient
     ) {
         let write = counter.withLock {
             $0.record(
-                involvedObject, warning: warning, reason: reason, message: message, component: component ?? self.component,
+                involvedObject, warning: warning, reason: reason, message: message,
+                component: component ?? self.component,
                 host: host, now: now())
         }
         let queueIndex = Int(FNV.hash(involvedObject.name.utf8) % UInt64(Self.queueCount))

@@ -84,7 +84,9 @@ package struct NodeFirewall: Sendable {
         firewall.named = nil
         if knowsAllPods && fromMasters.named != nil { firewall.pods = [:] }
         for pod in pods.values {
-            if let policies, initialPolicies[pod.id] == nil { initialPolicies[pod.id] = policies.filter { $0.selects(pod) } }
+            if let policies, initialPolicies[pod.id] == nil {
+                initialPolicies[pod.id] = policies.filter { $0.selects(pod) }
+            }
             let isolating = (initialPolicies[pod.id] ?? []).filter { $0.selects(pod) && policies?.contains($0) == true }
             for address in pod.addresses {
                 // Masters of earlier releases send rules only by address.

@@ -14,7 +14,8 @@ package enum ServiceAddress {
             "metadata": [
                 "name": .string(address),
                 "labels": [
-                    familyLabel: address.utf8.contains(UInt8(ascii: ":")) ? "IPv6" : "IPv4", managedByLabel: .string(allocator)
+                    familyLabel: address.utf8.contains(UInt8(ascii: ":")) ? "IPv6" : "IPv4",
+                    managedByLabel: .string(allocator)
                 ]
             ],
             "spec": [

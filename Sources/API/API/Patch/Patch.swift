@@ -124,7 +124,8 @@ struct JSONPatchOperation {
             try budget.chargeLookup(from, in: document)
             try budget.checkMoveDepth(from: from.count, to: path.count, in: document)
             let movesIntoItself = path.starts(with: from) && path.count != from.count
-            guard !movesIntoItself, let value = document.value(atPointer: from[...]), document.remove(at: from[...]) else { return false }
+            guard !movesIntoItself, let value = document.value(atPointer: from[...]), document.remove(at: from[...])
+            else { return false }
             return document.insert(value, at: path[...])
         }
     }

@@ -112,7 +112,8 @@ struct StrategicMerge {
         switch value {
         case .object(let object):
             let kept = object.members.filter { !$0.key.hasPrefix("$") && !$0.value.isNull }
-            return .object(JSONObject(uniqueMembers: kept.map { .init(key: $0.key, value: withoutDirectives($0.value)) }))
+            return .object(
+                JSONObject(uniqueMembers: kept.map { .init(key: $0.key, value: withoutDirectives($0.value)) }))
         case .array(let values): return .array(values.map(withoutDirectives))
         default: return value
         }
@@ -145,7 +146,8 @@ extension StrategicMerge {
             return items.map(withoutDirectives)
         }
         let toDelete = ValueIndex(
-            try items.filter { $0["$patch"] == "delete" }.map { (item) throws(StatusError) in try mergeKeyValue(item, key)
+            try items.filter { $0["$patch"] == "delete" }.map { (item) throws(StatusError) in
+                try mergeKeyValue(item, key)
             })
         result.removeAll { $0[key].map(toDelete.contains) == true }
         var indexByKey: [JSON: Int] = [:]
@@ -189,18 +191,22 @@ extension StrategicMerge {
                 otherElements.append(value)
             }
         }
-        return interleaved(orderedElements.compactMap { $0 }, otherElements, ValueIndex(serverOrder.map(identity)), identity)
+        return interleaved(
+            orderedElements.compactMap { $0 }, otherElements, ValueIndex(serverOrder.map(identity)), identity)
     }
 
     /// Interleaves two lists and keeps the order within each. An element of `otherElements` goes before the first
     /// element of `orderedElements` that followed it in the server's list.
-    private func interleaved(_ orderedElements: [JSON], _ otherElements: [JSON], _ serverPositions: ValueIndex, _ identity: (JSON) -> JSON) -> [JSON]
-    {
+    private func interleaved(
+        _ orderedElements: [JSON], _ otherElements: [JSON], _ serverPositions: ValueIndex, _ identity: (JSON) -> JSON
+    ) -> [JSON] {
         var result: [JSON] = []
         var otherElements = otherElements[...]
         for value in orderedElements {
             if let index = serverPositions.firstIndex(of: identity(value)) {
-                while let first = otherElements.first, let other = serverPositions.firstIndex(of: identity(first)), other < index {
+                while let first = otherElements.first, let other = serverPositions.firstIndex(of: identity(first)),
+                    other < index
+                {
                     result.append(first)
                     otherElements = otherElements.dropFirst()
                 }

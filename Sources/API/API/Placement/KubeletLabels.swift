@@ -19,7 +19,9 @@ package enum KubeletLabels {
                 domains.contains { domain == $0 || domain.hasSuffix("." + $0) }
             }
             if isInDomains(["node-restriction.kubernetes.io"]) { return true }
-            if allowedKeys.contains(key) || isInDomains(["kubelet.kubernetes.io", "node.kubernetes.io"]) { return false }
+            if allowedKeys.contains(key) || isInDomains(["kubelet.kubernetes.io", "node.kubernetes.io"]) {
+                return false
+            }
             return isInDomains(["kubernetes.io", "k8s.io"])
         }.sorted()
     }

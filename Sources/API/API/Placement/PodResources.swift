@@ -7,7 +7,9 @@ package enum PodResources {
     /// before it.
     package static func containerTotals(_ spec: JSON, _ listName: String) -> ResourceAmounts {
         var total = ResourceAmounts()
-        for container in spec["containers"]?.elements ?? [] { total.add(ResourceAmounts(container["resources", listName])) }
+        for container in spec["containers"]?.elements ?? [] {
+            total.add(ResourceAmounts(container["resources", listName]))
+        }
         var sidecars = ResourceAmounts()
         var peak = ResourceAmounts()
         for container in spec["initContainers"]?.elements ?? [] {
@@ -27,7 +29,8 @@ package enum PodResources {
 
     /// The pod's effective `requests` or `limits`: the pod-level amount where one is set, otherwise the containers'
     /// total. With `withOverhead`, the overhead of the RuntimeClass is added.
-    package static func effectiveAmounts(_ spec: JSON, _ listName: String, withOverhead: Bool = true) -> ResourceAmounts {
+    package static func effectiveAmounts(_ spec: JSON, _ listName: String, withOverhead: Bool = true) -> ResourceAmounts
+    {
         var total = containerTotals(spec, listName)
         for member in spec["resources", listName]?.object ?? [:] where isPodLevel(member.key) {
             total[member.key] = Quantity(member.value)

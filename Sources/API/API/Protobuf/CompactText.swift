@@ -174,7 +174,8 @@ extension CompactText {
             // first hit is exact.
             let quotes = (word ^ (lowBitOfEachByte &* 0x22)) &- lowBitOfEachByte
             let backslashes = (word ^ (lowBitOfEachByte &* 0x5C)) &- lowBitOfEachByte
-            let specialBytes = (word | quotes | backslashes | (word &- lowBitOfEachByte &* 0x20)) & (lowBitOfEachByte &* 0x80)
+            let specialBytes =
+                (word | quotes | backslashes | (word &- lowBitOfEachByte &* 0x20)) & (lowBitOfEachByte &* 0x80)
             if specialBytes != 0 {
                 cursor = scan + (specialBytes.trailingZeroBitCount >> 3)
                 return

@@ -27,7 +27,8 @@ extension SchemaTable {
             .init(key: "kind", value: .string(envelope.kind)),
             .init(key: "apiVersion", value: .string(envelope.apiVersion))
         ]
-        return .object(JSONObject(uniqueMembers: typeMembers + members.filter { $0.key != "kind" && $0.key != "apiVersion" }))
+        return .object(
+            JSONObject(uniqueMembers: typeMembers + members.filter { $0.key != "kind" && $0.key != "apiVersion" }))
     }
 
     fileprivate static func parseEmbeddedJSON(_ bytes: ArraySlice<UInt8>) throws(ProtobufError) -> JSON {
@@ -42,7 +43,8 @@ struct ProtobufDecoder {
     let table: SchemaTable
     private static let depthMax = 128
 
-    func decodeMessage(_ bytes: ArraySlice<UInt8>, _ schema: TypeSchema, depth: Int) throws(ProtobufError) -> JSONObject {
+    func decodeMessage(_ bytes: ArraySlice<UInt8>, _ schema: TypeSchema, depth: Int) throws(ProtobufError) -> JSONObject
+    {
         var message = PartialMessage()
         try readFields(bytes, schema.wire, schema, depth, into: &message)
         // Map entries were appended as they arrived; duplicate keys are resolved here, in one pass.
@@ -65,7 +67,8 @@ struct ProtobufDecoder {
     }
 
     private func readFields(
-        _ bytes: ArraySlice<UInt8>, _ node: WireNode, _ schema: TypeSchema, _ depth: Int, into message: inout PartialMessage
+        _ bytes: ArraySlice<UInt8>, _ node: WireNode, _ schema: TypeSchema, _ depth: Int,
+        into message: inout PartialMessage
     ) throws(ProtobufError) {
         guard depth <= Self.depthMax else { throw ProtobufError(message: "exceeded max depth") }
         var reader = ProtobufReader(bytes)
@@ -80,7 +83,8 @@ struct ProtobufDecoder {
     }
 
     private func readField(
-        _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int, in message: inout PartialMessage
+        _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int,
+        in message: inout PartialMessage
     ) throws(ProtobufError) {
         switch type {
         case .list(let element):
@@ -126,7 +130,9 @@ struct ProtobufDecoder {
         var entryReader = try reader.message()
         var entry = JSONObject.Member(key: "", value: Self.defaultMapValue(type))
         while try entryReader.next() {
-            if entryReader.field == 1, entryReader.wireType == .bytes { entry.key = try decodeUTF8(entryReader.slice()) }
+            if entryReader.field == 1, entryReader.wireType == .bytes {
+                entry.key = try decodeUTF8(entryReader.slice())
+            }
             if entryReader.field == 2 { entry.value = try readMapValue(&entryReader, type, name, depth) }
         }
         return entry
@@ -251,7 +257,8 @@ extension ProtobufDecoder {
             case (.flag, 1, .varint): flag = try reader.bool()
             case (.flag, 2, .bytes), (.list, 1, .bytes), (.strings, 1, .bytes):
                 value = .object(try self.decodeMessage(reader.slice(), schema, depth: depth + 1))
-            case (.list, 2, .bytes): list.append(.object(try self.decodeMessage(reader.slice(), schema, depth: depth + 1)))
+            case (.list, 2, .bytes):
+                list.append(.object(try self.decodeMessage(reader.slice(), schema, depth: depth + 1)))
             case (.strings, 2, .bytes): list.append(.string(try decodeUTF8(reader.slice())))
             default: break
             }

@@ -59,7 +59,8 @@ extension SchemaTable {
     }
 
     /// Encodes the object's `metadata` as field `number`, with the meta/v1 type `name`.
-    private func encodeMetadataField(_ object: JSON, _ name: String, _ number: UInt32) throws(ProtobufError) -> [UInt8] {
+    private func encodeMetadataField(_ object: JSON, _ name: String, _ number: UInt32) throws(ProtobufError) -> [UInt8]
+    {
         var writer = ProtobufWriter()
         if let schema = type(named: "io.k8s.apimachinery.pkg.apis.meta.v1.\(name)") {
             let members = object["metadata"]?.object ?? [:]
@@ -80,7 +81,8 @@ struct ProtobufEncoder {
         var present: [PresentField] = []
         present.reserveCapacity(object.count)
         for memberIndex in object.members.indices where !object.members[memberIndex].value.isNull {
-            guard let index = schema.index(of: object.members[memberIndex].key), let rank = schema.wireRanks[index] else {
+            guard let index = schema.index(of: object.members[memberIndex].key), let rank = schema.wireRanks[index]
+            else {
                 continue
             }
             present.append((rank, index, memberIndex))

@@ -97,7 +97,11 @@ struct WireBuffer: ~Copyable {
     @inline(__always)
     mutating func close(_ start: Int) {
         let length = count &- start
-        if length < 0x80 { base[start &- 1] = UInt8(truncatingIfNeeded: length) } else { closeWithLongLength(start, length) }
+        if length < 0x80 {
+            base[start &- 1] = UInt8(truncatingIfNeeded: length)
+        } else {
+            closeWithLongLength(start, length)
+        }
     }
 
     /// Ends a field whose length needs several bytes: shifts the content to make room for them.

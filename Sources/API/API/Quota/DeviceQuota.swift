@@ -27,7 +27,9 @@ enum DeviceQuota {
         var counts: [String: Quantity] = [:]
         let alternatives: [JSON] = request["firstAvailable"]?.elements ?? request["exactly"].map({ [$0] }) ?? []
         for alternative in alternatives {
-            guard let count = deviceCount(alternative), let name = alternative["deviceClassName"]?.string else { continue }
+            guard let count = deviceCount(alternative), let name = alternative["deviceClassName"]?.string else {
+                continue
+            }
             counts.merge([name + suffix: Quantity(count)]) { max($0, $1) }
         }
         return counts

@@ -14,7 +14,8 @@ package struct QuotaScopes: Sendable {
             Requirement(scope: $0, match: MatchExpression(key: "", operation: .exists, values: []))
         }
         for expression in spec?["scopeSelector", "matchExpressions"]?.elements ?? [] {
-            requirements.append(Requirement(scope: expression["scopeName"]?.string ?? "", match: MatchExpression(expression)))
+            requirements.append(
+                Requirement(scope: expression["scopeName"]?.string ?? "", match: MatchExpression(expression)))
         }
     }
 

@@ -4,7 +4,9 @@
 /// The usage of one object, by quota resource name: `pods`, `requests.cpu`, `count/secrets`.
 package enum QuotaUsage {
     /// Resources that quotas can also name without the prefix `count/`.
-    private static let legacyCountedResources: Set<String> = ["configmaps", "secrets", "replicationcontrollers", "resourcequotas"]
+    private static let legacyCountedResources: Set<String> = [
+        "configmaps", "secrets", "replicationcontrollers", "resourcequotas"
+    ]
 
     package static func countName(_ resource: GroupVersionResource) -> String { "count/\(resource.groupResource)" }
 
@@ -56,7 +58,8 @@ package enum QuotaUsage {
         case "NodePort": usage["services.nodeports"] = Quantity(Int64(ports.count))
         case "LoadBalancer":
             let allocatesNodePorts = spec["allocateLoadBalancerNodePorts"]?.bool != false
-            let nodePortCount = allocatesNodePorts ? ports.count : ports.filter { ($0["nodePort"]?.int ?? 0) != 0 }.count
+            let nodePortCount =
+                allocatesNodePorts ? ports.count : ports.filter { ($0["nodePort"]?.int ?? 0) != 0 }.count
             usage["services.nodeports"] = Quantity(Int64(nodePortCount))
             usage["services.loadbalancers"] = Quantity(1)
         default: break
@@ -86,7 +89,8 @@ package enum QuotaUsage {
         switch resource.resource {
         case "pods":
             let isNative = !name.contains("/") || name.contains("kubernetes.io/")
-            return podResourceNames.contains(name) || name.hasPrefix("hugepages-") || name.hasPrefix("requests.hugepages-")
+            return podResourceNames.contains(name) || name.hasPrefix("hugepages-")
+                || name.hasPrefix("requests.hugepages-")
                 || (name.hasPrefix("requests.") && !isNative)
         case "services": return ["services", "services.nodeports", "services.loadbalancers"].contains(name)
         case "persistentvolumeclaims":

@@ -5,7 +5,8 @@ enum AdmissionDefaults {
     static func apply(to object: inout JSON, _ kind: String) {
         switch kind {
         case "MutatingWebhookConfiguration": object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: true) }
-        case "ValidatingWebhookConfiguration": object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: false) }
+        case "ValidatingWebhookConfiguration":
+            object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: false) }
         case "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy":
             object.ifPresent("spec") { spec in
                 spec.setDefault("failurePolicy", "Fail", keepEmpty: true)

@@ -27,7 +27,8 @@ enum Defaults {
             defaultRoleBinding(&object)
         case ("scheduling.k8s.io", "PriorityClass"):
             object.setDefault("preemptionPolicy", "PreemptLowerPriority", keepEmpty: true)
-        case ("authentication.k8s.io", "TokenRequest"): object.ifPresent("spec") { $0.setDefault("expirationSeconds", 3600) }
+        case ("authentication.k8s.io", "TokenRequest"):
+            object.ifPresent("spec") { $0.setDefault("expirationSeconds", 3600) }
         case ("apiextensions.k8s.io", "CustomResourceDefinition"): defaultCRD(&object)
         case ("apiregistration.k8s.io", "APIService"):
             object.ifPresent("spec") { $0.ifPresent("service") { $0.setDefault("port", 443) } }
@@ -46,7 +47,8 @@ enum Defaults {
             object.ifPresent("status") { PodDefaults.syncPodIPs(&$0) }
         case "PodTemplate": object.withObject("template") { defaultPodTemplate(&$0) }
         case "Service": defaultService(&object)
-        case "Endpoints": object.forEachElement("subsets") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
+        case "Endpoints":
+            object.forEachElement("subsets") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
         case "Secret": defaultSecret(&object)
         case "Namespace": defaultNamespace(&object)
         case "Node": defaultNode(&object)
@@ -81,7 +83,9 @@ enum Defaults {
         object.withObject("status") { $0.setDefault("phase", "Active") }
         let name = object.name
         if !name.isEmpty {
-            object.withObject("metadata") { $0.withObject("labels") { $0.setDefault("kubernetes.io/metadata.name", .string(name)) } }
+            object.withObject("metadata") {
+                $0.withObject("labels") { $0.setDefault("kubernetes.io/metadata.name", .string(name)) }
+            }
         }
     }
 
@@ -109,7 +113,9 @@ enum Defaults {
             spec.setDefault("sessionAffinity", "None")
             if spec["sessionAffinity"] == "None" { spec["sessionAffinityConfig"] = nil }
             if spec["sessionAffinity"] == "ClientIP" {
-                spec.withObject("sessionAffinityConfig") { $0.withObject("clientIP") { $0.setDefault("timeoutSeconds", 10_800) } }
+                spec.withObject("sessionAffinityConfig") {
+                    $0.withObject("clientIP") { $0.setDefault("timeoutSeconds", 10_800) }
+                }
             }
             spec.setDefault("type", "ClusterIP")
             spec.forEachElement("ports") { port in
@@ -134,7 +140,9 @@ enum Defaults {
             type == "NodePort" || type == "LoadBalancer"
             || (type == "ClusterIP" && !(spec["externalIPs"]?.elements ?? []).isEmpty)
         if isExternal { spec.setDefault("externalTrafficPolicy", "Cluster") }
-        if ["ClusterIP", "NodePort", "LoadBalancer"].contains(type) { spec.setDefault("internalTrafficPolicy", "Cluster") }
+        if ["ClusterIP", "NodePort", "LoadBalancer"].contains(type) {
+            spec.setDefault("internalTrafficPolicy", "Cluster")
+        }
         if type == "LoadBalancer" { spec.setDefault("allocateLoadBalancerNodePorts", true) }
     }
 

@@ -30,7 +30,8 @@ package struct ObjectNormalizer {
 
     private mutating func normalizeValue(_ json: JSON, _ schema: StructuralSchema?) -> JSON {
         switch json {
-        case .object(let object): .object(normalizeObject(object, schema, isResource: schema?.isEmbeddedResource == true))
+        case .object(let object):
+            .object(normalizeObject(object, schema, isResource: schema?.isEmbeddedResource == true))
         case .array(let values): .array(normalizeArray(values, schema))
         default: json
         }
@@ -79,7 +80,9 @@ package struct ObjectNormalizer {
     private var isRoot: Bool { path.isEmpty }
 
     /// Normalizes one member; nil if it must be removed.
-    private mutating func normalizeMember(_ member: JSONObject.Member, _ schema: StructuralSchema?) -> JSONObject.Member? {
+    private mutating func normalizeMember(
+        _ member: JSONObject.Member, _ schema: StructuralSchema?
+    ) -> JSONObject.Member? {
         let memberSchema: StructuralSchema?
         if let schema, let property = schema.properties[member.key] {
             memberSchema = property

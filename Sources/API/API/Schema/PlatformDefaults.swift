@@ -10,7 +10,9 @@ enum PlatformDefaults {
             object.setDefault("volumeBindingMode", "Immediate")
         case ("storage.k8s.io", "CSIDriver"): object.withObject("spec") { defaultCSIDriver(&$0) }
         case ("networking.k8s.io", "IngressClass"):
-            object.ifPresent("spec") { $0.ifPresent("parameters") { $0.setDefault("scope", "Cluster", keepEmpty: true) } }
+            object.ifPresent("spec") {
+                $0.ifPresent("parameters") { $0.setDefault("scope", "Cluster", keepEmpty: true) }
+            }
         case ("flowcontrol.apiserver.k8s.io", "FlowSchema"):
             object.withObject("spec") { setDefaultIfZero(&$0, "matchingPrecedence", 1000) }
         case ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"):
@@ -101,7 +103,9 @@ extension PlatformDefaults {
             addNullConditionTimes(&object, ["lastProbeTime", "lastTransitionTime"])
         case "PodCertificateRequest":
             object.ifPresent("spec") { spec in
-                for name in ["pkixPublicKey", "proofOfPossession", "stubPKCS10Request"] { spec.setIfAbsent(name, .null) }
+                for name in ["pkixPublicKey", "proofOfPossession", "stubPKCS10Request"] {
+                    spec.setIfAbsent(name, .null)
+                }
             }
         case "NetworkPolicy": object.ifPresent("spec") { $0.setIfAbsent("podSelector", [:]) }
         case "ResourceClaim": object.ifPresent("spec") { $0.setIfAbsent("devices", [:]) }

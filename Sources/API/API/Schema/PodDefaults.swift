@@ -40,10 +40,16 @@ enum PodDefaults {
         container.setDefault("terminationMessagePolicy", "File")
         if container["resources"] == nil { container["resources"] = .object([:]) }
         container.forEachElement("ports") { $0.setDefault("protocol", "TCP") }
-        container.forEachElement("env") { variable in variable.ifPresent("valueFrom") { source in defaultFieldReferences(&source) } }
-        for name in ["livenessProbe", "readinessProbe", "startupProbe"] { container.ifPresent(name) { defaultProbe(&$0) } }
+        container.forEachElement("env") { variable in
+            variable.ifPresent("valueFrom") { source in defaultFieldReferences(&source) }
+        }
+        for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
+            container.ifPresent(name) { defaultProbe(&$0) }
+        }
         container.ifPresent("lifecycle") { lifecycle in
-            for name in ["postStart", "preStop"] { lifecycle.ifPresent(name) { $0.ifPresent("httpGet") { defaultHTTPGet(&$0) } } }
+            for name in ["postStart", "preStop"] {
+                lifecycle.ifPresent(name) { $0.ifPresent("httpGet") { defaultHTTPGet(&$0) } }
+            }
         }
     }
 
@@ -100,7 +106,8 @@ extension PodDefaults {
 
     /// Removes the annotations that preceded `initContainers`. Old kubelets would prefer them to the field.
     static func removeObsoleteAnnotations(_ object: inout JSON) {
-        guard let annotations = object["metadata", "annotations"], obsoleteAnnotations.contains(where: { annotations[$0] != nil })
+        guard let annotations = object["metadata", "annotations"],
+            obsoleteAnnotations.contains(where: { annotations[$0] != nil })
         else { return }
         for name in obsoleteAnnotations { object["metadata", "annotations", name] = .none }
         if object["metadata", "annotations"]?.object?.isEmpty == true { object["metadata", "annotations"] = .none }

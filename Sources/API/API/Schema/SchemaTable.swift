@@ -30,7 +30,9 @@ package final class SchemaTable: Sendable {
     }
 
     /// Returns a new table with `additional` appended to the resources of this one.
-    package func adding(_ additional: [ResourceSchema]) -> SchemaTable { SchemaTable(resources + additional, definitionTable) }
+    package func adding(_ additional: [ResourceSchema]) -> SchemaTable {
+        SchemaTable(resources + additional, definitionTable)
+    }
 
     package func resource(_ name: GroupVersionResource) -> ResourceSchema? { byResource[name].map { resources[$0] } }
 

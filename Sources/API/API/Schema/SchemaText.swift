@@ -15,7 +15,9 @@ struct SchemaText: Sendable {
     /// The tab-separated fields of the line in `span`.
     func columns(_ span: Range<Int>) -> [String] {
         let line = UnsafeRawBufferPointer(rebasing: bytes[span])
-        return line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
+        return line.split(separator: UInt8(ascii: "\t"), omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
+        }
     }
 
     /// Calls `body` with each line's span and first byte.
@@ -124,7 +126,8 @@ struct SchemaScan {
     private static func splitAtCommas(_ text: String) -> [String] { text.split(separator: ",").map(String.init) }
 
     private static func parseVerbs(_ text: String) -> [String] {
-        text == "*" ? ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"] : splitAtCommas(text)
+        text == "*"
+            ? ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"] : splitAtCommas(text)
     }
 }
 

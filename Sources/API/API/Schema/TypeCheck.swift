@@ -164,7 +164,8 @@ struct TypeCheck {
         members.reserveCapacity(object.count)
         for member in object {
             currentPath.append(.key(member.key))
-            var value = member.value.isNull ? Self.zeroValue(element) : try checkValue(member.value, element, field, owner)
+            var value =
+                member.value.isNull ? Self.zeroValue(element) : try checkValue(member.value, element, field, owner)
             if element == .quantity, let amount = Quantity(value) { value = .string(amount.roundedUpToMilli.text) }
             members.append(.init(key: member.key, value: value))
             currentPath.removeLast()
@@ -185,8 +186,9 @@ struct TypeCheck {
         }
     }
 
-    private func typeMismatch(_ actualType: String, _ type: FieldType, _ field: FieldSchema, _ owner: TypeSchema) -> DecodeError
-    {
+    private func typeMismatch(
+        _ actualType: String, _ type: FieldType, _ field: FieldSchema, _ owner: TypeSchema
+    ) -> DecodeError {
         typeMismatch(actualType, goType(type, field), owner)
     }
 

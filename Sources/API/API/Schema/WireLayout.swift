@@ -123,7 +123,8 @@ final class WireLayouts: Sendable {
         return entry
     }
 
-    private static func makeField(_ schema: FieldSchema, _ resolve: (TypeID) -> UnsafePointer<WireLayout>) -> WireField {
+    private static func makeField(_ schema: FieldSchema, _ resolve: (TypeID) -> UnsafePointer<WireLayout>) -> WireField
+    {
         let (shape, element): (WireField.Shape, FieldType) =
             switch schema.type {
             case .list(let element): (.list, element)

@@ -10,7 +10,9 @@ enum ZeroFields {
         case ("", "Node"):
             addNullConditionTimes(&object, ["lastHeartbeatTime", "lastTransitionTime"])
             object.ifPresent("status") { status in
-                status.forEachElement("addresses") { address in for name in ["type", "address"] { address.setIfAbsent(name, "") } }
+                status.forEachElement("addresses") { address in
+                    for name in ["type", "address"] { address.setIfAbsent(name, "") }
+                }
             }
         case ("", "Namespace"), ("", "ReplicationController"), ("apps", "ReplicaSet"), ("apps", "DaemonSet"):
             addNullConditionTimes(&object, ["lastTransitionTime"])

@@ -132,7 +132,9 @@ extension LabelSelector.Requirement {
     func validateKeyAndValues() throws(StatusError) {
         if let problem = Names.qualifiedName(key).first { throw invalidValueError("key", key, problem) }
         for (index, value) in values.enumerated() where op != .greater && op != .less {
-            if let problem = Names.labelValue(value).first { throw invalidValueError("values[\(index)][\(key)]", value, problem) }
+            if let problem = Names.labelValue(value).first {
+                throw invalidValueError("values[\(index)][\(key)]", value, problem)
+            }
         }
         try validateValuesForOperator()
     }

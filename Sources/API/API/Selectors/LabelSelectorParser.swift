@@ -55,7 +55,9 @@ struct LabelSelectorParser {
         var requirements: [LabelSelector.Requirement] = []
         if tokens.isEmpty { return [] }
         while true {
-            guard requirements.count < Self.requirementsMax else { throw Status.badRequest("too many label requirements") }
+            guard requirements.count < Self.requirementsMax else {
+                throw Status.badRequest("too many label requirements")
+            }
             requirements.append(try parseRequirement())
             switch advance() {
             case .end: return requirements

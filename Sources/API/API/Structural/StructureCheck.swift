@@ -45,7 +45,9 @@ extension StructureCheck {
     package mutating func validateListTypes(_ value: JSON, _ schema: StructuralSchema, at path: String = "") {
         if case .array(let values) = value { validateUniqueness(values, schema, path) }
         var nestedCheck = self
-        Self.forEachChild(value, schema, path) { child, schema, path, _ in nestedCheck.validateListTypes(child, schema, at: path) }
+        Self.forEachChild(value, schema, path) { child, schema, path, _ in
+            nestedCheck.validateListTypes(child, schema, at: path)
+        }
         self = nestedCheck
     }
 
@@ -77,7 +79,8 @@ extension StructureCheck {
     /// Checks `apiVersion` and `kind` of all embedded resources, and calls `validateMetadata` to validate their
     /// metadata.
     package mutating func validateEmbeddedResources(
-        _ value: JSON, _ schema: StructuralSchema, at path: String = "", _ validateMetadata: (JSON, String) -> [StatusCause]
+        _ value: JSON, _ schema: StructuralSchema, at path: String = "",
+        _ validateMetadata: (JSON, String) -> [StatusCause]
     ) {
         if schema.isEmbeddedResource, case .object = value { validateResource(value, path, validateMetadata) }
         var nestedCheck = self
@@ -87,7 +90,9 @@ extension StructureCheck {
         self = nestedCheck
     }
 
-    private mutating func validateResource(_ value: JSON, _ path: String, _ validateMetadata: (JSON, String) -> [StatusCause]) {
+    private mutating func validateResource(
+        _ value: JSON, _ path: String, _ validateMetadata: (JSON, String) -> [StatusCause]
+    ) {
         for name in ["apiVersion", "kind"] {
             let fieldPath = Self.childPath(path, name)
             switch value[name] {
@@ -126,7 +131,8 @@ extension StructureCheck {
         var nestedCheck = self
         Self.forEachChild(value, schema, path) { child, schema, path, step in
             if nestedCheck.budget == 0 { return }
-            nestedCheck.rules(child, schema, old: oldValues.oldValue(child, step), isParentUnchanged: isUnchanged, at: path)
+            nestedCheck.rules(
+                child, schema, old: oldValues.oldValue(child, step), isParentUnchanged: isUnchanged, at: path)
         }
         self = nestedCheck
     }

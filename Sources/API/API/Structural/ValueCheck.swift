@@ -101,7 +101,9 @@ package struct ValueCheck {
         case ("integer", .double), ("integer,string", .double):
             if value.int == nil {
                 addWrongType(expected, actual)
-                if expected == "integer" { addCauseWithoutPath(Self.outOfRangeMessage(schema.constraints?.format ?? "", pathText)) }
+                if expected == "integer" {
+                    addCauseWithoutPath(Self.outOfRangeMessage(schema.constraints?.format ?? "", pathText))
+                }
             }
         default: if expected != actual { addWrongType(expected, actual) }
         }
@@ -142,7 +144,9 @@ extension ValueCheck {
         } else {
             passedCheckCount += 1
         }
-        if !constraints.format.isEmpty, !TextFormat.matches(text, constraints.format) { addWrongType(constraints.format, text) }
+        if !constraints.format.isEmpty, !TextFormat.matches(text, constraints.format) {
+            addWrongType(constraints.format, text)
+        }
     }
 
     private mutating func checkNumber(_ value: JSON, _ number: Double, _ constraints: ValueConstraints) {
@@ -153,11 +157,15 @@ extension ValueCheck {
                 addInvalidValue(value, "should be a multiple of \(Self.formatted(factor))")
             }
         }
-        if let lowerLimit = constraints.minimum, constraints.isMinimumExclusive ? number <= lowerLimit : number < lowerLimit {
+        if let lowerLimit = constraints.minimum,
+            constraints.isMinimumExclusive ? number <= lowerLimit : number < lowerLimit
+        {
             let orEqual = constraints.isMinimumExclusive ? "" : "or equal to "
             addInvalidValue(value, "should be greater than \(orEqual)\(Self.formatted(lowerLimit))")
         }
-        if let upperLimit = constraints.maximum, constraints.isMaximumExclusive ? number >= upperLimit : number > upperLimit {
+        if let upperLimit = constraints.maximum,
+            constraints.isMaximumExclusive ? number >= upperLimit : number > upperLimit
+        {
             let orEqual = constraints.isMaximumExclusive ? "" : "or equal to "
             addInvalidValue(value, "should be less than \(orEqual)\(Self.formatted(upperLimit))")
         }
@@ -283,7 +291,9 @@ extension ValueCheck {
     /// Reports the errors of the alternative that passed the most checks.
     private mutating func add(bestOf failed: [ValueCheck]) {
         var best: ValueCheck?
-        for outcome in failed where best.map({ outcome.passedCheckCount > $0.passedCheckCount }) ?? true { best = outcome }
+        for outcome in failed where best.map({ outcome.passedCheckCount > $0.passedCheckCount }) ?? true {
+            best = outcome
+        }
         causes += best?.causes ?? []
     }
 

@@ -55,7 +55,9 @@ extension CellContext {
         return [
             name, text("spec", "podName"), text("spec", "serviceAccountName"), text("spec", "nodeName"),
             text("spec", "signerName"), .string(state),
-            .string(userAnnotations.isEmpty ? "<none>" : userAnnotations.map { "\($0.key)=\($0.value)" }.joined(separator: ","))
+            .string(
+                userAnnotations.isEmpty
+                    ? "<none>" : userAnnotations.map { "\($0.key)=\($0.value)" }.joined(separator: ","))
         ]
     }
 

@@ -37,7 +37,8 @@ extension CellContext {
         let addressCells = ["InternalIP", "ExternalIP"].map { type -> JSON in
             addresses.first { $0["type"]?.string == type }?["address"] ?? "<none>"
         }
-        return [name, .string(nodeStatus), .string(nodeRoles), age, info?["kubeletVersion"] ?? ""] + addressCells + nodeInfoCells
+        return [name, .string(nodeStatus), .string(nodeRoles), age, info?["kubeletVersion"] ?? ""] + addressCells
+            + nodeInfoCells
     }
 
     private var nodeStatus: String {

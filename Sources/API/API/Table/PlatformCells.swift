@@ -34,7 +34,8 @@ extension CellContext {
 
     private static func accessModesCell(_ list: JSON?) -> JSON {
         let accessModes = list?.elements ?? []
-        return joined(accessModeAbbreviations.filter { accessModes.contains(.string($0.name)) }.map { $0.abbreviation }, or: "")
+        return joined(
+            accessModeAbbreviations.filter { accessModes.contains(.string($0.name)) }.map { $0.abbreviation }, or: "")
     }
 
     private var storageClassName: JSON {

@@ -89,7 +89,9 @@ struct PodStatusCell {
     }
 
     /// Reads the statuses of the init containers. Returns true while one of them keeps the others from starting.
-    private mutating func readInitContainers(_ pod: JSON, _ sidecars: Set<String>, _ sidecarRestarts: inout PodStatusCell) -> Bool {
+    private mutating func readInitContainers(
+        _ pod: JSON, _ sidecars: Set<String>, _ sidecarRestarts: inout PodStatusCell
+    ) -> Bool {
         for (index, container) in (pod["status", "initContainerStatuses"]?.elements ?? []).enumerated() {
             addRestarts(container)
             let isSidecar = sidecars.contains(container["name"]?.string ?? "")

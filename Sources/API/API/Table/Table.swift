@@ -34,7 +34,8 @@ extension SchemaTable {
         if let custom = resource.custom { return TableRow(cells: custom.cells(row, resource.columns)) }
         if resource.kind.kind == "Pod" && resource.kind.group.isEmpty { return row.podRow() }
         let cells =
-            row.workloadCells(resource.kind.kind) ?? row.coreCells(resource.kind.kind) ?? row.accessCells(resource.kind.kind)
+            row.workloadCells(resource.kind.kind) ?? row.coreCells(resource.kind.kind) ?? row.accessCells(
+                resource.kind.kind)
             ?? row.platformCells(resource.kind.kind) ?? row.admissionCells(resource.kind.kind)
         guard let cells, cells.count == resource.columns.count else {
             return TableRow(cells: resource.columns.map { row.genericCell($0.name) })

@@ -53,7 +53,9 @@ struct YAMLComposer: ~Copyable {
     }
 
     private mutating func expandAlias(_ name: String) throws(YAMLError) -> JSON {
-        guard let anchored = anchors[name] else { throw YAMLError(message: "yaml: unknown anchor '\(name)' referenced") }
+        guard let anchored = anchors[name] else {
+            throw YAMLError(message: "yaml: unknown anchor '\(name)' referenced")
+        }
         nodes += anchored.nodes
         bytes += anchored.bytes
         aliasTotals = (aliasTotals.nodes + anchored.nodes, aliasTotals.bytes + anchored.bytes)
@@ -135,7 +137,8 @@ struct YAMLComposer: ~Copyable {
 
     private mutating func noteDuplicate(_ key: String, _ line: Int) {
         guard duplicates.count < YAML.duplicatesMax else { return }
-        let truncatedKey = key.utf8.count > JSONOutline.pathBytesMax ? "\(key.prefix(JSONOutline.pathBytesMax))..." : key
+        let truncatedKey =
+            key.utf8.count > JSONOutline.pathBytesMax ? "\(key.prefix(JSONOutline.pathBytesMax))..." : key
         duplicates.append("line \(line): key \(Go.quote(truncatedKey)) already set in map")
     }
 }

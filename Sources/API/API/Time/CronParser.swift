@@ -26,7 +26,9 @@ extension CronSchedule {
             effectiveZone = namedZone
             text = text[end...].drop(while: \.isWhitespace)
         }
-        self = text.first == "@" ? try Self.parseMacro(String(text), effectiveZone) : .times(try CronTimes(text, effectiveZone))
+        self =
+            text.first == "@"
+            ? try Self.parseMacro(String(text), effectiveZone) : .times(try CronTimes(text, effectiveZone))
     }
 
     private static func parseMacro(_ text: String, _ zone: ZoneRules) throws(CronError) -> CronSchedule {

@@ -92,7 +92,8 @@ struct DaylightTransition: Sendable, Hashable {
         switch rest.first {
         case "M":
             rest = rest.dropFirst()
-            guard let month = YearlyZoneRule.parseNumber(&rest), rest.popFirst() == ".", let week = YearlyZoneRule.parseNumber(&rest),
+            guard let month = YearlyZoneRule.parseNumber(&rest), rest.popFirst() == ".",
+                let week = YearlyZoneRule.parseNumber(&rest),
                 rest.popFirst() == ".", let weekday = YearlyZoneRule.parseNumber(&rest), (1...12).contains(month),
                 (1...5).contains(week), (0...6).contains(weekday)
             else { return nil }

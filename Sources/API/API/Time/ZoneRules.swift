@@ -40,7 +40,9 @@ package struct ZoneRules: Sendable, Hashable {
             return offset
         }
         reader.skip(header.bytesAfterTypes(timeBytes: timeBytes))
-        guard typeIndexes.allSatisfy({ $0 < typeOffsets.count }), transitionTimes == transitionTimes.sorted() else { return false }
+        guard typeIndexes.allSatisfy({ $0 < typeOffsets.count }), transitionTimes == transitionTimes.sorted() else {
+            return false
+        }
         offsets = typeIndexes.map { typeOffsets[$0] }
         initialOffset = typeOffsets[0]
         return true
@@ -76,8 +78,12 @@ private struct ZoneHeader {
     var typeCount: Int
     var abbreviationBytes: Int
 
-    func bytes(timeBytes: Int) -> Int { transitionCount * (timeBytes + 1) + typeCount * 6 + bytesAfterTypes(timeBytes: timeBytes) }
-    func bytesAfterTypes(timeBytes: Int) -> Int { abbreviationBytes + leapCount * (timeBytes + 4) + standardFlagCount + utcFlagCount }
+    func bytes(timeBytes: Int) -> Int {
+        transitionCount * (timeBytes + 1) + typeCount * 6 + bytesAfterTypes(timeBytes: timeBytes)
+    }
+    func bytesAfterTypes(timeBytes: Int) -> Int {
+        abbreviationBytes + leapCount * (timeBytes + 4) + standardFlagCount + utcFlagCount
+    }
 }
 
 private struct ZoneReader {
@@ -110,7 +116,8 @@ private struct ZoneReader {
         guard counts.allSatisfy({ (0...Self.countMax).contains($0) }) else { return nil }
         let all = counts.map { Int($0) }
         return ZoneHeader(
-            version: version, utcFlagCount: all[0], standardFlagCount: all[1], leapCount: all[2], transitionCount: all[3], typeCount: all[4],
+            version: version, utcFlagCount: all[0], standardFlagCount: all[1], leapCount: all[2],
+            transitionCount: all[3], typeCount: all[4],
             abbreviationBytes: all[5])
     }
 

@@ -99,7 +99,8 @@ extension JSON {
     package var stringMap: [String: String] {
         guard case .object(let object) = self else { return [:] }
         return Dictionary(
-            object.members.compactMap { member in member.value.string.map { (member.key, $0) } }, uniquingKeysWith: { $1 })
+            object.members.compactMap { member in member.value.string.map { (member.key, $0) } },
+            uniquingKeysWith: { $1 })
     }
 
     /// An object of strings, ordered by key.

@@ -52,15 +52,20 @@ package enum JSONOutline {
     /// Returns the messages about duplicate and unknown fields, in the order in which the fields appear in `text`.
     /// A duplicate field that is unknown, or lies inside an unknown one, gets no message of its own.
     package static func problems(duplicatePaths: [String], unknownPaths: [String], in text: [UInt8]) -> [String] {
-        let reportedDuplicates = duplicatePaths.filter { path in !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) } }
-        let messages = reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknownPaths.map(CheckedObject.message)
+        let reportedDuplicates = duplicatePaths.filter { path in
+            !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) }
+        }
+        let messages =
+            reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknownPaths.map(CheckedObject.message)
         if reportedDuplicates.isEmpty || unknownPaths.isEmpty { return messages }
         // Find each path's first two offsets by its hash. A duplicate is sorted by its second occurrence.
         let pathHashes = (reportedDuplicates + unknownPaths).map { FNV.hash($0.utf8) }
         var offsets: [UInt64: [Int]] = Dictionary(pathHashes.map { ($0, []) }, uniquingKeysWith: { first, _ in first })
         text.withUnsafeBytes { bytes in
             forEachKey(bytes) { offset, levels in
-                guard let hash = levels.last?.memberHash, let occurrences = offsets[hash], occurrences.count < 2 else { return }
+                guard let hash = levels.last?.memberHash, let occurrences = offsets[hash], occurrences.count < 2 else {
+                    return
+                }
                 offsets[hash] = occurrences + [offset]
             }
         }
@@ -115,7 +120,9 @@ package enum JSONOutline {
     /// The offset of the closing quote.
     private static func endOfString(_ bytes: UnsafeRawBufferPointer, _ start: Int) -> Int {
         var position = start + 1
-        while position < bytes.count, bytes[position] != UInt8(ascii: "\"") { position += bytes[position] == UInt8(ascii: "\\") ? 2 : 1 }
+        while position < bytes.count, bytes[position] != UInt8(ascii: "\"") {
+            position += bytes[position] == UInt8(ascii: "\\") ? 2 : 1
+        }
         return min(position, bytes.count)
     }
 }

@@ -184,7 +184,9 @@ struct JSONParser: ~Copyable {
 
     private mutating func parseMember() throws(JSONError) {
         guard position < count else { throw unexpectedEnd() }
-        guard bytes[position] == UInt8(ascii: "\"") else { throw unexpected("looking for beginning of object key string") }
+        guard bytes[position] == UInt8(ascii: "\"") else {
+            throw unexpected("looking for beginning of object key string")
+        }
         let start = position
         let key = try parseString()
         let rawLength = position - start - 2  // without the quotes
@@ -454,7 +456,9 @@ extension JSONParser {
         if position < count, bytes[position] | 0x20 == UInt8(ascii: "e") {
             isWhole = false
             position += 1
-            if position < count, bytes[position] == UInt8(ascii: "+") || bytes[position] == UInt8(ascii: "-") { position += 1 }
+            if position < count, bytes[position] == UInt8(ascii: "+") || bytes[position] == UInt8(ascii: "-") {
+                position += 1
+            }
             try skipDigits("in exponent of numeric literal")
         }
         return isWhole

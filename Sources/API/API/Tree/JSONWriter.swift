@@ -154,12 +154,15 @@ package enum JSONWriter {
         case 13: out.append(UInt8(ascii: "r"))
         case 0xE2:
             // `u202` and the last digit, 8 or 9.
-            out.append(contentsOf: [UInt8(ascii: "u"), 0x32, 0x30, 0x32, StaticBytes.hexDigits[Int(bytes[i + 2] & 0x0F)]])
+            out.append(contentsOf: [
+                UInt8(ascii: "u"), 0x32, 0x30, 0x32, StaticBytes.hexDigits[Int(bytes[i + 2] & 0x0F)]
+            ])
             return 3
         default:
             // `u00` and two hexadecimal digits.
             out.append(contentsOf: [
-                UInt8(ascii: "u"), 0x30, 0x30, StaticBytes.hexDigits[Int(bytes[i] >> 4)], StaticBytes.hexDigits[Int(bytes[i] & 15)]
+                UInt8(ascii: "u"), 0x30, 0x30, StaticBytes.hexDigits[Int(bytes[i] >> 4)],
+                StaticBytes.hexDigits[Int(bytes[i] & 15)]
             ])
         }
         return 1

@@ -41,7 +41,9 @@ package enum Base64 {
             let leftoverBits = 6 - 2 * ((digits - 1) % 4)
             if digits % 4 != 1 { out.append(UInt8(truncatingIfNeeded: buffer >> UInt32(leftoverBits))) }
         }
-        guard (digits + padding) % 4 == 0 else { throw Base64Error(offset: padding > 0 ? text.utf8.count : groupOffset) }
+        guard (digits + padding) % 4 == 0 else {
+            throw Base64Error(offset: padding > 0 ? text.utf8.count : groupOffset)
+        }
         return out
     }
 }

@@ -75,7 +75,9 @@ package struct ImageReference: Sendable, Hashable {
     /// Whether the text is one component of a repository path: runs of lower-case letters and digits, separated by one
     /// dot, one or two underscores, or any number of dashes.
     private static func isPathComponent(_ text: Substring) -> Bool {
-        guard let first = text.utf8.first, let last = text.utf8.last, isLowerAlphanumeric(first), isLowerAlphanumeric(last) else {
+        guard let first = text.utf8.first, let last = text.utf8.last, isLowerAlphanumeric(first),
+            isLowerAlphanumeric(last)
+        else {
             return false
         }
         return text.utf8.split(whereSeparator: isLowerAlphanumeric).allSatisfy { separator in

@@ -27,7 +27,9 @@ package struct IndexIntervals: Sendable, Hashable {
     private mutating func append(_ first: Int64, _ last: Int64) {
         guard first <= last else { return }
         if let lastRange = ranges.last, first <= lastRange.upperBound + 1 {
-            if lastRange.lowerBound <= first { ranges[ranges.count - 1] = lastRange.lowerBound...max(last, lastRange.upperBound) }
+            if lastRange.lowerBound <= first {
+                ranges[ranges.count - 1] = lastRange.lowerBound...max(last, lastRange.upperBound)
+            }
         } else {
             ranges.append(first...last)
         }
@@ -61,9 +63,14 @@ package struct IndexIntervals: Sendable, Hashable {
         var count: Int64 = 0
         var (left, right) = (ranges[...], other.ranges[...])
         while let leftRange = left.first, let rightRange = right.first {
-            let overlap = min(leftRange.upperBound, rightRange.upperBound) - max(leftRange.lowerBound, rightRange.lowerBound) + 1
+            let overlap =
+                min(leftRange.upperBound, rightRange.upperBound) - max(leftRange.lowerBound, rightRange.lowerBound) + 1
             count += max(0, overlap)
-            if leftRange.upperBound < rightRange.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
+            if leftRange.upperBound < rightRange.upperBound {
+                left = left.dropFirst()
+            } else {
+                right = right.dropFirst()
+            }
         }
         return count
     }
@@ -100,7 +107,11 @@ extension IndexIntervals {
         while let leftRange = left.first, let rightRange = right.first {
             let low = max(leftRange.lowerBound, rightRange.lowerBound)
             if low <= min(leftRange.upperBound, rightRange.upperBound) { return low }
-            if leftRange.upperBound < rightRange.upperBound { left = left.dropFirst() } else { right = right.dropFirst() }
+            if leftRange.upperBound < rightRange.upperBound {
+                left = left.dropFirst()
+            } else {
+                right = right.dropFirst()
+            }
         }
         return nil
     }

@@ -30,7 +30,8 @@ extension Names {
         let rest = label.first == UInt8(ascii: "_") ? label.dropFirst() : label
         guard let first = rest.first, let last = rest.last else { return false }
         let isLowerAlphanumeric = { (byte: UInt8) in byte.isDigit || byte.isLowercase }
-        return isLowerAlphanumeric(first) && isLowerAlphanumeric(last) && rest.allSatisfy { isLowerAlphanumeric($0) || "-_".utf8.contains($0) }
+        return isLowerAlphanumeric(first) && isLowerAlphanumeric(last)
+            && rest.allSatisfy { isLowerAlphanumeric($0) || "-_".utf8.contains($0) }
     }
 
     /// Checks an IP address in a legacy field. Forms that upstream once accepted get its specific messages.
@@ -44,6 +45,9 @@ extension Names {
             parts.count == 4
             && parts.allSatisfy { !$0.isEmpty && $0.utf8.count < 64 && $0.utf8.allSatisfy(\.isDigit) }
             && parts.allSatisfy { Int($0).map { $0 < 256 } ?? false }
-        return [hasLeadingZeros ? "must not have leading 0s" : "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"]
+        return [
+            hasLeadingZeros
+                ? "must not have leading 0s" : "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
+        ]
     }
 }

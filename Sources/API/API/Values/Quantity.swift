@@ -54,7 +54,9 @@ package struct Quantity: Sendable {
     package var isZero: Bool { nano == 0 }
     package var isNegative: Bool { nano < 0 }
     /// The quantity rounded up to thousandths, as defaulting does in resource lists.
-    package var roundedUpToMilli: Quantity { Quantity(nano: dividedRoundingUp(by: 1_000_000) * 1_000_000, format: format) }
+    package var roundedUpToMilli: Quantity {
+        Quantity(nano: dividedRoundingUp(by: 1_000_000) * 1_000_000, format: format)
+    }
     package var isWhole: Bool { nano % 1_000_000_000 == 0 }
 
     private func dividedRoundingUp(by unit: Int128) -> Int128 {
@@ -101,7 +103,9 @@ extension Quantity {
         if position < bytes.count, bytes[position] == UInt8(ascii: ".") {
             position += 1
             let wholeDigits = digits.count
-            while position < bytes.count, bytes[position].isDigit { position = Self.appendDigit(bytes, position, &digits) }
+            while position < bytes.count, bytes[position].isDigit {
+                position = Self.appendDigit(bytes, position, &digits)
+            }
             fractionDigits = digits.count - wholeDigits
         }
         guard !digits.isEmpty else { throw .format }

@@ -36,14 +36,19 @@ package enum Timestamp {
     static func parts(utf8 bytes: UnsafeBufferPointer<UInt8>) -> (seconds: Int64, nanoseconds: Int64)? {
         // The text begins like `2006-01-02T15:04:05`. Setting the bit 0x20 converts a letter to lower case.
         let (dash, colon) = (UInt8(ascii: "-"), UInt8(ascii: ":"))
-        guard (20...40).contains(bytes.count), bytes[4] == dash, bytes[7] == dash, bytes[10] | 0x20 == UInt8(ascii: "t"),
+        guard (20...40).contains(bytes.count), bytes[4] == dash, bytes[7] == dash,
+            bytes[10] | 0x20 == UInt8(ascii: "t"),
             bytes[13] == colon, bytes[16] == colon,
-            let year = parseDigits(bytes, 0..<4), let month = parseDigits(bytes, 5..<7), let day = parseDigits(bytes, 8..<10),
-            let hour = parseDigits(bytes, 11..<13), let minute = parseDigits(bytes, 14..<16), let second = parseDigits(bytes, 17..<19),
+            let year = parseDigits(bytes, 0..<4), let month = parseDigits(bytes, 5..<7),
+            let day = parseDigits(bytes, 8..<10),
+            let hour = parseDigits(bytes, 11..<13), let minute = parseDigits(bytes, 14..<16),
+            let second = parseDigits(bytes, 17..<19),
             (1...12).contains(month), (1...daysOfMonth(year, month)).contains(day), hour < 24, minute < 60, second < 60
         else { return nil }
         var position = 19
-        guard let nanoseconds = parseFraction(bytes, &position), let offset = parseZoneOffset(bytes, position) else { return nil }
+        guard let nanoseconds = parseFraction(bytes, &position), let offset = parseZoneOffset(bytes, position) else {
+            return nil
+        }
         return (days(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second - offset, nanoseconds)
     }
 

@@ -14,7 +14,9 @@ extension Checker {
         let functions = environment.functions
         guard let target else {
             let bareName = function.hasPrefix(".") ? String(function.dropFirst()) : function
-            guard let overloads = functions.overloads(of: bareName) else { return reportUndeclared(function, expression) }
+            guard let overloads = functions.overloads(of: bareName) else {
+                return reportUndeclared(function, expression)
+            }
             expression.kind = .call(bareName, target: nil, arguments: arguments)
             return resolveOverload(overloads, bareName, nil, arguments, expression)
         }

@@ -45,7 +45,9 @@ struct Checker {
         case .literal(let value): return value.runtimeType
         case .name(let name): return resolveName(name, expression) ?? reportUndeclared(name, expression)
         case .select(let operand, let field, let isPresenceTest):
-            if !isPresenceTest, let qualifiedName = expression.qualifiedName, !startsWithLocalVariable(qualifiedName), let type = resolveName(qualifiedName, expression) {
+            if !isPresenceTest, let qualifiedName = expression.qualifiedName, !startsWithLocalVariable(qualifiedName),
+                let type = resolveName(qualifiedName, expression)
+            {
                 return type
             }
             let type = checkSelection(field, of: operand, expression, isOptional: false)
@@ -58,7 +60,8 @@ struct Checker {
                 check(entry.key)
                 check(entry.value)
             }
-            return .map(commonType(entries.map { ($0.key, false) }), commonType(entries.map { ($0.value, $0.isOptional) }))
+            return .map(
+                commonType(entries.map { ($0.key, false) }), commonType(entries.map { ($0.value, $0.isOptional) }))
         case .structure(let name, let fields): return checkStructure(name, fields, expression)
         case .comprehension(let comprehension): return checkComprehension(comprehension)
         case .invalid: return .error
@@ -159,7 +162,8 @@ struct Checker {
             if field.isOptional { type = unwrapOptional(type, field.value) }
             let expectedType = fieldType(field.name, of: typeName, field.offset)
             if !unifier.assign(expectedType, to: type) {
-                let message = "expected type of field '\(field.name)' is '\(expectedType)' but provided type is '\(type)'"
+                let message =
+                    "expected type of field '\(field.name)' is '\(expectedType)' but provided type is '\(type)'"
                 report(message, at: field.offset)
             }
         }
@@ -185,7 +189,9 @@ struct Checker {
 
     /// The types of a comprehension's first and second variable. The second is `.error` if it is not used or the range
     /// is invalid.
-    private mutating func elementTypes(_ range: CELType, _ comprehension: Expression.Comprehension) -> (CELType, CELType) {
+    private mutating func elementTypes(
+        _ range: CELType, _ comprehension: Expression.Comprehension
+    ) -> (CELType, CELType) {
         switch range {
         case .list(let element): return comprehension.secondVariable == nil ? (element, .error) : (.int, element)
         case .map(let key, let value): return (key, value)
@@ -202,6 +208,8 @@ struct Checker {
 
     private mutating func expect(_ type: CELType, _ expression: Expression) {
         let actualType = check(expression)
-        if !unifier.assign(type, to: actualType) { report("expected type '\(type)' but found '\(actualType)'", at: expression) }
+        if !unifier.assign(type, to: actualType) {
+            report("expected type '\(type)' but found '\(actualType)'", at: expression)
+        }
     }
 }

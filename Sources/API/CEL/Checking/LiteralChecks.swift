@@ -26,7 +26,9 @@ struct LiteralChecks {
         var isWithinFormat = isWithinFormat
         switch expression.kind {
         case .call(let function, let target, let arguments):
-            if let first = arguments.first, case .literal(let value) = first.kind { checkLiteralArgument(function, value, first) }
+            if let first = arguments.first, case .literal(let value) = first.kind {
+                checkLiteralArgument(function, value, first)
+            }
             if function == "format", let target, case .literal(.string(let text)) = target.kind,
                 case .list(let elements) = arguments[0].kind
             {
@@ -80,16 +82,21 @@ struct LiteralChecks {
                 continue
             }
             if rest.isEmpty { return report("unexpected end of string", at: call) }
-            guard argumentIndex < arguments.count else { return report("index \(argumentIndex) out of range", at: call) }
+            guard argumentIndex < arguments.count else {
+                return report("index \(argumentIndex) out of range", at: call)
+            }
             if rest.first == UInt8(ascii: ".") { rest = rest.dropFirst().drop { $0.isASCIIDigit } }
             guard let verb = rest.popFirst() else { return }
-            if let message = StringFormat.typeErrorMessage(Unicode.Scalar(verb), arguments[argumentIndex].type ?? .dynamic) {
+            if let message = StringFormat.typeErrorMessage(
+                Unicode.Scalar(verb), arguments[argumentIndex].type ?? .dynamic)
+            {
                 return report(message, at: arguments[argumentIndex])
             }
             argumentIndex += 1
         }
         if argumentIndex < arguments.count {
-            let message = "too many arguments supplied to string.format (expected \(argumentIndex), got \(arguments.count))"
+            let message =
+                "too many arguments supplied to string.format (expected \(argumentIndex), got \(arguments.count))"
             report(message, at: call)
         }
     }

@@ -53,7 +53,9 @@ extension CostEstimator {
             return CallCost(cost: CELCostRange(costs[0].min, (costs[0] + costs[1]).max))
         case Operator.conditional:
             let size = sizeOrUnknown(arguments[1]).union(sizeOrUnknown(arguments[2]))
-            if let whenTrue = entrySize(arguments[1]), let whenFalse = entrySize(arguments[2]) { setEntrySize(whenTrue.union(whenFalse), of: expression) }
+            if let whenTrue = entrySize(arguments[1]), let whenFalse = entrySize(arguments[2]) {
+                setEntrySize(whenTrue.union(whenFalse), of: expression)
+            }
             return CallCost(cost: costs[0] + costs[1].union(costs[2]), size: size)
         default: break
         }
@@ -78,7 +80,8 @@ extension CostEstimator {
         case .accessCheck: return CallCost(cost: CELCostRange(CostFormula.accessCheckCost))
         case .selector:
             let size = sizeOrUnknown(arguments[0])
-            let requirementsCost = (size * CostFormula.selectorRequirementsPerCharacter) * CostFormula.selectorRequirementCost
+            let requirementsCost =
+                (size * CostFormula.selectorRequirementsPerCharacter) * CostFormula.selectorRequirementCost
             return CallCost(cost: CELCostRange(CostFormula.listCreationCost) + size * perCharacter + requirementsCost)
         case .traversal: return CallCost(cost: traversalCost(operands[0]))
         case .stringScan(let passes, let keepsSize):
@@ -93,7 +96,8 @@ extension CostEstimator {
             // Upstream estimates only `text.matches(pattern)`. The form `matches(text, pattern)` counts as 1.
             return CallCost(cost: target == nil ? CELCostRange(1) : regexCost(operands[0], operands[1]))
         // Kubernetes assumes a regular expression of 128 characters for every format.
-        case .validation: return CallCost(cost: (sizeOrUnknown(arguments[0]) * perCharacter) * (128 * CostFormula.regexCostFactor))
+        case .validation:
+            return CallCost(cost: (sizeOrUnknown(arguments[0]) * perCharacter) * (128 * CostFormula.regexCostFactor))
         case .containsAddress(let isString), .containsNetwork(let isString):
             return CallCost(cost: cidrContainsCost(costFormula, isString ? arguments[0] : nil))
         default: return overloadSpecificCost(costFormula, target, arguments, expression)
@@ -110,9 +114,11 @@ extension CostEstimator {
         // A character has 1 to 4 bytes.
         case .stringToBytes:
             return CallCost(cost: firstSize * perCharacter, size: Size(firstSize.min, firstSize.max &* 4))
-        case .bytesToString: return CallCost(cost: firstSize * perCharacter, size: Size(firstSize.min / 4, firstSize.max))
+        case .bytesToString:
+            return CallCost(cost: firstSize * perCharacter, size: Size(firstSize.min / 4, firstSize.max))
         // Two quotes are added, and at worst every character is escaped.
-        case .quote: return CallCost(cost: firstSize * perCharacter, size: Size(firstSize.min &+ 2, firstSize.max &* 2 &+ 2))
+        case .quote:
+            return CallCost(cost: firstSize * perCharacter, size: Size(firstSize.min &+ 2, firstSize.max &* 2 &+ 2))
         case .format: return CallCost(cost: sizeOrUnknown(target ?? expression) * perCharacter)
         case .contains:
             return CallCost(cost: (sizeOrUnknown(target ?? expression) * perCharacter) * (firstSize * perCharacter))
@@ -128,7 +134,9 @@ extension CostEstimator {
         }
     }
 
-    private mutating func listFunctionCost(_ costFormula: CostFormula, _ target: Expression?, _ arguments: [Expression]) -> CallCost {
+    private mutating func listFunctionCost(
+        _ costFormula: CostFormula, _ target: Expression?, _ arguments: [Expression]
+    ) -> CallCost {
         let newListCost = { (size: Size, factor: Double) in
             CallCost(cost: size * factor + CELCostRange(CostFormula.listCallCost), size: size)
         }
@@ -144,10 +152,13 @@ extension CostEstimator {
             let depth = arguments.isEmpty ? 1 : literalCount(arguments[0]) ?? .max
             return newListCost(receiver, Double(depth))
         case .distinct: return newListCost(receiver * receiver, 2)
-        case .sort: return newListCost(receiver * receiver, 2 + (isListOfStringsOrBytes(target?.type) ? CostFormula.stringCostFactor : 0))
+        case .sort:
+            return newListCost(
+                receiver * receiver, 2 + (isListOfStringsOrBytes(target?.type) ? CostFormula.stringCostFactor : 0))
         case .sortByKeys:
             let keys = sizeOrUnknown(arguments[0])
-            return newListCost(keys * keys, 2 + (isListOfStringsOrBytes(arguments[0].type) ? CostFormula.stringCostFactor : 0))
+            return newListCost(
+                keys * keys, 2 + (isListOfStringsOrBytes(arguments[0].type) ? CostFormula.stringCostFactor : 0))
         case .setOperation(let passes):
             return CallCost(
                 cost: (sizeOrUnknown(arguments[0]) * sizeOrUnknown(arguments[1])) * passes + CELCostRange(1))
@@ -172,11 +183,13 @@ extension CostEstimator {
         switch type {
         case .opaque("net.IP", _), .opaque("net.CIDR", _): return CallCost(cost: CELCostRange(1))
         // Kubernetes assumes that the name of a format has at most 64 characters.
-        case .object("kubernetes.NamedFormat"): return CallCost(cost: CELCostRange(1, 64) * CostFormula.stringCostFactor)
+        case .object("kubernetes.NamedFormat"):
+            return CallCost(cost: CELCostRange(1, 64) * CostFormula.stringCostFactor)
         case .object("kubernetes.URL"):
             let size = size(arguments[1]) ?? Size(1)
             return CallCost(cost: CELCostRange(1, size.max) * CostFormula.stringCostFactor)
-        case .object(let name) where Self.typesWithUnitCostEquality.contains(name): return CallCost(cost: CELCostRange(1))
+        case .object(let name) where Self.typesWithUnitCostEquality.contains(name):
+            return CallCost(cost: CELCostRange(1))
         default: return comparisonCost(arguments)
         }
     }
@@ -197,14 +210,19 @@ extension CostEstimator {
     }
 
     private mutating func traversalCost(_ value: Expression) -> CELCostRange {
-        guard let element = value.type?.parameters.first else { return sizeOrUnknown(value) * CostFormula.stringCostFactor }
+        guard let element = value.type?.parameters.first else {
+            return sizeOrUnknown(value) * CostFormula.stringCostFactor
+        }
         var elementCost = CELCostRange(1)
-        if element == .string || element == .bytes { elementCost = elementCost + elementSize(value) * CostFormula.stringCostFactor }
+        if element == .string || element == .bytes {
+            elementCost = elementCost + elementSize(value) * CostFormula.stringCostFactor
+        }
         return sizeOrUnknown(value) * elementCost
     }
 
     private mutating func regexCost(_ text: Expression, _ pattern: Expression) -> CELCostRange {
-        ((sizeOrUnknown(text) + Size(1)) * CostFormula.stringCostFactor) * (sizeOrUnknown(pattern) * CostFormula.regexCostFactor)
+        ((sizeOrUnknown(text) + Size(1)) * CostFormula.stringCostFactor)
+            * (sizeOrUnknown(pattern) * CostFormula.regexCostFactor)
     }
 
     private mutating func cidrContainsCost(_ costFormula: CostFormula, _ text: Expression?) -> CELCostRange {
@@ -218,7 +236,9 @@ extension CostEstimator {
     private mutating func splitCost(_ text: Expression, _ arguments: [Expression]) -> CallCost {
         let size = sizeOrUnknown(text)
         var sizeMax = size.max
-        if arguments.count > 1, case .literal(.int(let limit)) = arguments[1].kind { sizeMax = UInt64(bitPattern: limit) }
+        if arguments.count > 1, case .literal(.int(let limit)) = arguments[1].kind {
+            sizeMax = UInt64(bitPattern: limit)
+        }
         return CallCost(cost: size * (2 * CostFormula.stringCostFactor), size: Size(0, sizeMax))
     }
 

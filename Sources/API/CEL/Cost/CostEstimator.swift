@@ -92,7 +92,8 @@ struct CostEstimator {
         case .call(let function, let target, let arguments): return callCost(function, target, arguments, expression)
         case .list(let elements): return listCost(elements.map(\.value), expression)
         case .map(let items): return mapCost(items, expression)
-        case .structure(_, let fields): return fields.reduce(CELCostRange(CostFormula.structureCreationCost)) { $0 + cost($1.value) }
+        case .structure(_, let fields):
+            return fields.reduce(CELCostRange(CostFormula.structureCreationCost)) { $0 + cost($1.value) }
         case .comprehension(let comprehension): return comprehensionCost(comprehension, expression)
         }
     }
@@ -122,11 +123,14 @@ struct CostEstimator {
         return cost
     }
 
-    private mutating func comprehensionCost(_ comprehension: Expression.Comprehension, _ expression: Expression) -> CELCostRange {
+    private mutating func comprehensionCost(
+        _ comprehension: Expression.Comprehension, _ expression: Expression
+    ) -> CELCostRange {
         var cost = self.cost(comprehension.range) + self.cost(comprehension.initial)
         locals.append(
             Local(
-                name: comprehension.accumulator, path: path(comprehension.initial), size: size(comprehension.initial), entry: entrySize(comprehension.initial)))
+                name: comprehension.accumulator, path: path(comprehension.initial), size: size(comprehension.initial),
+                entry: entrySize(comprehension.initial)))
         if case .bind = comprehension.macroKind {
             cost = cost + self.cost(comprehension.result)
             locals.removeLast()
@@ -159,7 +163,8 @@ struct CostEstimator {
         if entry == nil, case .list = comprehension.range.type ?? .dynamic { isList = true }
         let part = { (step: PathStep) in Path.part(of: path, step) }
         let value = Local(
-            name: comprehension.secondVariable ?? comprehension.variable, path: part(isList ? .elements : .values), size: entry?.value,
+            name: comprehension.secondVariable ?? comprehension.variable, path: part(isList ? .elements : .values),
+            size: entry?.value,
             entry: nil)
         let key = Local(
             name: comprehension.variable, path: part(isList ? .indexes : .keys), size: entry?.key, entry: nil)

@@ -109,9 +109,11 @@ enum CostFormula: Sendable, Hashable {
     private func overloadSpecificCost(_ arguments: [CELValue], _ result: CELValue) -> UInt64 {
         let firstSize = arguments[0].sizeForCost
         switch self {
-        case .prefixOrSuffix, .stringToBytes, .bytesToString, .quote, .format: return Self.scaled(firstSize, Self.stringCostFactor)
+        case .prefixOrSuffix, .stringToBytes, .bytesToString, .quote, .format:
+            return Self.scaled(firstSize, Self.stringCostFactor)
         case .contains:
-            return Self.scaled(firstSize, Self.stringCostFactor) * Self.scaled(arguments[1].sizeForCost, Self.stringCostFactor)
+            return Self.scaled(firstSize, Self.stringCostFactor)
+                * Self.scaled(arguments[1].sizeForCost, Self.stringCostFactor)
         case .membership: return arguments[1].sizeForCost
         case .stringComparison: return Self.scaled(min(firstSize, arguments[1].sizeForCost), Self.stringCostFactor)
         case .stringConcatenation: return Self.scaled(firstSize + arguments[1].sizeForCost, Self.stringCostFactor)

@@ -43,7 +43,9 @@ extension Planner {
     private mutating func planConditional(_ arguments: [Expression]) -> Plan {
         let condition = plan(arguments[0]).run
         let (truePlan, falsePlan) = (plan(arguments[1]), plan(arguments[2]))
-        let (whenTrue, whenFalse) = (truePlan.runWithoutOwnCost ?? truePlan.run, falsePlan.runWithoutOwnCost ?? falsePlan.run)
+        let (whenTrue, whenFalse) = (
+            truePlan.runWithoutOwnCost ?? truePlan.run, falsePlan.runWithoutOwnCost ?? falsePlan.run
+        )
         let run: Evaluator = { frame in
             guard case .bool(let value) = try condition(&frame) else { throw CELFailure.noSuchOverload }
             return try value ? whenTrue(&frame) : whenFalse(&frame)
@@ -208,7 +210,8 @@ extension Planner {
                     throw CELFailure("no such overload: \(function)")
                 }
                 let result = try overload.call(values, &frame)
-                try frame.addCost(overload.costFormula.appliesToDynamicDispatch ? overload.costFormula.cost(values, result) : 1)
+                try frame.addCost(
+                    overload.costFormula.appliesToDynamicDispatch ? overload.costFormula.cost(values, result) : 1)
                 return result
             }
         }
@@ -246,7 +249,9 @@ extension Planner {
                 return result
             }
         case .pattern(let body):
-            if case .string(let text) = plans[1].constant { return planConstantPatternCall(text, overload, body, plans) }
+            if case .string(let text) = plans[1].constant {
+                return planConstantPatternCall(text, overload, body, plans)
+            }
         case .variadic, .builtIn: break
         }
         let arguments = plans.map(\.run)

@@ -16,7 +16,8 @@ extension Planner {
             switch try range(&frame) {
             case .list(let list):
                 for index in 0..<list.count {
-                    frame.slots[secondSlot ?? firstSlot] = Self.slot { () throws(CELFailure) in try list.element(index) }
+                    frame.slots[secondSlot ?? firstSlot] = Self.slot { () throws(CELFailure) in try list.element(index)
+                    }
                     if secondSlot != nil { frame.slots[firstSlot] = .value(.int(Int64(index))) }
                     try frame.budget.consume(1)
                     guard try body(&frame) else { return }

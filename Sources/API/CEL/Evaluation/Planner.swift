@@ -209,7 +209,8 @@ extension Planner {
     /// Splits an expression into its operand and its last selection step; nil if it is not a selection.
     private mutating func splitLastStep(_ expression: Expression) -> (Expression, SelectionStep)? {
         switch expression.kind {
-        case .select(let operand, let field, false): return (operand, SelectionStep(qualifier: .field(field), isOptional: false))
+        case .select(let operand, let field, false):
+            return (operand, SelectionStep(qualifier: .field(field), isOptional: false))
         case .call(Operator.optionalSelect, _, let arguments):
             guard case .literal(.string(let field)) = arguments[1].kind else { return nil }
             return (arguments[0], SelectionStep(qualifier: .field(field), isOptional: true))
@@ -220,7 +221,10 @@ extension Planner {
             if let constant = key.constant {
                 return (arguments[0], SelectionStep(qualifier: .constant(constant), isOptional: isOptional))
             }
-            return (arguments[0], SelectionStep(qualifier: .computed(key.runWithoutOwnCost ?? key.run), isOptional: isOptional))
+            return (
+                arguments[0],
+                SelectionStep(qualifier: .computed(key.runWithoutOwnCost ?? key.run), isOptional: isOptional)
+            )
         default: return nil
         }
     }

@@ -66,7 +66,9 @@ package enum NamedFormat: String, Sendable, CaseIterable {
         let bytes = Array(text.utf8)
         let dashOffsets = [8, 13, 18, 23]
         if bytes.count == 36 {
-            return bytes.indices.allSatisfy { dashOffsets.contains($0) ? bytes[$0] == UInt8(ascii: "-") : bytes[$0].isASCIIHexDigit }
+            return bytes.indices.allSatisfy {
+                dashOffsets.contains($0) ? bytes[$0] == UInt8(ascii: "-") : bytes[$0].isASCIIHexDigit
+            }
         }
         return bytes.count == 32 && bytes.allSatisfy { $0.isASCIIHexDigit }
     }

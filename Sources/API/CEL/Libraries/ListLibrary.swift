@@ -9,7 +9,9 @@ enum ListLibrary {
         .int, .uint, .double, .bool, .duration, .timestamp, .string, .bytes
     ]
 
-    static let overloads: [Overload] = [orderingOverloads, sumOverloads, searchOverloads, extensionOverloads, sortOverloads, setOverloads].flatMap { $0 }
+    static let overloads: [Overload] = [
+        orderingOverloads, sumOverloads, searchOverloads, extensionOverloads, sortOverloads, setOverloads
+    ].flatMap { $0 }
 
     static func list(_ value: CELValue) throws(CELFailure) -> CELList {
         guard case .list(let list) = value else { throw .noSuchOverload }
@@ -141,7 +143,8 @@ enum ListLibrary {
             "distinct", "list_distinct", [listType], listType, costFormula: .distinct,
             .unary {
                 var distinctValues: [CELValue] = []
-                for value in try elements($1, &$0) where !(try CELList.values(distinctValues).contains(value, &$0.budget)) {
+                for value in try elements($1, &$0)
+                where !(try CELList.values(distinctValues).contains(value, &$0.budget)) {
                     distinctValues.append(value)
                 }
                 return .list(.values(distinctValues))
@@ -187,7 +190,8 @@ enum ListLibrary {
                 }),
             .member(
                 "@sortByAssociatedKeys", "list_\(name)_sortByAssociatedKeys", [listType, .list(type)], listType,
-                costFormula: .sortByKeys, .binary { .list(.values(try sort(try elements($1, &$0), by: try elements($2, &$0)))) })
+                costFormula: .sortByKeys,
+                .binary { .list(.values(try sort(try elements($1, &$0), by: try elements($2, &$0)))) })
         ]
     }
 
@@ -221,18 +225,21 @@ enum ListLibrary {
 
     private static let setOverloads: [Overload] = [
         Overload(
-            "sets.contains", "list_sets_contains_list", [listType, listType], .bool, costFormula: .setOperation(passes: 1),
+            "sets.contains", "list_sets_contains_list", [listType, listType], .bool,
+            costFormula: .setOperation(passes: 1),
             .binary {
                 .bool(try containsAll($1, $2, &$0))
             }),
         Overload(
-            "sets.equivalent", "list_sets_equivalent_list", [listType, listType], .bool, costFormula: .setOperation(passes: 2),
+            "sets.equivalent", "list_sets_equivalent_list", [listType, listType], .bool,
+            costFormula: .setOperation(passes: 2),
             .binary {
                 let containsOther = try containsAll($1, $2, &$0)
                 return .bool(containsOther ? try containsAll($2, $1, &$0) : false)
             }),
         Overload(
-            "sets.intersects", "list_sets_intersects_list", [listType, listType], .bool, costFormula: .setOperation(passes: 1),
+            "sets.intersects", "list_sets_intersects_list", [listType, listType], .bool,
+            costFormula: .setOperation(passes: 1),
             .binary {
                 let other = CELList.values(try elements($2, &$0))
                 for value in try elements($1, &$0) where try other.contains(value, &$0.budget) { return .bool(true) }

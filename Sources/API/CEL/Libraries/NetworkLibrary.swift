@@ -78,7 +78,8 @@ enum NetworkLibrary {
         guard parts.count > 1, let last = parts.last else {
             throw CELFailure("\(errorPrefix)no '/'")
         }
-        let isDecimal = !last.isEmpty && last.utf8.allSatisfy { $0.isASCIIDigit } && (last.count == 1 || last.first != "0")
+        let isDecimal =
+            !last.isEmpty && last.utf8.allSatisfy { $0.isASCIIDigit } && (last.count == 1 || last.first != "0")
         guard parts.count == 2, let address = IPAddress(String(parts[0])) else {
             let addressText = parts.dropLast().joined(separator: "/")
             throw CELFailure("\(errorPrefix)ParseAddr(\(Go.quote(addressText))): \(parseErrorReason(of: addressText))")
@@ -128,7 +129,8 @@ enum NetworkLibrary {
                 return isValid { () throws(CELFailure) in _ = try parseAddress(text) }
             }),
         Overload(
-            "ip.isCanonical", "ip_is_canonical", [.string], .bool, costFormula: .stringScan(passes: 2, keepsSize: false),
+            "ip.isCanonical", "ip_is_canonical", [.string], .bool,
+            costFormula: .stringScan(passes: 2, keepsSize: false),
             .unary { _, value in
                 let text = try StringLibrary.string(value)
                 return .bool(try parseAddress(text).description == text)
@@ -168,13 +170,15 @@ enum NetworkLibrary {
                     AddressRange(address: network.range?.address ?? network.address, prefix: network.prefix))
             }),
         .member(
-            "containsIP", "cidr_contains_ip_string", [cidr, .string], .bool, costFormula: .containsAddress(isString: true),
+            "containsIP", "cidr_contains_ip_string", [cidr, .string], .bool,
+            costFormula: .containsAddress(isString: true),
             .binary { try contains($1, try parseAddress(try StringLibrary.string($2))) }),
         .member(
             "containsIP", "cidr_contains_ip_ip", [cidr, ip], .bool, costFormula: .containsAddress(isString: false),
             .binary { try contains($1, try address($2)) }),
         .member(
-            "containsCIDR", "cidr_contains_cidr_string", [cidr, .string], .bool, costFormula: .containsNetwork(isString: true),
+            "containsCIDR", "cidr_contains_cidr_string", [cidr, .string], .bool,
+            costFormula: .containsNetwork(isString: true),
             .binary { try contains($1, try parseNetwork(try StringLibrary.string($2))) }),
         .member(
             "containsCIDR", "cidr_contains_cidr", [cidr, cidr], .bool, costFormula: .containsNetwork(isString: false),

@@ -34,21 +34,32 @@ enum OptionalLibrary {
         .member("or", "optional_or_optional", [optionalA, optionalA], optionalA, .builtIn),
         .member("orValue", "optional_orValue_value", [optionalA, typeA], typeA, .builtIn),
         Overload(
-            "optional.unwrap", "optional_unwrap", [.list(optionalA)], .list(typeA), .unary { _, list in try unwrap(list) }),
-        .member("unwrapOpt", "optional_unwrapOpt", [.list(optionalA)], .list(typeA), .unary { _, list in try unwrap(list) }),
+            "optional.unwrap", "optional_unwrap", [.list(optionalA)], .list(typeA),
+            .unary { _, list in try unwrap(list) }),
+        .member(
+            "unwrapOpt", "optional_unwrapOpt", [.list(optionalA)], .list(typeA), .unary { _, list in try unwrap(list) }),
         Overload(Operator.optionalSelect, "select_optional_field", [.dynamic, .string], optionalA, .builtIn),
         Overload(Operator.optionalIndex, "list_optindex_optional_int", [.list(typeA), .int], optionalA, .builtIn),
         Overload(
             Operator.optionalIndex, "optional_list_optindex_optional_int", [.optional(.list(typeA)), .int], optionalA,
             .builtIn),
-        Overload(Operator.optionalIndex, "map_optindex_optional_value", [.map(typeA, typeB), typeA], .optional(typeB), .builtIn),
         Overload(
-            Operator.optionalIndex, "optional_map_optindex_optional_value", [.optional(.map(typeA, typeB)), typeA], .optional(typeB),
+            Operator.optionalIndex, "map_optindex_optional_value", [.map(typeA, typeB), typeA], .optional(typeB),
+            .builtIn),
+        Overload(
+            Operator.optionalIndex, "optional_map_optindex_optional_value", [.optional(.map(typeA, typeB)), typeA],
+            .optional(typeB),
             .builtIn),
         Overload(Operator.index, "optional_list_index_int", [.optional(.list(typeA)), .int], optionalA, .builtIn),
-        Overload(Operator.index, "optional_map_index_value", [.optional(.map(typeA, typeB)), typeA], .optional(typeB), .builtIn),
-        Overload("cel.@mapInsert", "@mapInsert_map_key_value", [.map(typeA, typeB), typeA, typeB], .map(typeA, typeB), .builtIn),
-        Overload("cel.@mapInsert", "@mapInsert_map_map", [.map(typeA, typeB), .map(typeA, typeB)], .map(typeA, typeB), .builtIn)
+        Overload(
+            Operator.index, "optional_map_index_value", [.optional(.map(typeA, typeB)), typeA], .optional(typeB),
+            .builtIn),
+        Overload(
+            "cel.@mapInsert", "@mapInsert_map_key_value", [.map(typeA, typeB), typeA, typeB], .map(typeA, typeB),
+            .builtIn),
+        Overload(
+            "cel.@mapInsert", "@mapInsert_map_map", [.map(typeA, typeB), .map(typeA, typeB)], .map(typeA, typeB),
+            .builtIn)
     ]
 
     private static func unwrap(_ list: CELValue) throws(CELFailure) -> CELValue {

@@ -60,7 +60,8 @@ extension CELStructure {
             }
             for field in structure.fields { collectMismatches(field.value, path: "\(path).\(field.name)", &mismatches) }
         case .list(.values(let values)): for value in values { collectMismatches(value, path: path, &mismatches) }
-        case .map(.entries(let entries)): for value in entries.values { collectMismatches(value, path: path, &mismatches) }
+        case .map(.entries(let entries)):
+            for value in entries.values { collectMismatches(value, path: path, &mismatches) }
         default: break
         }
     }

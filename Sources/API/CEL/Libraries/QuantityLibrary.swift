@@ -44,7 +44,8 @@ enum QuantityLibrary {
         ]
     }
 
-    static let overloads: [Overload] = [basicOverloads, arithmeticOverloads("add", +), arithmeticOverloads("sub", -)].flatMap { $0 }
+    static let overloads: [Overload] = [basicOverloads, arithmeticOverloads("add", +), arithmeticOverloads("sub", -)]
+        .flatMap { $0 }
 
     private static let basicOverloads: [Overload] = [
         Overload(
@@ -64,10 +65,12 @@ enum QuantityLibrary {
                 return .int(quantity.isZero ? 0 : quantity.isNegative ? -1 : 1)
             }),
         .member(
-            "isGreaterThan", "quantity_is_greater_than", [type, type], .bool, .binary { .bool(try compare($1, $2) > 0) }),
+            "isGreaterThan", "quantity_is_greater_than", [type, type], .bool, .binary { .bool(try compare($1, $2) > 0) }
+        ),
         .member("isLessThan", "quantity_is_less_than", [type, type], .bool, .binary { .bool(try compare($1, $2) < 0) }),
         .member("compareTo", "quantity_compare_to", [type, type], .int, .binary { .int(try compare($1, $2)) }),
-        .member("asApproximateFloat", "quantity_get_float", [type], .double, .unary { .double(try quantity($1).double) }),
+        .member(
+            "asApproximateFloat", "quantity_get_float", [type], .double, .unary { .double(try quantity($1).double) }),
         .member(
             "asInteger", "quantity_get_int", [type], .int,
             .unary { _, value in

@@ -5,7 +5,10 @@ enum StandardLibrary {
     private static let typeA = CELType.parameter(0)
     private static let typeB = CELType.parameter(1)
 
-    static let overloads: [Overload] = [logicOverloads, arithmeticOverloads, orderingOverloads, containerOverloads, sizeOverloads, stringOverloads, conversionOverloads].flatMap { $0 }
+    static let overloads: [Overload] = [
+        logicOverloads, arithmeticOverloads, orderingOverloads, containerOverloads, sizeOverloads, stringOverloads,
+        conversionOverloads
+    ].flatMap { $0 }
 
     private static func operatorOverload(
         _ function: String, _ id: String, _ parameters: [CELType], _ result: CELType, costFormula: CostFormula = .unit
@@ -25,7 +28,9 @@ enum StandardLibrary {
 
     private static let arithmeticOverloads: [Overload] = {
         let numericTypes: [(type: CELType, name: String)] = [(.double, "double"), (.int, "int64"), (.uint, "uint64")]
-        func sameTypeOverloads(_ function: String, _ idPrefix: String, _ types: [(type: CELType, name: String)]) -> [Overload] {
+        func sameTypeOverloads(
+            _ function: String, _ idPrefix: String, _ types: [(type: CELType, name: String)]
+        ) -> [Overload] {
             types.map { operatorOverload(function, "\(idPrefix)_\($0.name)", [$0.type, $0.type], $0.type) }
         }
         let timestamp = CELType.timestamp
@@ -35,8 +40,10 @@ enum StandardLibrary {
             operatorOverload(Operator.add, "add_duration_duration", [duration, duration], duration),
             operatorOverload(Operator.add, "add_duration_timestamp", [duration, timestamp], timestamp),
             operatorOverload(Operator.add, "add_timestamp_duration", [timestamp, duration], timestamp),
-            operatorOverload(Operator.add, "add_list", [.list(typeA), .list(typeA)], .list(typeA), costFormula: .listConcatenation),
-            operatorOverload(Operator.add, "add_string", [.string, .string], .string, costFormula: .stringConcatenation),
+            operatorOverload(
+                Operator.add, "add_list", [.list(typeA), .list(typeA)], .list(typeA), costFormula: .listConcatenation),
+            operatorOverload(
+                Operator.add, "add_string", [.string, .string], .string, costFormula: .stringConcatenation),
             operatorOverload(Operator.subtract, "subtract_duration_duration", [duration, duration], duration),
             operatorOverload(Operator.subtract, "subtract_timestamp_duration", [timestamp, duration], timestamp),
             operatorOverload(Operator.subtract, "subtract_timestamp_timestamp", [timestamp, timestamp], duration),
@@ -64,7 +71,8 @@ enum StandardLibrary {
             pairs.map { left, right -> Overload in
                 let isString = left == .string || left == .bytes
                 let id = "\(idPrefix)_\(left.name)_\(right.name)"
-                return operatorOverload(function, id, [left, right], .bool, costFormula: isString ? .stringComparison : .unit)
+                return operatorOverload(
+                    function, id, [left, right], .bool, costFormula: isString ? .stringComparison : .unit)
             }
         }
     }()
@@ -106,7 +114,9 @@ enum StandardLibrary {
 
     private static let stringOverloads: [Overload] = [
         stringPredicate("startsWith", costFormula: .prefixOrSuffix) { $0.utf8.starts(with: $1.utf8) },
-        stringPredicate("endsWith", costFormula: .prefixOrSuffix) { $0.utf8.suffix($1.utf8.count).elementsEqual($1.utf8) },
+        stringPredicate("endsWith", costFormula: .prefixOrSuffix) {
+            $0.utf8.suffix($1.utf8.count).elementsEqual($1.utf8)
+        },
         stringPredicate("contains", costFormula: .contains) { StringSearch.first($1, in: $0) != nil },
         Overload("matches", "matches", [.string, .string], .bool, costFormula: .unit, matchesBody),
         .member("matches", "matches_string", [.string, .string], .bool, costFormula: .matches, matchesBody)
@@ -135,7 +145,8 @@ enum StandardLibrary {
                     default: .unit
                     }
                 let body = source == type ? identity : .unary { _, value in try Conversion.convert(value, to: type) }
-                return Overload(function, "\(source.description)_to_\(function)", [source], type, costFormula: costFormula, body)
+                return Overload(
+                    function, "\(source.description)_to_\(function)", [source], type, costFormula: costFormula, body)
             }
         }
         all.append(Overload("type", "type", [typeA], .type(typeA), .unary { _, value in .type(value.runtimeType) }))
@@ -162,7 +173,9 @@ enum StringSearch {
         guard let firstByte = part.first else { return start <= text.count ? start : nil }
         var position = start
         while position + part.count <= text.count {
-            if text[position] == firstByte, text[position..<(position + part.count)].elementsEqual(part) { return position }
+            if text[position] == firstByte, text[position..<(position + part.count)].elementsEqual(part) {
+                return position
+            }
             position += 1
         }
         return nil

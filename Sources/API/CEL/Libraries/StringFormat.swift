@@ -50,13 +50,17 @@ enum StringFormat {
     }
 
     /// Formats a value for one verb; nil if the verb is unknown.
-    private static func formatValue(_ value: CELValue, _ verb: Unicode.Scalar, _ digits: Int) throws(CELFailure) -> String? {
+    private static func formatValue(
+        _ value: CELValue, _ verb: Unicode.Scalar, _ digits: Int
+    ) throws(CELFailure) -> String? {
         switch verb {
         case "s": return try formatString(value)
         case "d": return try formatDecimal(value)
         case "f":
             // Removes the sign of a negative zero.
-            return try formatFloatingPoint(value, "fixed-point") { withThousandsSeparators(GoNumber.fixed($0 == 0 ? 0 : $0, digits: digits)) }
+            return try formatFloatingPoint(value, "fixed-point") {
+                withThousandsSeparators(GoNumber.fixed($0 == 0 ? 0 : $0, digits: digits))
+            }
         case "e":
             return try formatFloatingPoint(value, "scientific") { number in
                 let text = withSuperscriptExponent(GoNumber.scientific(number, digits: digits))
@@ -204,7 +208,8 @@ enum StringFormat {
             let text = try formatString(value)
             return (value.runtimeType == .bytes ? "b" : "") + CELValue.string(text).description
         case .double(let number):
-            return number.isFinite ? GoNumber.fixed(number, digits: defaultPrecision) : "\"\(GoNumber.shortest(number))\""
+            return number.isFinite
+                ? GoNumber.fixed(number, digits: defaultPrecision) : "\"\(GoNumber.shortest(number))\""
         case .timestamp, .duration: return "\(value.runtimeType.description)(\"\(try formatString(value))\")"
         default: return try formatString(value)
         }

@@ -1,7 +1,8 @@
 // CEL string functions: `trim`, `split`, `substring`, `format` and others. Positions count characters, not bytes.
 
 enum StringLibrary {
-    static let overloads: [Overload] = [positionOverloads, transformOverloads, splitAndJoinOverloads, formatOverloads].flatMap { $0 }
+    static let overloads: [Overload] = [positionOverloads, transformOverloads, splitAndJoinOverloads, formatOverloads]
+        .flatMap { $0 }
 
     private static let formatOverloads: [Overload] = [
         Overload(
@@ -72,7 +73,8 @@ enum StringLibrary {
                 .int(Int64(try lastIndexOf($1[0], $1[1], from: try int($1[2]), &$0)))
             }),
         .member(
-            "substring", "string_substring_int", [.string, .int], .string, costFormula: .stringScan(passes: 1, keepsSize: true),
+            "substring", "string_substring_int", [.string, .int], .string,
+            costFormula: .stringScan(passes: 1, keepsSize: true),
             .binary {
                 frame, text, start in
                 let scalars = try scalars(text, &frame)
@@ -118,7 +120,8 @@ enum StringLibrary {
         let lastStart = start ?? max(0, scalars.count - 1)
         if lastStart < 0 { throw outOfRange(lastStart) }
         guard lastStart < scalars.count, needle.count <= scalars.count else { return -1 }
-        for position in (0...min(lastStart, scalars.count - needle.count)).reversed() where scalars[position] == needle[0] {
+        for position in (0...min(lastStart, scalars.count - needle.count)).reversed()
+        where scalars[position] == needle[0] {
             try frame.budget.consume(1)
             if scalars[position...].starts(with: needle) { return position }
         }
@@ -143,8 +146,12 @@ enum StringLibrary {
     private static let asciiCaseBit: UInt8 = 0x20
 
     private static let transformOverloads: [Overload] = [
-        transformOverload("lowerAscii", "string_lower_ascii") { mapBytes($0) { $0.isASCIIUppercase ? $0 | asciiCaseBit : $0 } },
-        transformOverload("upperAscii", "string_upper_ascii") { mapBytes($0) { $0.isASCIILowercase ? $0 & ~asciiCaseBit : $0 } },
+        transformOverload("lowerAscii", "string_lower_ascii") {
+            mapBytes($0) { $0.isASCIIUppercase ? $0 | asciiCaseBit : $0 }
+        },
+        transformOverload("upperAscii", "string_upper_ascii") {
+            mapBytes($0) { $0.isASCIILowercase ? $0 & ~asciiCaseBit : $0 }
+        },
         transformOverload("trim", "string_trim") { text in
             let isSpace = { (scalar: Unicode.Scalar) in scalar.properties.isWhitespace }
             let rest = text.unicodeScalars.drop(while: isSpace)
@@ -157,7 +164,8 @@ enum StringLibrary {
                 .string(try replace($1, limit: -1, &$0))
             }),
         .member(
-            "replace", "string_replace_string_string_int", [.string, .string, .string, .int], .string, costFormula: .replace,
+            "replace", "string_replace_string_string_int", [.string, .string, .string, .int], .string,
+            costFormula: .replace,
             .variadic { .string(try replace($1, limit: try int($1[3]), &$0)) })
     ]
 

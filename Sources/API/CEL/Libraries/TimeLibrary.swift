@@ -43,7 +43,8 @@ enum TimeLibrary {
                         guard case .timestamp(let time) = value else { throw CELFailure.noSuchOverload }
                         return .int(
                             try read(
-                                accessor, value, offset: try TimeZones.offset(StringLibrary.string(zone), at: time.seconds)))
+                                accessor, value,
+                                offset: try TimeZones.offset(StringLibrary.string(zone), at: time.seconds)))
                     })
             ]
         }

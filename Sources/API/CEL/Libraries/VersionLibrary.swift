@@ -37,7 +37,9 @@ package struct SemanticVersion: Sendable, Hashable {
             }
         }
         preRelease = identifiers
-        build = patchAndBuild.count > 1 ? patchAndBuild[1].split(separator: ".", omittingEmptySubsequences: false).map(String.init) : []
+        build =
+            patchAndBuild.count > 1
+            ? patchAndBuild[1].split(separator: ".", omittingEmptySubsequences: false).map(String.init) : []
         for part in build {
             if part.isEmpty { throw CELFailure("Build meta data is empty") }
             if !Self.hasOnlyIdentifierCharacters(part) {
@@ -50,7 +52,9 @@ package struct SemanticVersion: Sendable, Hashable {
         text.utf8.allSatisfy { $0.isASCIIAlphanumeric || $0 == UInt8(ascii: "-") }
     }
 
-    private static func parseNumber(_ text: Substring, _ name: String, _ capitalizedName: String) throws(CELFailure) -> UInt64 {
+    private static func parseNumber(
+        _ text: Substring, _ name: String, _ capitalizedName: String
+    ) throws(CELFailure) -> UInt64 {
         let quoted = Go.quote(String(text))
         guard text.utf8.allSatisfy({ $0.isASCIIDigit }) else {
             throw CELFailure("Invalid character(s) found in \(name) number \(quoted)")
@@ -71,14 +75,17 @@ package struct SemanticVersion: Sendable, Hashable {
             }
             if let value = UInt64(text) { return .number(value) }
         }
-        guard hasOnlyIdentifierCharacters(text) else { throw CELFailure("Invalid character(s) found in prerelease \(quoted)") }
+        guard hasOnlyIdentifierCharacters(text) else {
+            throw CELFailure("Invalid character(s) found in prerelease \(quoted)")
+        }
         return .text(String(text))
     }
 
     /// Parses a version leniently, accepting forms such as `v1.2` and `01.2.3`.
     init(normalizing text: String) throws(CELFailure) {
         let withoutPrefix = text.hasPrefix("v") ? text.dropFirst() : text[...]
-        var parts = withoutPrefix.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false).map { part -> String in
+        var parts = withoutPrefix.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false).map {
+            part -> String in
             guard part.count > 1 else { return String(part) }
             let rest = part.drop { $0 == "0" }
             return rest.first.map { $0.isASCII && $0.isNumber } == true ? String(rest) : "0" + rest
@@ -158,9 +165,11 @@ enum VersionLibrary {
                 .version(try parse($1, $2))
             }),
         Overload(
-            "isSemver", "is_semver_string", [.string], .bool, costFormula: parsingCost, .unary { isVersion($1, .bool(false)) }),
+            "isSemver", "is_semver_string", [.string], .bool, costFormula: parsingCost,
+            .unary { isVersion($1, .bool(false)) }),
         Overload(
-            "isSemver", "is_semver_string_bool", [.string, .bool], .bool, costFormula: parsingCost, .binary { isVersion($1, $2) }),
+            "isSemver", "is_semver_string_bool", [.string, .bool], .bool, costFormula: parsingCost,
+            .binary { isVersion($1, $2) }),
         .member(
             "isGreaterThan", "semver_is_greater_than", [type, type], .bool,
             .binary {

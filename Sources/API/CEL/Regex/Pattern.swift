@@ -54,7 +54,9 @@ struct Pattern: Sendable {
         var position = 0
         var lastEnd = -1
         let bytes = Array(text.utf8)
-        while position <= bytes.count, matchedStrings.count < limit, let range = try first(in: text, from: position, &budget) {
+        while position <= bytes.count, matchedStrings.count < limit,
+            let range = try first(in: text, from: position, &budget)
+        {
             // An empty match directly after another match does not count.
             if !range.isEmpty || range.lowerBound != lastEnd {
                 matchedStrings.append(String(decoding: bytes[range], as: UTF8.self))
@@ -149,7 +151,8 @@ struct Pattern: Sendable {
     /// Adds a thread at the instruction `programCounter`. Jumps, splits and assertions are followed at once, so that
     /// every added thread stands at an instruction that reads a character or at `match`.
     private func addThread(
-        _ programCounter: Int, from start: Int, to threads: inout Threads, _ before: Unicode.Scalar?, _ after: Unicode.Scalar?,
+        _ programCounter: Int, from start: Int, to threads: inout Threads, _ before: Unicode.Scalar?,
+        _ after: Unicode.Scalar?,
         _ stack: inout [Int]
     ) {
         stack.append(programCounter)
@@ -207,7 +210,11 @@ private struct PatternCompiler {
         case .alternation(let nodes): try addAlternation(nodes[...])
         case .repeated(let inner, let minCount, let maxCount, let isGreedy):
             for _ in 0..<minCount { try add(inner) }
-            if let maxCount { try addOptionalCopies(inner, maxCount - minCount, isGreedy) } else { try addLoop(inner, isGreedy) }
+            if let maxCount {
+                try addOptionalCopies(inner, maxCount - minCount, isGreedy)
+            } else {
+                try addLoop(inner, isGreedy)
+            }
         }
     }
 

@@ -121,7 +121,8 @@ struct PatternParser {
         if consume("?") {
             if consume("P<") || consume("<") {
                 let name = text[position...].prefix { $0 != ">" }
-                let isValidName = name.allSatisfy(ScalarSet.word.contains) && !name.isEmpty && name.endIndex < text.count
+                let isValidName =
+                    name.allSatisfy(ScalarSet.word.contains) && !name.isEmpty && name.endIndex < text.count
                 if !isValidName {
                     throw Self.failure("invalid named capture", text[start..<min(text.count, name.endIndex + 1)])
                 }
@@ -152,7 +153,9 @@ struct PatternParser {
                 hasFlag = false
                 continue
             case ":", ")":
-                if !isOn && !hasFlag { throw Self.failure("invalid or unsupported Perl syntax", text[start..<position]) }
+                if !isOn && !hasFlag {
+                    throw Self.failure("invalid or unsupported Perl syntax", text[start..<position])
+                }
                 return scalar == ":"
             default: throw Self.failure("invalid or unsupported Perl syntax", text[start..<position])
             }
@@ -170,7 +173,9 @@ struct PatternParser {
             if isRepeated { throw Self.failure("invalid nested repetition operator", text[operatorStart..<position]) }
             isRepeated = true
             node = .repeated(node, minCount: minCount, maxCount: maxCount, isGreedy: isLazy == flags.isUngreedy)
-            if Self.expansionFactor(node) > Self.repeatMax { throw Self.failure("invalid repeat count", text[operatorStart..<position]) }
+            if Self.expansionFactor(node) > Self.repeatMax {
+                throw Self.failure("invalid repeat count", text[operatorStart..<position])
+            }
             if next != "*", next != "+", next != "?", next != "{" { break }
         }
         return node

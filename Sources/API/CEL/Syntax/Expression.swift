@@ -125,7 +125,10 @@ final class Expression {
             }
         case .structure(_, let fields): fields.forEach { visit($0.value) }
         case .comprehension(let comprehension):
-            [comprehension.range, comprehension.initial, comprehension.condition, comprehension.step, comprehension.result].forEach(visit)
+            [
+                comprehension.range, comprehension.initial, comprehension.condition, comprehension.step,
+                comprehension.result
+            ].forEach(visit)
         }
     }
 

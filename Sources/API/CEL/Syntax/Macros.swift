@@ -30,7 +30,8 @@ private struct MacroBuilder {
         step: Expression, result: Expression? = nil
     ) -> Expression {
         let comprehension = Expression.Comprehension(
-            macroKind: macroKind, range: range, variable: variables[0], secondVariable: variables.count > 1 ? variables[1] : nil,
+            macroKind: macroKind, range: range, variable: variables[0],
+            secondVariable: variables.count > 1 ? variables[1] : nil,
             accumulator: Self.accumulator, initial: initial, condition: condition ?? literal(.bool(true)), step: step,
             result: result ?? self.result)
         return Expression(.comprehension(comprehension), at: offset)
@@ -40,7 +41,8 @@ private struct MacroBuilder {
     /// accumulator is the variable.
     func bind(_ variable: String, _ value: Expression, in body: Expression) -> Expression {
         let comprehension = Expression.Comprehension(
-            macroKind: .bind, range: list(), variable: "#unused", secondVariable: nil, accumulator: variable, initial: value,
+            macroKind: .bind, range: list(), variable: "#unused", secondVariable: nil, accumulator: variable,
+            initial: value,
             condition: literal(.bool(false)), step: name(variable), result: body)
         return Expression(.comprehension(comprehension), at: offset)
     }
@@ -57,7 +59,9 @@ extension Parser {
         _ function: String, target: Expression?, _ arguments: [Expression], at offset: Int
     ) throws(Stop) -> Expression? {
         let builder = MacroBuilder(offset: offset)
-        guard let target else { return function == "has" && arguments.count == 1 ? expandHas(arguments[0], builder) : nil }
+        guard let target else {
+            return function == "has" && arguments.count == 1 ? expandHas(arguments[0], builder) : nil
+        }
         let expanded: Expression?
         switch (function, arguments.count) {
         case ("all", 2...3), ("exists", 2...3), ("exists_one", 2...3), ("existsOne", 2...3):
@@ -126,7 +130,8 @@ extension Parser {
         default:
             let increment = builder.call(Operator.add, builder.result, builder.literal(.int(1)))
             return builder.comprehension(
-                .existsOne(test), target, names, initial: builder.literal(.int(0)), step: builder.filtered(test, increment),
+                .existsOne(test), target, names, initial: builder.literal(.int(0)),
+                step: builder.filtered(test, increment),
                 result: builder.call(Operator.equals, builder.result, builder.literal(.int(1))))
         }
     }
@@ -141,7 +146,8 @@ extension Parser {
         let element = isFilter ? arguments[0] : arguments[arguments.count - 1]
         let step = builder.call(Operator.add, builder.result, builder.list(element))
         let macroKind = Expression.MacroKind.collect(element, filter: filter)
-        return builder.comprehension(macroKind, target, names, initial: builder.list(), step: builder.filtered(filter, step))
+        return builder.comprehension(
+            macroKind, target, names, initial: builder.list(), step: builder.filtered(filter, step))
     }
 
     /// Expands `transformList`, `transformMap` or `transformMapEntry`, whose arguments are `(key, value, [filter,]
@@ -155,7 +161,8 @@ extension Parser {
         if function == "transformList" {
             let step = builder.call(Operator.add, builder.result, builder.list(value))
             let macroKind = Expression.MacroKind.collect(value, filter: filter)
-            return builder.comprehension(macroKind, target, names, initial: builder.list(), step: builder.filtered(filter, step))
+            return builder.comprehension(
+                macroKind, target, names, initial: builder.list(), step: builder.filtered(filter, step))
         }
         let isInsert = function == "transformMap"
         let step =
@@ -176,10 +183,13 @@ extension Parser {
         }
         let mapped = builder.bind(variable, builder.member("value", of: target), in: arguments[1])
         let whenPresent = function == "optMap" ? builder.call("optional.of", mapped) : mapped
-        return builder.call(Operator.conditional, builder.member("hasValue", of: target), whenPresent, builder.call("optional.none"))
+        return builder.call(
+            Operator.conditional, builder.member("hasValue", of: target), whenPresent, builder.call("optional.none"))
     }
 
-    private mutating func expandSortBy(_ target: Expression, _ arguments: [Expression], _ builder: MacroBuilder) -> Expression? {
+    private mutating func expandSortBy(
+        _ target: Expression, _ arguments: [Expression], _ builder: MacroBuilder
+    ) -> Expression? {
         switch target.kind {
         case .literal, .map, .structure:
             let message =

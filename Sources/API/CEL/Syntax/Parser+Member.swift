@@ -101,7 +101,9 @@ extension Parser {
             position += 1
             return decodeQuoted(tokens[position - 1])
         default:
-            guard token.kind != .end, startsExpression(position + 1) else { throw mismatchedInput(Self.expressionStart) }
+            guard token.kind != .end, startsExpression(position + 1) else {
+                throw mismatchedInput(Self.expressionStart)
+            }
             // Skip the unexpected token and try again. Each retry recurses, so it counts towards the depth limit.
             guard depth < CELLimits.depthMax else { throw mismatchedInput(Self.expressionStart) }
             depth += 1
@@ -221,7 +223,8 @@ extension Parser {
             let colon = try expect(.colon)
             fields.append(
                 Expression.Field(
-                    name: name ?? "", value: try parseExpression(), isOptional: isOptional, offset: colon.range.lowerBound))
+                    name: name ?? "", value: try parseExpression(), isOptional: isOptional,
+                    offset: colon.range.lowerBound))
             if !isNext(.comma) || tokens[position + 1].kind == .symbol(.closeBrace) { break }
             position += 1
         }

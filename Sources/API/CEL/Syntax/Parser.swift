@@ -78,8 +78,10 @@ struct Parser {
     /// Consumes the closing bracket of a list, map or object constructor.
     mutating func expectClosing(_ symbol: Symbol) throws(Stop) {
         if consume(symbol) != nil { return }
-        let hasOneExtraToken = position + 1 < tokens.count && [.symbol(symbol), .symbol(.comma)].contains(tokens[position + 1].kind)
-        throw hasOneExtraToken ? extraneousInput("{'\(symbol.rawValue)', ','}") : mismatchedInput("{'\(symbol.rawValue)', ','}")
+        let hasOneExtraToken =
+            position + 1 < tokens.count && [.symbol(symbol), .symbol(.comma)].contains(tokens[position + 1].kind)
+        throw hasOneExtraToken
+            ? extraneousInput("{'\(symbol.rawValue)', ','}") : mismatchedInput("{'\(symbol.rawValue)', ','}")
     }
 
     func startsExpression(_ tokenIndex: Int) -> Bool {
@@ -122,7 +124,9 @@ struct Parser {
 
     /// Reports that no name follows a dot.
     mutating func missingFieldName() -> Stop {
-        if [.symbol(.true), .symbol(.false), .symbol(.null)].contains(token.kind) { return mismatchedInput("IDENTIFIER") }
+        if [.symbol(.true), .symbol(.false), .symbol(.null)].contains(token.kind) {
+            return mismatchedInput("IDENTIFIER")
+        }
         reportSyntaxError("no viable alternative at input '.\(token.kind == .end ? "" : tokenText)'")
         return Stop()
     }

@@ -9,7 +9,8 @@ extension CELSchema {
     package convenience init?(openAPI schema: JSON, isResourceRoot: Bool, name: String = "selfType") {
         guard let converted = OpenAPISchema(schema, isResourceRoot: isResourceRoot).convert(name) else { return nil }
         self.init(
-            converted.shape, converted.type, sizeMax: converted.sizeMax, bytesMin: converted.bytesMin, isNullable: converted.isNullable)
+            converted.shape, converted.type, sizeMax: converted.sizeMax, bytesMin: converted.bytesMin,
+            isNullable: converted.isNullable)
     }
 
     /// The highest number of times that data of this schema can occur in one request.

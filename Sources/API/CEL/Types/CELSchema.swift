@@ -84,7 +84,9 @@ package final class CELSchema: Sendable {
     package static func object(
         _ name: String, _ properties: [Property], bytesMin: Int64 = 2, isNullable: Bool = false
     ) -> CELSchema {
-        let escapedProperties = properties.compactMap { property in PropertyName.escape(property.name).map { ($0, property) } }
+        let escapedProperties = properties.compactMap { property in
+            PropertyName.escape(property.name).map { ($0, property) }
+        }
         let shape = Shape.object(Dictionary(escapedProperties, uniquingKeysWith: { first, _ in first }))
         return CELSchema(shape, .object(name), bytesMin: bytesMin, isNullable: isNullable)
     }

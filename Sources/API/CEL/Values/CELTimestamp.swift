@@ -74,7 +74,8 @@ package struct CELTimestamp: Sendable {
 
     func since(_ other: CELTimestamp) throws(CELFailure) -> CELDuration {
         let difference =
-            (Int128(seconds) - Int128(other.seconds)) * Self.nanosecondsPerSecond + Int128(nanoseconds) - Int128(other.nanoseconds)
+            (Int128(seconds) - Int128(other.seconds)) * Self.nanosecondsPerSecond + Int128(nanoseconds)
+            - Int128(other.nanoseconds)
         guard let exact = Int64(exactly: difference) else { throw CELFailure("integer overflow") }
         return CELDuration(nanoseconds: exact)
     }

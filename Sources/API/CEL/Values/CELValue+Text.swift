@@ -62,7 +62,8 @@ extension CELValue: CustomStringConvertible {
         case .entries(let entries): return Array(zip(entries.keys, entries.values))
         case .data(let object, let schema):
             return object.members.map { member in
-                let valueSchema = schema.element ?? schema.property(PropertyName.escape(member.key) ?? "")?.schema ?? .dynamic
+                let valueSchema =
+                    schema.element ?? schema.property(PropertyName.escape(member.key) ?? "")?.schema ?? .dynamic
                 do throws(CELFailure) { return (.string(member.key), try read(member.value, valueSchema)) } catch {
                     return (.string(member.key), .string(error.message))
                 }

@@ -122,7 +122,9 @@ enum Comparison {
         let rightEntries = try b.entries()
         let leftEntries = try a.entries()
         for (key, value) in zip(leftEntries.keys, leftEntries.values) {
-            guard let normalizedKey = CELKey(key), let rightValue = rightEntries.value(normalizedKey), try equals(value, rightValue, &budget) else {
+            guard let normalizedKey = CELKey(key), let rightValue = rightEntries.value(normalizedKey),
+                try equals(value, rightValue, &budget)
+            else {
                 return false
             }
         }
@@ -138,7 +140,8 @@ enum Comparison {
             let valueSchema = schema.memberSchema(member.key)
             if member.value.isNull || other.isNull {
                 if member.value.isNull != other.isNull { return false }
-            } else if !(try equals(CELValue.read(member.value, valueSchema), CELValue.read(other, valueSchema), &budget)) {
+            } else if !(try equals(CELValue.read(member.value, valueSchema), CELValue.read(other, valueSchema), &budget))
+            {
                 return false
             }
         }

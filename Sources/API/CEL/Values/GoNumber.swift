@@ -54,7 +54,9 @@ enum GoNumber {
 
         var plain: String {
             func text(_ digits: ArraySlice<UInt8>) -> String { String(decoding: digits, as: UTF8.self) }
-            if pointPosition <= 0 { return sign + "0." + String(repeating: "0", count: -pointPosition) + text(digits[...]) }
+            if pointPosition <= 0 {
+                return sign + "0." + String(repeating: "0", count: -pointPosition) + text(digits[...])
+            }
             if pointPosition >= digits.count {
                 return sign + text(digits[...]) + String(repeating: "0", count: pointPosition - digits.count)
             }

@@ -146,7 +146,9 @@ package struct URLReference: Sendable, Hashable {
             }
             let digits = String(decoding: rest.prefix(2), as: UTF8.self)
             let isHexadecimal = digits.utf8.count == 2 && digits.allSatisfy(\.isHexDigit)
-            guard isHexadecimal, let value = UInt8(digits, radix: 16), !isHost || value >= 0x80 || value == UInt8(ascii: "%") else {
+            guard isHexadecimal, let value = UInt8(digits, radix: 16),
+                !isHost || value >= 0x80 || value == UInt8(ascii: "%")
+            else {
                 throw ParseError(message: "invalid URL escape \(Go.quote("%" + digits))")
             }
             output.append(value)

@@ -90,11 +90,14 @@ package final class BoltReader {
 
     /// Returns the bytes of a page, including its overflow pages.
     private func page(_ page: UInt64) throws -> UnsafeRawBufferPointer {
-        guard page >= BoltFormat.firstDataPage, page < UInt64(byteCount / pageBytes) else { throw BoltError("page \(page) is not in the file") }
+        guard page >= BoltFormat.firstDataPage, page < UInt64(byteCount / pageBytes) else {
+            throw BoltError("page \(page) is not in the file")
+        }
         let start = Int(page) * pageBytes
         let head = UnsafeRawBufferPointer(rebasing: mapping[start..<(start + pageBytes)])
         let pages = Int(readInteger(head, HeaderOffset.overflowPages, UInt32.self)) + 1
-        guard pages <= (byteCount - start) / pageBytes, readInteger(head, HeaderOffset.pageID, UInt64.self) == page else {
+        guard pages <= (byteCount - start) / pageBytes, readInteger(head, HeaderOffset.pageID, UInt64.self) == page
+        else {
             throw BoltError("page \(page) is malformed")
         }
         return UnsafeRawBufferPointer(rebasing: mapping[start..<(start + pages * pageBytes)])
@@ -135,7 +138,9 @@ package final class BoltReader {
                     == BoltFormat.checksum(meta[..<BoltFormat.metaBytes])
             else { continue }
             let id = readInteger(meta, MetaOffset.transactionID, UInt64.self)
-            if id >= (best?.id ?? 0) { best = (id, BoltFormat.pageBytes, readInteger(meta, MetaOffset.rootPage, UInt64.self)) }
+            if id >= (best?.id ?? 0) {
+                best = (id, BoltFormat.pageBytes, readInteger(meta, MetaOffset.rootPage, UInt64.self))
+            }
         }
         guard let best else {
             throw BoltError("it is not a bbolt database with pages of \(BoltFormat.pageBytes) bytes")

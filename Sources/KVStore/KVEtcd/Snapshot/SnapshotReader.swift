@@ -122,7 +122,8 @@ extension SnapshotContents {
 
     private mutating func readTimes(_ file: BoltReader) throws {
         try file.forEach(SnapshotKey.timesBucket) { key, value in
-            guard let revision = decodeBigEndian(key), let time = decodeBigEndian(value), revision <= UInt64(Int64.max) else {
+            guard let revision = decodeBigEndian(key), let time = decodeBigEndian(value), revision <= UInt64(Int64.max)
+            else {
                 throw BoltError("a time is malformed")
             }
             times.append(
@@ -195,7 +196,8 @@ extension SnapshotContents {
             }
             let ttlMilliseconds = min(max(seconds, 1), StateMachine.ttlMillisecondsMax / 1000) * 1000
             if id != 0, leases.count < LeaseTable.leasesMax {
-                leases.append(Lease(id: LeaseID(rawValue: id), ttlMilliseconds: ttlMilliseconds, deadline: ttlMilliseconds))
+                leases.append(
+                    Lease(id: LeaseID(rawValue: id), ttlMilliseconds: ttlMilliseconds, deadline: ttlMilliseconds))
             }
             return true
         }

@@ -120,7 +120,9 @@ package struct SnapshotWriter {
             lastRead = last.revision
         }
         guard isWanted() else { throw SnapshotCancelled() }
-        guard let recent = export.snapshot.recent(after: lastRead) else { throw BoltError("a gap after revision \(lastRead)") }
+        guard let recent = export.snapshot.recent(after: lastRead) else {
+            throw BoltError("a gap after revision \(lastRead)")
+        }
         for item in recent { try item.forEach { try body(item.revision, $0, $1) } }
     }
 

@@ -104,7 +104,8 @@ package struct AuthTable: Hashable, Sendable {
         if user.roles.contains(Self.root) { return true }
         guard !requirement.isRoot else { return false }
         let granted = user.roles.flatMap { roles[$0] ?? [] }
-        return Self.covers(granted, except: .write, requirement.reads) && Self.covers(granted, except: .read, requirement.writes)
+        return Self.covers(granted, except: .write, requirement.reads)
+            && Self.covers(granted, except: .read, requirement.writes)
     }
 
     /// Whether each wanted range lies within the union of the granted ones. Permissions of kind `except` do not count.

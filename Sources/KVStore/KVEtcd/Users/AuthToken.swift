@@ -30,7 +30,8 @@ package struct AuthToken: Hashable, Sendable {
 
     /// The token as clients get it: `USER.ISSUED.SIGNATURE`, with the user and the signature in hexadecimal.
     package func text(_ table: AuthTable) -> String {
-        let signature = HMAC<SHA256>.authenticationCode(for: signedPayload(table), using: SymmetricKey(data: table.secret))
+        let signature = HMAC<SHA256>.authenticationCode(
+            for: signedPayload(table), using: SymmetricKey(data: table.secret))
         let signatureBytes: [UInt8] = signature.withUnsafeBytes { Array($0) }
         return "\(Hexadecimal.text(user.bytes)).\(issued).\(Hexadecimal.text(signatureBytes))"
     }

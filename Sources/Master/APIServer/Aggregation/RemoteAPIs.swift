@@ -174,7 +174,8 @@ final class RemoteAPIs: Sendable {
         var discovered: RemoteCheck.Discovered?
         if endpointOutcome.isAvailable {
             do throws(RemoteCheckError) { discovered = try await check.fetchDiscovery(api, previous, view) } catch {
-                outcome = RemoteCheck.Outcome(isAvailable: false, reason: "FailedDiscoveryCheck", message: error.message)
+                outcome = RemoteCheck.Outcome(
+                    isAvailable: false, reason: "FailedDiscoveryCheck", message: error.message)
             }
         }
         let conditionWriter = state.withLock { [outcome] state -> (any ObjectClient)? in
@@ -186,7 +187,8 @@ final class RemoteAPIs: Sendable {
                 server.version.openAPIv3URL = discovered.openAPIv3URL
                 server.version.openAPIv2 = discovered.openAPIv2
             }
-            server.nextCheckAt = .now + (discovered == nil ? Self.unavailableRecheckInterval : Self.availableRecheckInterval)
+            server.nextCheckAt =
+                .now + (discovered == nil ? Self.unavailableRecheckInterval : Self.availableRecheckInterval)
             state.servers[api.name] = server
             metrics.record(api.name, outcome)
             return state.conditionWriter

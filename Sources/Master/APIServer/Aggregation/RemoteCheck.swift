@@ -54,13 +54,16 @@ struct RemoteCheck: Sendable {
         return endpoint != nil
             ? passed
             : failed(
-                "MissingEndpoints", "endpointslices for \(serviceName) have no addresses with port name \(Go.quote(portName))"
+                "MissingEndpoints",
+                "endpointslices for \(serviceName) have no addresses with port name \(Go.quote(portName))"
             )
     }
 
     /// Fetches the resources of an aggregated server's version. `previous` is the last result; an unchanged document
     /// is not fetched again.
-    func fetchDiscovery(_ api: RemoteAPI, _ previous: RemoteVersion, _ view: KVView) async throws(RemoteCheckError) -> Discovered {
+    func fetchDiscovery(
+        _ api: RemoteAPI, _ previous: RemoteVersion, _ view: KVView
+    ) async throws(RemoteCheckError) -> Discovered {
         let list = try await get(api, api.path, view)
         guard let rows = list["resources"]?.array else {
             throw RemoteCheckError(message: "failing or missing response from \(api.path): no list of resources")

@@ -93,7 +93,8 @@ final class AuditWebhookBackend: Sendable {
 
     func makeSender(_ eventLoop: any EventLoop) -> AuditSender {
         AuditSender(
-            delivery, deliveriesMax: AuditWebhook.requestsMax, shutdownTimeout: Self.shutdownTimeout, eventLoop: eventLoop
+            delivery, deliveriesMax: AuditWebhook.requestsMax, shutdownTimeout: Self.shutdownTimeout,
+            eventLoop: eventLoop
         ) { batch, finished in
             Task {
                 let isStored = await self.send(batch)
@@ -107,7 +108,9 @@ final class AuditWebhookBackend: Sendable {
     private func send(_ batch: [AuditEntry]) async -> Bool {
         let records = batch.compactMap(\.record)
         let texts = records.compactMap { $0.text(bytesMax: delivery.eventBytesMax ?? .max) }
-        if texts.count < records.count { reporter.reportLoss(records.count - texts.count, "webhook", "an event is too long") }
+        if texts.count < records.count {
+            reporter.reportLoss(records.count - texts.count, "webhook", "an event is too long")
+        }
         if texts.isEmpty { return records.isEmpty }
         if let problem = await webhook.post(texts) {
             reporter.reportLoss(texts.count, "webhook", problem)

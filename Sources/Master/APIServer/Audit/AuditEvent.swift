@@ -61,7 +61,8 @@ struct AuditEvent: Sendable {
     var text: [UInt8] {
         var json: JSON = [
             "level": .string(level.name), "auditID": .string(auditID), "stage": .string(stage.rawValue),
-            "requestURI": .string(uri), "verb": .string(attributes.verb), "user": isAuthenticated ? attributes.user.tree : [:]
+            "requestURI": .string(uri), "verb": .string(attributes.verb),
+            "user": isAuthenticated ? attributes.user.tree : [:]
         ]
         if let impersonated { json["impersonatedUser"] = impersonated.tree }
         if !sourceIPs.isEmpty { json["sourceIPs"] = .array(sourceIPs.map { .string($0) }) }
@@ -116,7 +117,8 @@ struct AuditEvent: Sendable {
         ]
         return .object(
             JSONObject(
-                uniqueMembers: members.filter { !$0.value.isEmpty }.map { .init(key: $0.key, value: .string($0.value)) }))
+                uniqueMembers: members.filter { !$0.value.isEmpty }.map { .init(key: $0.key, value: .string($0.value)) }
+            ))
     }
 
     /// Removes `managedFields` from an object, a list or a Table, if the policy asks for that.

@@ -95,7 +95,8 @@ package struct AuditFile: Sendable {
 
     /// The time in the name of a rotated file.
     private func rotationTime(_ name: String) -> Double? {
-        guard name.hasPrefix(backupPrefix), name.hasSuffix(fileExtension), name.utf8.count == backupPrefix.utf8.count + fileExtension.utf8.count + Self.stampLength
+        guard name.hasPrefix(backupPrefix), name.hasSuffix(fileExtension),
+            name.utf8.count == backupPrefix.utf8.count + fileExtension.utf8.count + Self.stampLength
         else { return nil }
         let text = Array(name.dropFirst(backupPrefix.count).prefix(Self.stampLength))
         let rfc3339 = text.enumerated().map { index, character in

@@ -39,7 +39,8 @@ final class AuditLog: Sendable {
                 settings.webhook.map { AuditWebhookBackend($0, group, reporter).makeSender(eventLoop) }
             ].compactMap(\.self)
         eventCounter = metrics.counter("apiserver_audit_event_total", help: "Audit events.")
-        levelCounter = metrics.counter("apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
+        levelCounter = metrics.counter(
+            "apiserver_audit_level_total", help: "Requests by audit level.", labels: ["level"])
     }
 
     /// Opens the audit trail of a request. `done` is called, on any thread, as soon as the request may proceed. It gets
@@ -56,7 +57,8 @@ final class AuditLog: Sendable {
         if decision.level == .none { return done(nil, nil) }
         var event = AuditEvent(
             level: decision.level, omitsManagedFields: decision.omitsManagedFields, auditID: auditID,
-            uri: request.target, attributes: attributes, isAuthenticated: caller != nil, sourceIPs: Self.sourceIPs(request),
+            uri: request.target, attributes: attributes, isAuthenticated: caller != nil,
+            sourceIPs: Self.sourceIPs(request),
             userAgent: Self.userAgent(request), receivedAt: receivedAt, stageAt: receivedAt)
         if let caller, caller != subject.attributes.user { event.impersonated = subject.attributes.user }
         if caller == nil { event.status = ["message": .string(Self.authenticationFailureMessage(request))] }
@@ -132,7 +134,8 @@ extension AuditLog {
 
     private static func userAgent(_ request: HTTPRequest) -> String {
         let userAgent = request.header("user-agent") ?? ""
-        return userAgent.utf8.count <= userAgentLengthMax ? userAgent : String(userAgent.unicodeScalars.prefix(userAgentLengthMax)) + "...TRUNCATED"
+        return userAgent.utf8.count <= userAgentLengthMax
+            ? userAgent : String(userAgent.unicodeScalars.prefix(userAgentLengthMax)) + "...TRUNCATED"
     }
 
     /// The event's `sourceIPs`: the addresses in `X-Forwarded-For` and `X-Real-IP`, then the address of the connection.

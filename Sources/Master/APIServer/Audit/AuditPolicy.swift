@@ -70,7 +70,8 @@ package struct AuditPolicy: Sendable {
         if let first = issues.list.first {
             let otherCount = issues.list.count - 1
             throw Problem(
-                description: "\(first.field): \(first.message)" + (otherCount > 0 ? " (and \(otherCount) more errors)" : ""))
+                description: "\(first.field): \(first.message)"
+                    + (otherCount > 0 ? " (and \(otherCount) more errors)" : ""))
         }
         if rules.isEmpty { throw Problem(description: "rules: a policy needs at least one") }
     }
@@ -98,7 +99,8 @@ extension AuditPolicy {
     }
 
     private static func parseRule(
-        _ rule: JSON, _ policyOmittedStages: Set<AuditStage>, _ policyOmitsManagedFields: Bool, at path: FieldPath, _ issues: inout Issues
+        _ rule: JSON, _ policyOmittedStages: Set<AuditStage>, _ policyOmitsManagedFields: Bool, at path: FieldPath,
+        _ issues: inout Issues
     ) -> Rule {
         func list(_ member: String) -> [String] { strings(rule, member) }
         let level = AuditLevel.names.firstIndex(of: rule[text: "level"]).flatMap(AuditLevel.init(rawValue:))
@@ -121,7 +123,8 @@ extension AuditPolicy {
             users: list("users"), groups: list("userGroups"), verbs: list("verbs"), namespaces: namespaces,
             paths: paths, resources: resources,
             decision: AuditDecision(
-                level: level ?? .none, omitted: omitted, omitsManagedFields: rule["omitManagedFields"]?.bool ?? policyOmitsManagedFields))
+                level: level ?? .none, omitted: omitted,
+                omitsManagedFields: rule["omitManagedFields"]?.bool ?? policyOmitsManagedFields))
     }
 
     private static func validateNonResourceURL(_ url: String, at path: FieldPath, _ issues: inout Issues) {

@@ -92,7 +92,9 @@ final class AuditTrail: Sendable {
             return !state.hasResponseStarted
         }
         let attributes = request.attributes
-        if isFirst, attributes.verb == "watch" || Self.streamSubresources.contains(attributes.subresource) { write(.started) }
+        if isFirst, attributes.verb == "watch" || Self.streamSubresources.contains(attributes.subresource) {
+            write(.started)
+        }
     }
 
     /// Ends the trail: the response is complete, or the client has disconnected. Only the first call has an effect.

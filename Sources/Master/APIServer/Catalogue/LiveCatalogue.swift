@@ -61,7 +61,9 @@ package final class LiveCatalogue: Sendable {
             }
             let schema = builder.schema
             for callback in builder.beforeChangeCallbacks { callback(schema) }
-            published.withLock { $0 = Published(catalogue: $0.catalogue.replacing(schema), revision: view.revision.rawValue) }
+            published.withLock {
+                $0 = Published(catalogue: $0.catalogue.replacing(schema), revision: view.revision.rawValue)
+            }
             return builder.afterChangeCallbacks
         }
         for callback in callbacks { callback() }

@@ -50,10 +50,12 @@ package struct InProcessClient: ObjectClient {
         let attributes = RequestAttributes(
             user: user, verb: verb, isResourceRequest: true, group: gvr.group, version: gvr.version,
             resource: gvr.resource,
-            subresource: subresource ?? "", namespace: scope ?? (gvr == .namespaces ? objectName : ""), name: objectName,
+            subresource: subresource ?? "", namespace: scope ?? (gvr == .namespaces ? objectName : ""),
+            name: objectName,
             path: gvr.path(namespace: scope, name: objectName.isEmpty ? nil : objectName, subresource: subresource))
         return WriteCall(
-            attributes: attributes, resource: resource, namespace: scope, name: objectName, subresource: subresource ?? "",
+            attributes: attributes, resource: resource, namespace: scope, name: objectName,
+            subresource: subresource ?? "",
             fieldManager: Self.fieldManager, fence: fence)
     }
 

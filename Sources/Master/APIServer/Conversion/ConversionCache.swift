@@ -25,7 +25,9 @@ struct ConversionCache {
     /// returned.
     mutating func find(_ cacheKey: CacheKey, _ revision: Revision, edition: String) -> StoredObject? {
         if let entry = newGeneration[cacheKey] { return Self.objectIfCurrent(entry, revision, edition) }
-        guard let entry = oldGeneration.removeValue(forKey: cacheKey), let object = Self.objectIfCurrent(entry, revision, edition) else {
+        guard let entry = oldGeneration.removeValue(forKey: cacheKey),
+            let object = Self.objectIfCurrent(entry, revision, edition)
+        else {
             return nil
         }
         put(cacheKey, object, edition: edition)

@@ -16,7 +16,8 @@ struct ConversionReview {
 
     /// All `originals` have the same version. `supportedVersions`: the review versions that the webhook supports, in
     /// its order of preference.
-    init(_ originals: [JSON], to target: GroupVersionKind, uid: String, supportedVersions: [String]) throws(StatusError) {
+    init(_ originals: [JSON], to target: GroupVersionKind, uid: String, supportedVersions: [String]) throws(StatusError)
+    {
         guard let version = supportedVersions.first(where: { $0 == "v1" || $0 == "v1beta1" }) else {
             throw Self.conversionError("no supported conversion review versions")
         }
@@ -102,7 +103,8 @@ struct ConversionReview {
             throw MetadataProblem(text: "missing metadata in converted object")
         }
         guard case .object = convertedMetadata else {
-            throw MetadataProblem(text: "invalid metadata of type \(Go.jsonType(convertedMetadata)) in converted object")
+            throw MetadataProblem(
+                text: "invalid metadata of type \(Go.jsonType(convertedMetadata)) in converted object")
         }
         var metadata = original["metadata"] ?? [:]
         for name in ["labels", "annotations"] {

@@ -65,7 +65,8 @@ final class ObjectConverter: Sendable {
     func cached(_ item: StoredItem, as resource: ResourceSchema) -> StoredObject? {
         guard Self.isNeeded(item.stored, resource), let traits = resource.custom?.traits else { return item.stored }
         return state.withLock {
-            $0.cache.find(CacheKey(key: item.key, version: traits.version), item.stored.revision, edition: traits.edition)
+            $0.cache.find(
+                CacheKey(key: item.key, version: traits.version), item.stored.revision, edition: traits.edition)
         }
     }
 
@@ -82,7 +83,9 @@ final class ObjectConverter: Sendable {
             var missing: [StoredItem] = []
             for item in items where Self.isNeeded(item.stored, resource) {
                 let conversionKey = ConversionKey(item, traits.version)
-                if let cached = state.cache.find(conversionKey.cacheKey, conversionKey.revision, edition: traits.edition) {
+                if let cached = state.cache.find(
+                    conversionKey.cacheKey, conversionKey.revision, edition: traits.edition)
+                {
                     convertedByKey[conversionKey] = cached
                 } else if let inFlight = state.inFlight[conversionKey], inFlight.edition == traits.edition {
                     if !sharedTasks.contains(inFlight.task) { sharedTasks.append(inFlight.task) }
@@ -122,7 +125,9 @@ final class ObjectConverter: Sendable {
             var results: [ConversionKey: StoredObject] = [:]
             var outcome: Outcome = .success([:])
             do throws(StatusError) {
-                for batch in Self.batches(items) { results.merge(try await convertBatch(batch, resource, schema, view)) { $1 } }
+                for batch in Self.batches(items) {
+                    results.merge(try await convertBatch(batch, resource, schema, view)) { $1 }
+                }
                 outcome = .success(results)
             } catch {
                 outcome = .failure(error)
@@ -133,12 +138,16 @@ final class ObjectConverter: Sendable {
     }
 
     /// Caches the results, and removes the objects from the conversions in flight.
-    private func finishConversion(_ items: [StoredItem], _ resource: ResourceSchema, _ results: [ConversionKey: StoredObject]) {
+    private func finishConversion(
+        _ items: [StoredItem], _ resource: ResourceSchema, _ results: [ConversionKey: StoredObject]
+    ) {
         guard let traits = resource.custom?.traits else { return }
         state.withLock { state in
             for item in items {
                 let conversionKey = ConversionKey(item, traits.version)
-                if let object = results[conversionKey] { state.cache.put(conversionKey.cacheKey, object, edition: traits.edition) }
+                if let object = results[conversionKey] {
+                    state.cache.put(conversionKey.cacheKey, object, edition: traits.edition)
+                }
                 if state.inFlight[conversionKey]?.edition == traits.edition { state.inFlight[conversionKey] = nil }
             }
         }
@@ -175,7 +184,8 @@ extension ObjectConverter {
         guard let traits = resource.custom?.traits, let first = items.first else { return [:] }
         let name = GroupVersionResource(resource.group, traits.version(of: first.stored), resource.plural)
         guard let stored = schema.resource(name) else {
-            throw ConversionReview.conversionError("request to convert CR from an invalid group/version: \(name.apiVersion)")
+            throw ConversionReview.conversionError(
+                "request to convert CR from an invalid group/version: \(name.apiVersion)")
         }
         var originals: [JSON] = []
         for item in items {

@@ -26,7 +26,9 @@ struct CustomSchemaConverter {
         return json
     }
 
-    private static func preservesUnknownFields(_ json: JSON) -> Bool { json["x-kubernetes-preserve-unknown-fields"] == true }
+    private static func preservesUnknownFields(_ json: JSON) -> Bool {
+        json["x-kubernetes-preserve-unknown-fields"] == true
+    }
 
     private func addStandardFields(_ json: inout JSON) {
         let reference: JSON =
@@ -53,7 +55,9 @@ struct CustomSchemaConverter {
     }
 
     /// The schema keywords that are removed for OpenAPI v2, because v2 lacks them or they do not constrain values.
-    private static let keywordsDroppedInV2: Set<String> = ["allOf", "anyOf", "oneOf", "not", "nullable", "example", "externalDocs"]
+    private static let keywordsDroppedInV2: Set<String> = [
+        "allOf", "anyOf", "oneOf", "not", "nullable", "example", "externalDocs"
+    ]
 
     private func convertMember(_ member: JSONObject.Member) -> JSONObject.Member? {
         if isV2 && Self.keywordsDroppedInV2.contains(member.key) { return nil }
@@ -61,7 +65,8 @@ struct CustomSchemaConverter {
         case ("properties", .object(let properties)):
             let converted = properties.map { JSONObject.Member(key: $0.key, value: convertSchema($0.value)) }
             return .init(key: member.key, value: .object(JSONObject(uniqueMembers: converted)))
-        case ("items", _), ("additionalProperties", _): return .init(key: member.key, value: convertSchema(member.value))
+        case ("items", _), ("additionalProperties", _):
+            return .init(key: member.key, value: convertSchema(member.value))
         default: return member
         }
     }

@@ -16,7 +16,9 @@ extension Discovery {
             ($0.versionPriority, VersionOrder.rank($0.version)) > ($1.versionPriority, VersionOrder.rank($1.version))
         }) {
             if let index = merged.firstIndex(where: { $0.name == remoteVersion.group }) {
-                if !merged[index].versions.contains(remoteVersion.version) { merged[index].versions.append(remoteVersion.version) }
+                if !merged[index].versions.contains(remoteVersion.version) {
+                    merged[index].versions.append(remoteVersion.version)
+                }
             } else {
                 merged.append(Group(name: remoteVersion.group, versions: [remoteVersion.version]))
             }
@@ -26,7 +28,9 @@ extension Discovery {
             let highest = remote.filter { $0.group == group.name }.map(\.groupPriority).max()
             return highest ?? LocalAPIServices.customPriority.group
         }
-        let ranked = merged.enumerated().map { (priority: priority($0.element), position: $0.offset, group: $0.element) }
+        let ranked = merged.enumerated().map {
+            (priority: priority($0.element), position: $0.offset, group: $0.element)
+        }
         // Highest priority first; groups of equal priority keep their order.
         return ranked.sorted { $0.priority != $1.priority ? $0.priority > $1.priority : $0.position < $1.position }
             .map { $0.group }

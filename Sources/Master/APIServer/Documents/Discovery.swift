@@ -67,7 +67,9 @@ extension Discovery {
                 let schemas = served.filter { $0.group == group.name && $0.version == version }.sorted {
                     $0.plural < $1.plural
                 }
-                return ["version": .string(version), "resources": .array(schemas.map(resourceEntry)), "freshness": "Current"]
+                return [
+                    "version": .string(version), "resources": .array(schemas.map(resourceEntry)), "freshness": "Current"
+                ]
             }
             let metadata: JSON =
                 group.name.isEmpty
@@ -91,7 +93,10 @@ extension Discovery {
         if !schema.subresources.isEmpty {
             json["subresources"] = .array(
                 schema.subresources.map { subresource in
-                    ["subresource": .string(subresource.name), "responseKind": kind(subresource.kind), "verbs": strings(subresource.verbs)]
+                    [
+                        "subresource": .string(subresource.name), "responseKind": kind(subresource.kind),
+                        "verbs": strings(subresource.verbs)
+                    ]
                 })
         }
         return json

@@ -38,7 +38,8 @@ final class OpenAPI: Sendable {
         var documents: [String: DocumentInfo] = [:]
         for (name, resources) in Dictionary(grouping: schema.served, by: { Self.name($0.group, $0.version) }) {
             let hashInput =
-                builtInHash + resources.map { $0.plural + ($0.custom?.traits.edition ?? "") }.sorted().joined(separator: " ")
+                builtInHash
+                + resources.map { $0.plural + ($0.custom?.traits.edition ?? "") }.sorted().joined(separator: " ")
             documents[name] = DocumentInfo(
                 group: resources[0].group, version: resources[0].version,
                 hash: Fingerprint.text([ByteBuffer(string: hashInput)]))

@@ -9,7 +9,8 @@ enum OpenAPIPaths {
         let collection = "/\(base)\(scope)/\(resource.plural)"
         var members = [
             JSONObject.Member(
-                key: collection, value: pathItem(resource.kind, resource, collectionVerbs(resource), isCollection: true))
+                key: collection, value: pathItem(resource.kind, resource, collectionVerbs(resource), isCollection: true)
+            )
         ]
         if resource.isNamespaced && resource.verbs.contains("list") {
             members.append(
@@ -77,15 +78,20 @@ enum OpenAPIPaths {
     private static func parameters(_ action: String) -> [JSON] {
         switch action {
         case "create", "update":
-            return [queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"), queryParameter("fieldValidation", "string")]
+            return [
+                queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"),
+                queryParameter("fieldValidation", "string")
+            ]
         case "patch":
             return [
-                queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"), queryParameter("fieldValidation", "string"),
+                queryParameter("dryRun", "string"), queryParameter("fieldManager", "string"),
+                queryParameter("fieldValidation", "string"),
                 queryParameter("force", "boolean")
             ]
         case "delete", "deletecollection":
             return [
-                queryParameter("dryRun", "string"), queryParameter("gracePeriodSeconds", "integer"), queryParameter("propagationPolicy", "string")
+                queryParameter("dryRun", "string"), queryParameter("gracePeriodSeconds", "integer"),
+                queryParameter("propagationPolicy", "string")
             ]
         case "list":
             return [

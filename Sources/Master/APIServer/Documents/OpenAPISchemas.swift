@@ -71,7 +71,8 @@ struct OpenAPISchemas {
 
     /// The schemas by name. Call `addReferencedDefinitions` first if they must be complete.
     var tree: JSON {
-        .object(JSONObject(uniqueMembers: schemas.sorted { $0.key < $1.key }.map { .init(key: $0.key, value: $0.value) }))
+        .object(
+            JSONObject(uniqueMembers: schemas.sorted { $0.key < $1.key }.map { .init(key: $0.key, value: $0.value) }))
     }
 
     private mutating func define(_ type: TypeSchema) -> JSON {
@@ -85,7 +86,9 @@ struct OpenAPISchemas {
         let required = type.fields.filter(\.isRequired).map(\.name).sorted()
         if !required.isEmpty { json["required"] = .array(required.map { .string($0) }) }
         if !properties.isEmpty { json["properties"] = .object(JSONObject(uniqueMembers: properties)) }
-        if let kinds = kinds[type.name] { json["x-kubernetes-group-version-kind"] = .array(kinds.map(Self.groupVersionKind)) }
+        if let kinds = kinds[type.name] {
+            json["x-kubernetes-group-version-kind"] = .array(kinds.map(Self.groupVersionKind))
+        }
         return json
     }
 
@@ -122,7 +125,8 @@ struct OpenAPISchemas {
         case .intOrString: return Self.allOfReference("io.k8s.apimachinery.pkg.util.intstr.IntOrString")
         case .time: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.Time")
         case .microTime: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime")
-        case .raw, .either, .structural, .open: return Self.allOfReference("io.k8s.apimachinery.pkg.runtime.RawExtension")
+        case .raw, .either, .structural, .open:
+            return Self.allOfReference("io.k8s.apimachinery.pkg.runtime.RawExtension")
         case .list(let element): return ["type": "array", "items": typeSchema(element)]
         case .map(let element): return ["type": "object", "additionalProperties": typeSchema(element)]
         case .reference(let id):

@@ -69,7 +69,9 @@ enum OpenAPIv2 {
                 members += inner.map { .init(key: $0.key, value: convertReference($0.key, $0.value)) }
             case ("default", .object): continue
             case ("properties", .object(let properties)):
-                let convertedProperties = properties.map { JSONObject.Member(key: $0.key, value: convertSchema($0.value)) }
+                let convertedProperties = properties.map {
+                    JSONObject.Member(key: $0.key, value: convertSchema($0.value))
+                }
                 members.append(.init(key: member.key, value: .object(JSONObject(uniqueMembers: convertedProperties))))
             case ("items", _), ("additionalProperties", _):
                 members.append(.init(key: member.key, value: convertSchema(member.value)))

@@ -22,8 +22,12 @@ enum OpenAPIv2Protobuf {
         func adding(paths morePaths: JSONObject, definitions moreDefinitions: JSONObject) -> [UInt8] {
             // `Document.paths` (8) lists its entries in field 2, and `Document.definitions` (9) in field 1.
             var out = ProtobufWriter()
-            out.field(8, bytes: paths + OpenAPIv2Protobuf.namedEntries(.object(morePaths), 2, OpenAPIv2Protobuf.pathItem))
-            out.field(9, bytes: definitions + OpenAPIv2Protobuf.namedEntries(.object(moreDefinitions), 1, OpenAPIv2Protobuf.schema))
+            out.field(
+                8, bytes: paths + OpenAPIv2Protobuf.namedEntries(.object(morePaths), 2, OpenAPIv2Protobuf.pathItem))
+            out.field(
+                9,
+                bytes: definitions
+                    + OpenAPIv2Protobuf.namedEntries(.object(moreDefinitions), 1, OpenAPIv2Protobuf.schema))
             return head + out.bytes
         }
     }

@@ -15,7 +15,9 @@ struct RemoteDocument: Sendable, Hashable {
     init(_ document: JSON, below path: String) {
         let parameters = document["parameters"] ?? [:]
         let ownPaths = (document["paths"]?.object ?? [:]).filter { $0.key == path || $0.key.hasPrefix(path + "/") }
-        let inlined = ownPaths.map { JSONObject.Member(key: $0.key, value: Self.inliningParameters($0.value, parameters)) }
+        let inlined = ownPaths.map {
+            JSONObject.Member(key: $0.key, value: Self.inliningParameters($0.value, parameters))
+        }
         paths = JSONObject(uniqueMembers: inlined)
         definitions = Self.referencedDefinitions(by: .object(paths), of: document["definitions"]?.object ?? [:])
         hash = Fingerprint.text([Wire.buffer(.object(paths)), Wire.buffer(.object(definitions))])
@@ -43,11 +45,14 @@ struct RemoteDocument: Sendable, Hashable {
 
     /// The definitions to which a tree refers, also through other definitions.
     private static func referencedDefinitions(by json: JSON, of definitions: JSONObject) -> JSONObject {
-        let definitionsByName = Dictionary(definitions.map { ($0.key, $0.value) }, uniquingKeysWith: { first, _ in first })
+        let definitionsByName = Dictionary(
+            definitions.map { ($0.key, $0.value) }, uniquingKeysWith: { first, _ in first })
         var usedNames: Set<String> = []
         var pending = [json]
         while let next = pending.popLast() {
-            for name in references(next) where usedNames.insert(name).inserted { pending.append(definitionsByName[name] ?? .null) }
+            for name in references(next) where usedNames.insert(name).inserted {
+                pending.append(definitionsByName[name] ?? .null)
+            }
         }
         return JSONObject(uniqueMembers: definitions.filter { usedNames.contains($0.key) })
     }

@@ -66,8 +66,10 @@ final class FlowControl: Sendable {
     /// Rebuilds the plan from these PriorityLevelConfigurations and FlowSchemas.
     func replace(levels: [JSON], schemas: [JSON]) {
         let isStoreEmpty = levels.isEmpty && schemas.isEmpty
-        let settings = Self.addingDefaults(levels, with: FlowDefaults.levelObjects, isStoreEmpty).map { LevelSettings($0) }
-            .sorted { $0.name < $1.name }
+        let settings = Self.addingDefaults(levels, with: FlowDefaults.levelObjects, isStoreEmpty).map {
+            LevelSettings($0)
+        }
+        .sorted { $0.name < $1.name }
         let limits = SeatLimits.of(settings, seats: seats)
         let old = plan
         var levels: [FlowLevel] = []
@@ -80,13 +82,15 @@ final class FlowControl: Sendable {
         let byName = Dictionary(zip(settings.map(\.name), zip(levels, settings)), uniquingKeysWith: { $1 })
         let counts = Dictionary(
             old.routes.map { ("\($0.level.name)/\($0.rules.name)", $0.counts) }, uniquingKeysWith: { $1 })
-        let routes = Self.addingDefaults(schemas, with: FlowDefaults.schemaObjects, isStoreEmpty).map { FlowSchemaRules($0) }
-            .sorted { ($0.precedence, $0.name) < ($1.precedence, $1.name) }
-            .compactMap { rules -> FlowRoute? in
-                guard let (level, settings) = byName[rules.level] else { return nil }
-                return FlowRoute(
-                    rules, level, settings, counts["\(level.name)/\(rules.name)"] ?? FlowCounts())
-            }
+        let routes = Self.addingDefaults(schemas, with: FlowDefaults.schemaObjects, isStoreEmpty).map {
+            FlowSchemaRules($0)
+        }
+        .sorted { ($0.precedence, $0.name) < ($1.precedence, $1.name) }
+        .compactMap { rules -> FlowRoute? in
+            guard let (level, settings) = byName[rules.level] else { return nil }
+            return FlowRoute(
+                rules, level, settings, counts["\(level.name)/\(rules.name)"] ?? FlowCounts())
+        }
         // A deleted level that still has requests is retired: it serves them, takes no new ones, and
         // `redistributeSeats` drops it once it is idle.
         let retired = old.levels.filter { byName[$0.name] == nil && !$0.report.isIdle }
@@ -99,7 +103,9 @@ final class FlowControl: Sendable {
     private static func addingDefaults(_ objects: [JSON], with defaults: [JSON], _ isStoreEmpty: Bool) -> [JSON] {
         let names = Set(objects.map(\.name))
         return objects
-            + defaults.filter { !names.contains($0.name) && (isStoreEmpty || ["exempt", "catch-all"].contains($0.name)) }
+            + defaults.filter {
+                !names.contains($0.name) && (isStoreEmpty || ["exempt", "catch-all"].contains($0.name))
+            }
     }
 
     /// Adjusts the seats of all levels to their demand.

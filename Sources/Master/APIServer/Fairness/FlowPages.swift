@@ -46,7 +46,8 @@ enum FlowPages {
             level.report.queues.map { queue in
                 [
                     level.name, "\(queue.index)", "\(queue.waiting.count)", "\(queue.requestsInUse)",
-                    "\(queue.seatsInUse)", "\(queue.virtualStartOffset)ss", "\(queue.seatsWaiting)", "\(queue.seatsWaiting)",
+                    "\(queue.seatsInUse)", "\(queue.virtualStartOffset)ss", "\(queue.seatsWaiting)",
+                    "\(queue.seatsWaiting)",
                     "\(Double(queue.seatsWaiting) * SeatQueues.expectedSeconds)ss"
                 ]
             }

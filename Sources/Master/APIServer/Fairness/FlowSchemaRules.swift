@@ -72,7 +72,8 @@ final class FlowSchemaRules: Sendable {
             resources: rule[list: "resourceRules"].map { entry in
                 ResourceRule(
                     verbs: WildcardList(entry[list: "verbs"]), groups: WildcardList(entry[list: "apiGroups"]),
-                    resources: WildcardList(entry[list: "resources"]), namespaces: WildcardList(entry[list: "namespaces"]),
+                    resources: WildcardList(entry[list: "resources"]),
+                    namespaces: WildcardList(entry[list: "namespaces"]),
                     coversCluster: entry["clusterScope"] == true)
             },
             paths: rule[list: "nonResourceRules"].map { entry in
@@ -93,7 +94,8 @@ final class FlowSchemaRules: Sendable {
         case "ServiceAccount":
             let name = subject["serviceAccount", "name"]?.string ?? ""
             let prefix = "system:serviceaccount:\(subject["serviceAccount", "namespace"]?.string ?? ""):"
-            return name == "*" ? Subject(kind: .namespaceServiceAccounts, text: prefix) : Subject(kind: .user, text: prefix + name)
+            return name == "*"
+                ? Subject(kind: .namespaceServiceAccounts, text: prefix) : Subject(kind: .user, text: prefix + name)
         default: return nil
         }
     }

@@ -166,7 +166,9 @@ package struct SeatQueues: Sendable {
         advanceVirtualTime(now)
         for index in activeQueues {
             let queue = queues[index]
-            guard let position = queue.waiting[queue.headPosition...].firstIndex(where: { $0.ticket == ticket }) else { continue }
+            guard let position = queue.waiting[queue.headPosition...].firstIndex(where: { $0.ticket == ticket }) else {
+                continue
+            }
             let request = queues[index].waiting.remove(at: position)
             queues[index].seatsWaiting -= request.width
             seatsWaiting -= request.width

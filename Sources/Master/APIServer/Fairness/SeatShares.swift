@@ -123,11 +123,13 @@ package enum SeatLending {
         let entitlement = limited.reduce(0) { $0 + $1.entitlement }
         if available <= entitlement {
             // Exempt requests hold so many seats that no level gets its full entitlement.
-            let coveredFraction = entitlement > lowerSum ? max(0, Double(available - lowerSum) / Double(entitlement - lowerSum)) : 0
+            let coveredFraction =
+                entitlement > lowerSum ? max(0, Double(available - lowerSum) / Double(entitlement - lowerSum)) : 0
             return Outcome(
                 seats: levels.map { level in
                     if level.isExempt { return level.entitlement }
-                    return level.limits.lower + Int((Double(level.entitlement - level.limits.lower) * coveredFraction).rounded())
+                    return level.limits.lower
+                        + Int((Double(level.entitlement - level.limits.lower) * coveredFraction).rounded())
                 }, fraction: 0)
         }
         let fraction = fraction(limited, sum: Double(available))

@@ -25,7 +25,9 @@ extension APIServer {
                 do throws(StatusError) {
                     decision = try await evaluate()
                     if decision.refusal != nil {
-                        await withCheckedContinuation { done in policy.access.refreshIssuerKeys(credentials) { done.resume() } }
+                        await withCheckedContinuation { done in
+                            policy.access.refreshIssuerKeys(credentials) { done.resume() }
+                        }
                         try await objects.store.barrier()
                         decision = try await evaluate()
                     }

@@ -32,7 +32,9 @@ extension APIServer {
     private func dispatch(
         _ original: Exchange, _ target: (resource: ResourceSchema, subresource: SubresourceSchema?)
     ) {
-        if let proxy = target.subresource, proxy.name == "proxy" { return respondProxy(original, target.resource, proxy) }
+        if let proxy = target.subresource, proxy.name == "proxy" {
+            return respondProxy(original, target.resource, proxy)
+        }
         var exchange = original
         exchange.warnings = Exchange.deprecationWarnings(target.resource)
         do {

@@ -132,7 +132,9 @@ extension APIServer {
     ) {
         let receivedAt = Timestamp.nowSeconds()
         let credentials = Self.credentials(request, path: attributes.path, now: receivedAt)
-        if let peerCertificate = request.clientCertificate { metrics.recordCertificateExpiry(until: peerCertificate.notAfter, now: receivedAt) }
+        if let peerCertificate = request.clientCertificate {
+            metrics.recordCertificateExpiry(until: peerCertificate.notAfter, now: receivedAt)
+        }
         @Sendable func finish(_ verdict: Verdict) {
             if let secret = verdict.usedSecret { secretUsage.recordUse(secret, client(), logger) }
             guard let auditLog else { return done(verdict, nil) }
@@ -167,7 +169,9 @@ extension APIServer {
                 verdict.refusal = error
                 eventLoop.execute { [verdict] in done(verdict) }
             }
-            guard accountLimits.pendingDenials.acquire(1, by: host) else { return refuse(AccountLimits.tooManyRequests) }
+            guard accountLimits.pendingDenials.acquire(1, by: host) else {
+                return refuse(AccountLimits.tooManyRequests)
+            }
             objects.store.barrier { [self] outcome in
                 accountLimits.pendingDenials.release(1, by: host)
                 switch outcome {
@@ -186,7 +190,8 @@ extension APIServer {
         let peerCertificate = request.clientCertificate
         let certificate = peerCertificate.flatMap { peerCertificate in
             peerCertificate.isUser
-                ? Credentials.Certificate(commonName: peerCertificate.commonName, organizations: peerCertificate.organizations) : nil
+                ? Credentials.Certificate(
+                    commonName: peerCertificate.commonName, organizations: peerCertificate.organizations) : nil
         }
         var token = WebSocketProtocols(request).token
         let scheme = "bearer "
@@ -203,9 +208,12 @@ extension APIServer {
         // Turns a client certificate that failed verification into an empty token, which every authenticator refuses.
         // Otherwise the request would count as anonymous.
         var credentials = Credentials(
-            certificate: certificate, bearerToken: hasInvalidCertificate ? "" : token, impersonation: impersonation, now: now)
+            certificate: certificate, bearerToken: hasInvalidCertificate ? "" : token, impersonation: impersonation,
+            now: now)
         credentials.path = path
-        if let peerCertificate, !peerCertificate.userIDs.isEmpty { credentials.certificate?.userIDs = peerCertificate.userIDs }
+        if let peerCertificate, !peerCertificate.userIDs.isEmpty {
+            credentials.certificate?.userIDs = peerCertificate.userIDs
+        }
         if let peerCertificate, peerCertificate.isFrontProxy {
             let headers = request.headers.map { FrontProxy.Header(name: $0.name, value: $0.value) }
             credentials.proxy = FrontProxy(commonName: peerCertificate.commonName, headers: headers)

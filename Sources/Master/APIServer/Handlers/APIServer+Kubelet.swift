@@ -96,7 +96,9 @@ extension APIServer {
         let protocols = WebSocketProtocols(exchange.request)
         let isForward = subresource == "portforward"
         let kubeletProtocols = isForward ? Self.portForwardProtocols : Self.commandProtocols
-        if exchange.request.upgradeProtocol != "websocket" || protocols.offered.contains(where: kubeletProtocols.contains) {
+        if exchange.request.upgradeProtocol != "websocket"
+            || protocols.offered.contains(where: kubeletProtocols.contains)
+        {
             return try await dialer.splice(exchange, endpoint, path)
         }
         if isForward, let name = protocols.choose(ChannelBridge.portForwardProtocols) {

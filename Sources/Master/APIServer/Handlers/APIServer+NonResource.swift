@@ -24,13 +24,16 @@ extension APIServer {
                 200, policy.reviews.openIDConfiguration(), more: [("cache-control", "public, max-age=3600")])
         case "/openid/v1/jwks":
             let body = Wire.buffer(policy.reviews.openIDKeys())
-            return exchange.send(200, "application/jwk-set+json", body, more: [("cache-control", "public, max-age=3600")])
+            return exchange.send(
+                200, "application/jwk-set+json", body, more: [("cache-control", "public, max-age=3600")])
         default: break
         }
         if trimmed.hasPrefix("/openapi/") { return respondOpenAPI(exchange, trimmed) }
         if let flowControl, trimmed.hasPrefix(FlowPages.root) {
             let showsDetails = !(exchange.query("includeRequestDetails") ?? "").isEmpty
-            if let page = FlowPages.page(trimmed, flowControl, showsDetails: showsDetails) { return exchange.text(200, page) }
+            if let page = FlowPages.page(trimmed, flowControl, showsDetails: showsDetails) {
+                return exchange.text(200, page)
+            }
         }
         respondDocument(exchange, trimmed)
     }
@@ -146,13 +149,16 @@ extension APIServer {
         let etag = "\"\(openAPI.hash)\""
         let headers = [("etag", etag), ("vary", "Accept")]
         for clause in MediaType.clauses(exchange.request.header("accept") ?? "*/*") {
-            let isProtobuf = [OpenAPIv2Protobuf.requestedContentType, OpenAPIv2Protobuf.contentType].contains(clause.type)
+            let isProtobuf = [OpenAPIv2Protobuf.requestedContentType, OpenAPIv2Protobuf.contentType].contains(
+                clause.type)
             guard isProtobuf || Encoding(mediaType: clause.type) == .json else { continue }
             let type = isProtobuf ? OpenAPIv2Protobuf.contentType : Encoding.json.contentType
             if exchange.request.header("if-none-match") == etag {
                 return exchange.send(304, type, ByteBuffer(), more: headers)
             }
-            if let cached = openAPI.cachedV2(protobuf: isProtobuf) { return exchange.send(200, type, cached, more: headers) }
+            if let cached = openAPI.cachedV2(protobuf: isProtobuf) {
+                return exchange.send(200, type, cached, more: headers)
+            }
             // Building the document takes too long for an event loop.
             return NIOThreadPool.singleton.submit { _ in
                 exchange.send(200, type, openAPI.v2(protobuf: isProtobuf), more: headers)

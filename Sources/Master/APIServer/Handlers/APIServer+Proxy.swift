@@ -17,14 +17,18 @@ extension APIServer {
             let read = try await objects.store.read(.linearizable)
             var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(read.view))
             // Only a kubelet has its own TLS settings. Exec and similar paths need the same right here as on the pod.
-            if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) { try await requireCreatePermission(exchange) }
+            if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) {
+                try await requireCreatePermission(exchange)
+            }
             let path = exchange.path.path
             let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
             let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
             let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
             let prefix = Self.escaped(String(path.dropLast(proxiedPath.utf8.count)))
             // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
-            if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil, ["GET", "HEAD"].contains(exchange.request.method) {
+            if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil,
+                ["GET", "HEAD"].contains(exchange.request.method)
+            {
                 return exchange.redirect(to: prefix + "/" + query)
             }
             backend.target = (proxiedPath.isEmpty ? "/" : Self.escaped(proxiedPath)) + query
@@ -98,12 +102,14 @@ extension APIServer {
         }
         let slices = ClusterServices.slices(of: service.name, service.namespace, reader)
         var generator = SystemRandomNumberGenerator()
-        let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) { backend in
+        let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) {
+            backend in
             guard let pod = backend.pod?.split(separator: "/"), pod.count == 2, pod[0] == service.namespace,
                 let object = reader.get(.pods, namespace: service.namespace, name: String(pod[1]))
             else { return false }
             let addresses = object["status", "podIPs"]?.elements ?? []
-            return Self.isAllowedProxyAddress(backend.address) && addresses.contains { $0["ip"]?.string == backend.address }
+            return Self.isAllowedProxyAddress(backend.address)
+                && addresses.contains { $0["ip"]?.string == backend.address }
         }
         guard let chosen else {
             throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name.name))")

@@ -66,12 +66,14 @@ extension APIServer {
         }
     }
 
-    private func convertAndSend(_ exchange: Exchange, _ resource: ResourceSchema, _ stored: StoredObject, isStale: Bool) {
+    private func convertAndSend(_ exchange: Exchange, _ resource: ResourceSchema, _ stored: StoredObject, isStale: Bool)
+    {
         if !ObjectConverter.isNeeded(stored, resource) { return render(exchange, resource, stored, isStale: isStale) }
         run(exchange) { [self] () throws(StatusError) in
             let key = StoreKey.object(resource.resource, namespace: exchange.path.scope, name: exchange.path.name)
             let item = StoredItem(key: key, stored: stored)
-            let converted = try await objects.converter.convert([item], to: resource, exchange.schema, objects.store.view())
+            let converted = try await objects.converter.convert(
+                [item], to: resource, exchange.schema, objects.store.view())
             for object in converted { render(exchange, resource, object, isStale: isStale) }
         }
     }

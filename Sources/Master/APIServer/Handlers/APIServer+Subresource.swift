@@ -61,7 +61,8 @@ extension APIServer {
         let kind = subresource.kind
         let alternativeKinds = kind.kind == "Eviction" ? [GroupVersionKind("policy", "v1beta1", "Eviction")] : []
         return try decoder(exchange).decode(
-            exchange.request.body, contentType: exchange.request.header("content-type"), as: kind, others: alternativeKinds)
+            exchange.request.body, contentType: exchange.request.header("content-type"), as: kind,
+            others: alternativeKinds)
     }
 
     private func getSubresource(_ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema) {

@@ -54,7 +54,9 @@ extension APIServer {
         let usageByNode = await fetchUsage(of: nodes, kubelets)
         let items = pods.compactMap { pod -> JSON? in
             let node = usageByNode[pod["spec", "nodeName"]?.string ?? ""]
-            return node?.pods["\(pod.namespace)/\(pod.name)"].map { Self.metricsObject(pod, "PodMetrics", ["containers": $0]) }
+            return node?.pods["\(pod.namespace)/\(pod.name)"].map {
+                Self.metricsObject(pod, "PodMetrics", ["containers": $0])
+            }
         }
         try sendMetrics(exchange, items, "PodMetrics")
     }
@@ -112,7 +114,9 @@ extension APIServer {
                         method: "GET", endpoint: endpoint, target: "/stats/summary", timeout: Self.summaryTimeout)
                     do {
                         let response = try await kubelets.http.send(request)
-                        guard response.status == 200, let json = Wire.parse(response.body) else { return (node.name, nil) }
+                        guard response.status == 200, let json = Wire.parse(response.body) else {
+                            return (node.name, nil)
+                        }
                         return (node.name, NodeUsage(json, now: Timestamp.nowSeconds()))
                     } catch {
                         logger.info("failed to get usage from the kubelet of \(node.name): \(error)")

@@ -18,7 +18,8 @@ enum WatchStart: Sendable {
     /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.
     static func of(_ query: ListQuery) throws(StatusError) -> WatchStart {
         guard let freshness = Freshness.parse(query.resourceVersion) else {
-            throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(query.resourceVersion))")
+            throw Status.badRequest(
+                "invalid resource version: \(Freshness.invalidVersionMessage(query.resourceVersion))")
         }
         if query.sendsInitialEvents == true { return .objects(freshness) }
         switch freshness {
@@ -46,7 +47,8 @@ extension APIServer {
                 let after = revision.rawValue < 0 ? objects.store.view().revision : revision
                 startWatch(exchange, resource, query, after: after, initial: nil)
             case .objects(let freshness):
-                read(exchange, freshness) { [self] outcome in startWatchWithObjects(exchange, resource, query, outcome) }
+                read(exchange, freshness) { [self] outcome in startWatchWithObjects(exchange, resource, query, outcome)
+                }
             }
         } catch {
             exchange.fail(error)

@@ -147,7 +147,8 @@ extension APIServer {
         }
         var call = original
         if !duplicates.isEmpty {
-            let text = "error converting YAML to JSON: " + BodyDecoder.yamlHeading + duplicates.joined(separator: "\n  ")
+            let text =
+                "error converting YAML to JSON: " + BodyDecoder.yamlHeading + duplicates.joined(separator: "\n  ")
             if decoder.validation == .strict { throw Status.badRequest("error strict decoding YAML: \(text)") }
             if decoder.validation == .warn { call.warnings += BodyDecoder.warnings(of: [text]) }
         }

@@ -12,7 +12,9 @@ extension APIServer {
     package func permit(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
-        if let admitted = request.context as? Admitted { return proceedOrRefuse(admitted.audit, nil, "", response, handler) }
+        if let admitted = request.context as? Admitted {
+            return proceedOrRefuse(admitted.audit, nil, "", response, handler)
+        }
         let auditID = Self.auditID(request)
         guard let path = path(of: request) else { return response.send(Self.invalidPathResponse(auditID)) }
         let attributes = Self.attributes(path, .anonymous, request)
@@ -29,7 +31,9 @@ extension APIServer {
     package func record(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
-        if let admitted = request.context as? Admitted { return proceedOrRefuse(admitted.audit, nil, "", response, handler) }
+        if let admitted = request.context as? Admitted {
+            return proceedOrRefuse(admitted.audit, nil, "", response, handler)
+        }
         guard let auditLog, let path = path(of: request) else { return handler() }
         let (auditID, now) = (Self.auditID(request), Timestamp.nowSeconds())
         var subject = AuditSubject(attributes: Self.attributes(path, .anonymous, request), annotations: [:])

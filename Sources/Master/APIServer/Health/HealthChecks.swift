@@ -87,7 +87,8 @@ struct HealthChecks: Sendable {
         let isVerbose = exchange.query("verbose") != nil
         if failures.isEmpty {
             return exchange.text(
-                200, isVerbose ? (lines + ["\(root) check passed", ""]).joined(separator: "\n") : "ok", more: leaderHeaders
+                200, isVerbose ? (lines + ["\(root) check passed", ""]).joined(separator: "\n") : "ok",
+                more: leaderHeaders
             )
         }
         exchange.text(500, (lines + ["\(root) check failed", ""]).joined(separator: "\n"))

@@ -37,7 +37,8 @@ package struct Reviews: Sendable {
             return try accessReview(object, user: nil, namespace: nil, reader)
         case ("authorization.k8s.io", "localsubjectaccessreviews", ""):
             return try accessReview(object, user: nil, namespace: attributes.namespace, reader)
-        case ("authorization.k8s.io", "selfsubjectrulesreviews", ""): return try rulesReview(object, attributes.user, reader)
+        case ("authorization.k8s.io", "selfsubjectrulesreviews", ""):
+            return try rulesReview(object, attributes.user, reader)
         default: return nil
         }
     }
@@ -73,7 +74,9 @@ package struct Reviews: Sendable {
         var status: JSON
         switch access.authenticator.authenticate(token: token, audiences: audiences, now: now, reader: reader) {
         case .user(let identity, let matched):
-            status = ["authenticated": true, "user": identity.user.tree, "audiences": .array(matched.map { .string($0) })]
+            status = [
+                "authenticated": true, "user": identity.user.tree, "audiences": .array(matched.map { .string($0) })
+            ]
         case .refused(let reasons):
             status = ["user": [:], "error": .string(RoleAuthorizer.aggregateMessage(reasons))]
         }
@@ -121,7 +124,8 @@ extension Reviews {
         if let nonResource, resource != nil {
             let invalidValue: JSON = ["Path": nonResource["path"] ?? "", "Verb": nonResource["verb"] ?? ""]
             issues.invalid(
-                "spec.nonResourceAttributes", invalidValue, "cannot be specified in combination with resourceAttributes")
+                "spec.nonResourceAttributes", invalidValue, "cannot be specified in combination with resourceAttributes"
+            )
         }
         if resource == nil && nonResource == nil {
             issues.invalid(
@@ -135,9 +139,12 @@ extension Reviews {
         let requestedNamespace = resource?["namespace"]?.string ?? ""
         if let namespace {
             if requestedNamespace != namespace {
-                issues.invalid("spec.resourceAttributes.namespace", .string(requestedNamespace), "must match metadata.namespace")
+                issues.invalid(
+                    "spec.resourceAttributes.namespace", .string(requestedNamespace), "must match metadata.namespace")
             }
-            if nonResource != nil { issues.invalid("spec.nonResourceAttributes", nonResource, "disallowed on this kind of request") }
+            if nonResource != nil {
+                issues.invalid("spec.nonResourceAttributes", nonResource, "disallowed on this kind of request")
+            }
         }
         if issues.isEmpty { return }
         let causes = issues.list.map { StatusCause(reason: $0.reason, message: $0.message, field: $0.field) }
@@ -170,7 +177,8 @@ extension Reviews {
         }
         let requested = spec["nonResourceAttributes"]
         return RequestAttributes(
-            user: user, verb: requested?["verb"]?.string ?? "", isResourceRequest: false, path: requested?["path"]?.string ?? ""
+            user: user, verb: requested?["verb"]?.string ?? "", isResourceRequest: false,
+            path: requested?["path"]?.string ?? ""
         )
     }
 

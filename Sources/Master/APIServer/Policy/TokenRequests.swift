@@ -39,7 +39,8 @@ struct TokenRequests: Sendable {
             ("name", request.name, account.name), ("namespace", request.namespace, account.namespace)
         ] where !requested.isEmpty && requested != actual {
             issues.invalid(
-                FieldPath("metadata")[member], .string(requested), "must match the service account \(member) if specified")
+                FieldPath("metadata")[member], .string(requested),
+                "must match the service account \(member) if specified")
             try throwIfInvalid(issues, account.name)
         }
         if !request.uid.isEmpty && request.uid != account.uid {

@@ -130,7 +130,9 @@ struct BackendDialer: Sendable {
             throw Status.internalError("invalid upgrade response: status code \(backendResponse.status)")
         }
         exchange.observer.answered(exchange, status: backendResponse.status, bytes: backendResponse.body.readableBytes)
-        let (headers, type) = (ProxyHeaders.forClient(backendResponse.headers), backendResponse.headers.first(name: "content-type") ?? "")
+        let (headers, type) = (
+            ProxyHeaders.forClient(backendResponse.headers), backendResponse.headers.first(name: "content-type") ?? ""
+        )
         exchange.recorded(backendResponse.status, type, backendResponse.body) { [response = exchange.response] in
             response.send(status: backendResponse.status, headers: headers, body: backendResponse.body)
         }

@@ -102,12 +102,15 @@ struct KubeletDialer: Sendable {
         let response: HTTPUpgradeResponse
         do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
         guard let kubelet = response.connection else {
-            throw Status.failure(Status.reason(of: response.status), String(buffer: response.body), code: response.status)
+            throw Status.failure(
+                Status.reason(of: response.status), String(buffer: response.body), code: response.status)
         }
         let responseHeaderNames = [
             "upgrade", "connection", "sec-websocket-accept", "sec-websocket-protocol", "x-stream-protocol-version"
         ]
-        let responseHeaders = response.headers.filter { responseHeaderNames.contains($0.name.lowercased()) }.map { ($0.name, $0.value) }
+        let responseHeaders = response.headers.filter { responseHeaderNames.contains($0.name.lowercased()) }.map {
+            ($0.name, $0.value)
+        }
         let recordEnd = exchange.observer.streamStarted(exchange)
         kubelet.onClose { recordEnd() }
         exchange.response.join(kubelet, status: 101, headers: responseHeaders)
@@ -115,12 +118,15 @@ struct KubeletDialer: Sendable {
 
     /// Runs a command for a client whose channel protocol kubelets do not support.
     func translateCommand(
-        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String, to kubeletProtocol: String
+        _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String,
+        to kubeletProtocol: String
     ) async throws(StatusError) {
         var request = HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: .seconds(30))
         request.http1Only = true
         let kubelet: WebSocketConnection
-        do { kubelet = try await http.webSocket(request, protocols: [kubeletProtocol]) } catch { throw Self.unreachable(error) }
+        do { kubelet = try await http.webSocket(request, protocols: [kubeletProtocol]) } catch {
+            throw Self.unreachable(error)
+        }
         let recordEnd = exchange.observer.streamStarted(exchange)
         kubelet.onClose { _ in recordEnd() }
         exchange.response.acceptWebSocket(subprotocol) {
@@ -143,7 +149,8 @@ struct KubeletDialer: Sendable {
         let response: HTTPUpgradeResponse
         do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
         guard let raw = response.connection else {
-            throw Status.failure(Status.reason(of: response.status), String(buffer: response.body), code: response.status)
+            throw Status.failure(
+                Status.reason(of: response.status), String(buffer: response.body), code: response.status)
         }
         guard let session = await SPDYSession.start(on: raw) else {
             raw.abort()

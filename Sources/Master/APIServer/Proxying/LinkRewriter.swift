@@ -141,7 +141,8 @@ private struct TagParser {
 
     /// The value without its quotes. Moves the position behind the value.
     private mutating func valueRange() -> Range<Int> {
-        guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") || bytes[position] == UInt8(ascii: "'") else {
+        guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") || bytes[position] == UInt8(ascii: "'")
+        else {
             let start = position
             _ = scan { !$0.isSpace && $0 != UInt8(ascii: ">") }
             return start..<position

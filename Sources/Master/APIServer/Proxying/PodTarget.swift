@@ -28,7 +28,8 @@ struct PodTarget: Sendable, Hashable {
             pod["spec", $0]?.elements.compactMap { $0["name"]?.string } ?? []
         }
         throw Status.badRequest(
-            "a container name must be specified for pod \(pod.name), choose one of: [\(choices.joined(separator: " "))]")
+            "a container name must be specified for pod \(pod.name), choose one of: [\(choices.joined(separator: " "))]"
+        )
     }
 }
 

@@ -46,7 +46,8 @@ enum ProxyHeaders {
         return headers.compactMap { name, value in
             let key = name.lowercased()
             if isUpgrade { return (key, value) }
-            let isDropped = hopByHopHeaders.contains(key) || corsHeaders.contains(key) || listedInConnection.contains(key)
+            let isDropped =
+                hopByHopHeaders.contains(key) || corsHeaders.contains(key) || listedInConnection.contains(key)
             return isDropped ? nil : (key, value)
         }
     }

@@ -26,7 +26,8 @@ struct ClusterServices: ServiceResolver {
         let slices = Self.slices(of: name, namespace, reader)
         var generator = SystemRandomNumberGenerator()
         guard
-            let backend = EndpointChoice.choose(slices, portName: portName, service, using: &generator, where: { _ in true })
+            let backend = EndpointChoice.choose(
+                slices, portName: portName, service, using: &generator, where: { _ in true })
         else { throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name))") }
         return HTTPEndpoint(
             host: "\(name).\(namespace).svc", port: port, isSecure: true,
@@ -87,7 +88,9 @@ enum EndpointChoice {
         let family = service["spec", "ipFamilies"]?[0]?.string
         let shuffledSlices = slices.shuffled(using: &generator)
         let preferred = shuffledSlices.filter { $0["addressType"]?.string == family }
-        let others = shuffledSlices.filter { $0["addressType"]?.string != family && $0["addressType"]?.string != "FQDN" }
+        let others = shuffledSlices.filter {
+            $0["addressType"]?.string != family && $0["addressType"]?.string != "FQDN"
+        }
         for slice in preferred + others {
             let ports = slice["ports"]?.elements ?? []
             guard let port = ports.first(where: { ($0["name"]?.string ?? "") == portName })?["port"]?.int,

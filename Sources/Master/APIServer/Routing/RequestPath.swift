@@ -34,7 +34,9 @@ package struct RequestPath: Sendable, Hashable {
         while segments.last == "" { segments.removeLast() }
         guard let parts = request.parseGroupVersion(segments) else { return request }
         request.parseResource(parts, method: method, isWatch: isWatch)
-        if request.hasEmptySegment(segments) { return RequestPath(isResource: false, verb: method.lowercased(), path: path) }
+        if request.hasEmptySegment(segments) {
+            return RequestPath(isResource: false, verb: method.lowercased(), path: path)
+        }
         if request.name.isEmpty, ["list", "watch"].contains(request.verb), let fieldName { request.name = fieldName }
         return request
     }

@@ -71,7 +71,9 @@ struct Renderer: Sendable {
             buffer.writeStaticString("\n")
             return (buffer, .json)
         }
-        if let body = protobufTranscoder(resource, representation, isList: false)?.object(stored) { return (body, .protobuf) }
+        if let body = protobufTranscoder(resource, representation, isList: false)?.object(stored) {
+            return (body, .protobuf)
+        }
         let json = try shaped(stored.tree(resource) ?? .null, resource, representation.form, rows: rows)
         return bytes(json, representation)
     }
@@ -103,7 +105,9 @@ struct Renderer: Sendable {
     }
 
     /// The transcoder from stored JSON to protobuf; nil if the response is not protobuf or needs parsed objects.
-    private func protobufTranscoder(_ resource: ResourceSchema, _ representation: Representation, isList: Bool) -> StoredProtobuf? {
+    private func protobufTranscoder(
+        _ resource: ResourceSchema, _ representation: Representation, isList: Bool
+    ) -> StoredProtobuf? {
         guard representation.encoding == .protobuf else { return nil }
         switch (representation.form, isList) {
         case (.object, _): return StoredProtobuf(resource, in: schema)

@@ -82,7 +82,8 @@ struct ListScan {
         if let pageEndKey {
             result.next = Array(pageEndKey.bytes.dropFirst(prefix.utf8.count))
             if filter.isEverything {
-                result.remaining = view.count(KeyRange(lower: Key(pageEndKey.bytes + [0]), upper: Key(prefix).prefixEnd))
+                result.remaining = view.count(
+                    KeyRange(lower: Key(pageEndKey.bytes + [0]), upper: Key(prefix).prefixEnd))
             }
         }
         return result

@@ -30,11 +30,15 @@ struct ObjectFilter: Sendable {
         namespace = self.fields.required("metadata.namespace")
         let isPod = schema.resource == .pods
         onlyNode = isPod ? self.fields.required("spec.nodeName").flatMap { $0.isEmpty ? nil : $0 } : nil
-        let directlyCheckedFields = ["metadata.name": self.name, "metadata.namespace": namespace, "spec.nodeName": onlyNode]
+        let directlyCheckedFields = [
+            "metadata.name": self.name, "metadata.namespace": namespace, "spec.nodeName": onlyNode
+        ]
         needsTree = self.fields.requirements.contains { !$0.isEqual || directlyCheckedFields[$0.field] != $0.value }
         let builtInRequirements = schema.custom == nil ? self.fields.requirements : []
         let fieldPrefilters = builtInRequirements.compactMap { SubstringPrefilter($0, of: schema.resource) }
-        prefilters = Array((fieldPrefilters + self.labels.requirements.compactMap { SubstringPrefilter($0) }).prefix(Self.prefiltersMax))
+        prefilters = Array(
+            (fieldPrefilters + self.labels.requirements.compactMap { SubstringPrefilter($0) }).prefix(
+                Self.prefiltersMax))
         for prefilter in prefilters { prefilter.add(to: &signature) }
     }
 

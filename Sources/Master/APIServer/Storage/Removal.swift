@@ -98,7 +98,9 @@ extension Removal {
         var object = stored
         object["metadata", "finalizers"] = Self.finalizerList(finalizers(stored, defaultPropagation))
         let hasFinalizers = !Self.hasNoFinalizers(object)
-        if stored.isBeingDeleted { return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now) }
+        if stored.isBeingDeleted {
+            return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now)
+        }
         if grace == 0 && !hasFinalizers {
             // Marks a pod anyway, so that the response shows its deletion time and a grace period of 0.
             if object.kind == "Pod" { Self.markForDeletion(&object, grace: 0, now: now) }
@@ -110,7 +112,9 @@ extension Removal {
 
     /// Decides on a repeated deletion of an object that is already marked. The request can shorten the grace period but
     /// not extend it. `hasFinalizers` says that finalizers remain.
-    private func decideRepeated(_ stored: JSON, _ withFinalizers: JSON, grace: Int, hasFinalizers: Bool, now: Double) -> RemovalDecision {
+    private func decideRepeated(
+        _ stored: JSON, _ withFinalizers: JSON, grace: Int, hasFinalizers: Bool, now: Double
+    ) -> RemovalDecision {
         var object = withFinalizers
         let pendingGrace = Int(stored["metadata", "deletionGracePeriodSeconds"]?.int ?? 0)
         if grace == 0 || pendingGrace == 0 {

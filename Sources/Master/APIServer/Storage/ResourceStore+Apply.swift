@@ -116,6 +116,7 @@ extension ResourceStore {
             owners = replacement
         }
         guard !owners.isEmpty || call.fieldManager == Self.clientSideApply else { return nil }
-        return ServerSideApply(schema, kind: call.resource.kind).updated(owners, from: old, to: new, fieldManagerCall(call))
+        return ServerSideApply(schema, kind: call.resource.kind).updated(
+            owners, from: old, to: new, fieldManagerCall(call))
     }
 }

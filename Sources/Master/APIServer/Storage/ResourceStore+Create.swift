@@ -72,7 +72,9 @@ extension ResourceStore {
         return try planCreate(call, withSystemMetadata(object, call, uid: call.consultation.uid), view)
     }
 
-    private func planCreate(_ originalCall: WriteCall, _ original: JSON, _ view: KVView) throws(StatusError) -> WritePlan {
+    private func planCreate(
+        _ originalCall: WriteCall, _ original: JSON, _ view: KVView
+    ) throws(StatusError) -> WritePlan {
         let (call, adapted) = try adaptedToDefinition(originalCall, original, view)
         let (object, duplicateWarnings) = OwnerReferences.unique(adapted, verb: call.attributes.verb)
         let reader = reader(view)

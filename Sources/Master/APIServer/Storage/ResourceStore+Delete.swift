@@ -98,7 +98,9 @@ extension ResourceStore {
     private func deleteAll(_ calls: [WriteCall], _ removal: Removal) async -> StatusError? {
         await withTaskGroup(of: StatusError?.self) { group in
             var pending = calls[...]
-            for call in pending.prefix(Self.concurrentDeletionsMax) { group.addTask { await deleteIfPresent(call, removal) } }
+            for call in pending.prefix(Self.concurrentDeletionsMax) {
+                group.addTask { await deleteIfPresent(call, removal) }
+            }
             pending = pending.dropFirst(Self.concurrentDeletionsMax)
             var failure: StatusError?
             while let outcome = await group.next() {
@@ -107,7 +109,8 @@ extension ResourceStore {
                     group.addTask { await deleteIfPresent(call, removal) }
                 }
             }
-            return failure ?? (pending.isEmpty ? nil : Status.timeout("the client disconnected before all objects were deleted"))
+            return failure
+                ?? (pending.isEmpty ? nil : Status.timeout("the client disconnected before all objects were deleted"))
         }
     }
 

@@ -25,7 +25,9 @@ extension ResourceStore {
                 throw Status.invalid(Scale.kind, finalCall.name, [cause])
             }
             let version = scale.resourceVersion
-            if !version.isEmpty && version != object.resourceVersion { throw Status.conflict(finalCall.gvr, finalCall.name) }
+            if !version.isEmpty && version != object.resourceVersion {
+                throw Status.conflict(finalCall.gvr, finalCall.name)
+            }
             object.setValue(.int(replicas), at: Scale.replicas(finalCall.resource))
             return BodyDecoder.Decoded(object: object)
         }

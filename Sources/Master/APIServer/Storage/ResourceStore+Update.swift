@@ -12,7 +12,8 @@ typealias Transformation = @Sendable (_ stored: JSON?) throws(StatusError) -> Bo
 
 extension ResourceStore {
     /// Replaces the object (or a subresource of it) with the result of `transform`.
-    func update(_ original: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome {
+    func update(_ original: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome
+    {
         let call = await withEventLease(original)
         return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
@@ -132,8 +133,9 @@ extension WriteCall {
 extension ResourceStore {
     /// Enforces optimistic concurrency: throws if the new object's UID or resourceVersion differs from the stored
     /// object's, or if the kind requires a resourceVersion and none is given.
-    private func checkPreconditions(_ call: WriteCall, old: JSON, _ new: JSON, _ behavior: any KindBehavior) throws(StatusError)
-    {
+    private func checkPreconditions(
+        _ call: WriteCall, old: JSON, _ new: JSON, _ behavior: any KindBehavior
+    ) throws(StatusError) {
         let uid = new.uid
         if !uid.isEmpty && uid != old.uid {
             let key = "/registry/\(call.gvr.resource)/\(call.namespace.map { $0 + "/" } ?? "")\(call.name)"

@@ -80,7 +80,8 @@ extension ResourceStore {
 
     /// The plan with its new object converted to the stored version of the kind.
     func inStorageVersion(_ plan: WritePlan, _ view: KVView) async throws(StatusError) -> WritePlan {
-        guard let pending = plan.unconverted, var txn = plan.txn, let traits = pending.call.resource.custom?.traits else {
+        guard let pending = plan.unconverted, var txn = plan.txn, let traits = pending.call.resource.custom?.traits
+        else {
             return plan
         }
         let name = GroupVersionResource(pending.call.gvr.group, traits.storageVersion, pending.call.gvr.resource)

@@ -89,7 +89,8 @@ package struct ResourceStore: Sendable {
 
     /// Adapts a custom resource and its call to the CRD as stored in `view`, because the CRD may have changed since the
     /// request was decoded. Returns built-in kinds unchanged.
-    func adaptedToDefinition(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON) {
+    func adaptedToDefinition(_ call: WriteCall, _ object: JSON, _ view: KVView) throws(StatusError) -> (WriteCall, JSON)
+    {
         guard let custom = call.resource.custom else { return (call, object) }
         let storedRevision = view.get(Definition.key(custom.traits.definition))?.modRevision.rawValue
         if storedRevision == custom.traits.revision { return (call, object) }
@@ -205,7 +206,9 @@ extension ResourceStore {
 
     /// Proposes the plan. Returns nil if the write had to wait for others that use the same quota, and must be planned
     /// again.
-    private func propose(_ plainTxn: Txn, _ charge: QuotaCharge?, _ fence: Term?) async throws(StatusError) -> TxnResult? {
+    private func propose(
+        _ plainTxn: Txn, _ charge: QuotaCharge?, _ fence: Term?
+    ) async throws(StatusError) -> TxnResult? {
         let txn = try await store.sealed(plainTxn)
         guard let charge else { return try await propose(txn, fence) }
         var isConfirmed = false

@@ -81,7 +81,8 @@ struct SubstringPrefilter: Sendable {
     }
 
     private static func contains(
-        _ pattern: UnsafeBufferPointer<UInt8>, _ shifts: UnsafeBufferPointer<UInt16>, in value: UnsafeBufferPointer<UInt8>
+        _ pattern: UnsafeBufferPointer<UInt8>, _ shifts: UnsafeBufferPointer<UInt16>,
+        in value: UnsafeBufferPointer<UInt8>
     ) -> Bool {
         let last = pattern.count - 1
         var end = last

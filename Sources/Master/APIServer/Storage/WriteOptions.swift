@@ -22,7 +22,8 @@ struct WriteOptions {
         if values.isEmpty { return false }
         if values.allSatisfy({ $0 == "All" }) { return true }
         let quoted = values.map { Go.quote($0) }.joined(separator: ",")
-        throw invalidOption("FieldValueNotSupported", "Unsupported value: [\(quoted)]: supported values: \"All\"", "dryRun")
+        throw invalidOption(
+            "FieldValueNotSupported", "Unsupported value: [\(quoted)]: supported values: \"All\"", "dryRun")
     }
 
     /// Rejects the `force` option, which only an apply may use.

@@ -179,7 +179,8 @@ struct FeedState {
                 hubsByResource[name] = newHub(schema)
             }
         }
-        hubsByPrefix = Dictionary(hubsByResource.values.map { ($0.prefix, $0) }, uniquingKeysWith: { first, _ in first })
+        hubsByPrefix = Dictionary(
+            hubsByResource.values.map { ($0.prefix, $0) }, uniquingKeysWith: { first, _ in first })
         return Array(oldHubs.values)
     }
 

@@ -163,7 +163,9 @@ extension WatchFeed {
     func leave(_ id: WatcherID, _ resource: GroupVersionResource) {
         eventLoop.execute {
             guard let hub = self.state.value.hub(resource) else { return }
-            if let watcher = hub.catchingUp.removeValue(forKey: id) { if let watchID = watcher.catchUpWatch { self.store.cancel(watchID) } }
+            if let watcher = hub.catchingUp.removeValue(forKey: id) {
+                if let watchID = watcher.catchUpWatch { self.store.cancel(watchID) }
+            }
             self.remove(id, from: hub)
         }
     }
@@ -285,7 +287,9 @@ extension WatchFeed {
         let revision = state.value.revision
         for hub in state.value.hubsByPrefix.values {
             for (id, watcher) in hub.watchers.all where !tickWatcher(watcher, now, revision) { remove(id, from: hub) }
-            for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) { endCatchUp(id, hub) }
+            for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) {
+                endCatchUp(id, hub)
+            }
         }
     }
 

@@ -46,7 +46,9 @@ struct WatcherTable {
         deliver(to: .name(object.name))
         guard nodeWatcherCount > 0 else { return closed }
         deliver(to: .node(object.nodeName))
-        if let previousNode = change.previous?.nodeName, previousNode != object.nodeName { deliver(to: .node(previousNode)) }
+        if let previousNode = change.previous?.nodeName, previousNode != object.nodeName {
+            deliver(to: .node(previousNode))
+        }
         return closed
     }
 }

@@ -46,7 +46,9 @@ package struct AuthenticationSettings: Sendable {
                 entry, algorithms: Set(SignatureAlgorithm.allCases), disallowed: disallowed, at: path, &issues)
             guard let rules else { continue }
             let issuerPath = path["issuer"]
-            if issuers.contains(where: { $0.url == rules.url }) { issues.duplicate(issuerPath["url"], .string(rules.url)) }
+            if issuers.contains(where: { $0.url == rules.url }) {
+                issues.duplicate(issuerPath["url"], .string(rules.url))
+            }
             if !rules.discoveryURL.isEmpty, issuers.contains(where: { $0.discoveryURL == rules.discoveryURL }) {
                 issues.duplicate(issuerPath["discoveryURL"], .string(rules.discoveryURL))
             }

@@ -83,7 +83,9 @@ package struct Authenticator: Sendable {
                 ? .refused(["invalid bearer token"])
                 : .user(Identification(user: Self.authenticated(user)), audiences: sharedAudiences)
         }
-        if let openIDTokens, !openIDTokens.isEmpty, !tokens.hasVerified(token), let outcome = openIDTokens.verify(token, now: now) {
+        if let openIDTokens, !openIDTokens.isEmpty, !tokens.hasVerified(token),
+            let outcome = openIDTokens.verify(token, now: now)
+        {
             return tokenResult(outcome, acceptedAudiences)
         }
         switch tokens.authenticate(token, audiences: acceptedAudiences, now: now, reader: reader) {

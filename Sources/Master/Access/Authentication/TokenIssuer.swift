@@ -57,7 +57,9 @@ package struct TokenIssuer: Sendable {
                     + Self.quoted(accepted)
             ])
         }
-        if let expiresAt = claims["exp"]?.double, now > expiresAt { return .refused(["service account token has expired"]) }
+        if let expiresAt = claims["exp"]?.double, now > expiresAt {
+            return .refused(["service account token has expired"])
+        }
         if let notBefore = claims["nbf"]?.double, now + Self.leewaySeconds < notBefore {
             return .refused(["service account token is not valid yet"])
         }
@@ -172,7 +174,8 @@ struct BoundToken {
             }
             // A pod's token names the node only for information: it stays valid when the node is deleted.
             if member != "node" || bound["pod"] == nil {
-                try requireLiveObject(resource, isNamespaced ? namespace : nil, name: name, uid: uid, now: now, reader: reader)
+                try requireLiveObject(
+                    resource, isNamespaced ? namespace : nil, name: name, uid: uid, now: now, reader: reader)
             }
             if member != "secret" {
                 user.extra["authentication.kubernetes.io/\(member)-name"] = [name]

@@ -93,7 +93,9 @@ extension AuthorizationSettings {
     private mutating func read(_ entry: JSON, at path: FieldPath, _ seen: inout Set<String>, _ issues: inout Issues) {
         let (type, name) = (entry[text: "type"], entry[text: "name"])
         if type.isEmpty { return issues.required(path["type"]) }
-        guard Self.modeNames.contains(type) else { return issues.unsupported(path["type"], .string(type), Self.modeNames) }
+        guard Self.modeNames.contains(type) else {
+            return issues.unsupported(path["type"], .string(type), Self.modeNames)
+        }
         if type == "ABAC" {
             return issues.invalid(path["type"], .string(type), "is not supported: use RBAC or Webhook")
         }

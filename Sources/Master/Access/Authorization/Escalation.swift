@@ -102,7 +102,9 @@ package struct Escalation: Sendable {
     }
 
     /// Throws Forbidden unless the author of the write already holds all the `wanted` permissions.
-    private func requireAuthorHolds(_ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) {
+    private func requireAuthorHolds(
+        _ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader
+    ) throws(StatusError) {
         let user = write.attributes.user
         let notHeld = missingPermissions(wanted, write, reader)
         if notHeld.rules.isEmpty { return }

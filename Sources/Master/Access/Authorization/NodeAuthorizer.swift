@@ -38,7 +38,8 @@ package struct NodeAuthorizer: Sendable {
         case ("", "serviceaccounts"): return authorizeServiceAccount(request, node, reader)
         case ("coordination.k8s.io", "leases"): return authorizeLease(request, node)
         case ("storage.k8s.io", "csinodes"): return authorizeCSINode(request, node)
-        case ("certificates.k8s.io", "podcertificaterequests"): return authorizePodCertificateRequest(request, node, reader)
+        case ("certificates.k8s.io", "podcertificaterequests"):
+            return authorizePodCertificateRequest(request, node, reader)
         case ("", "nodes"): return authorizeNode(request, node)
         case ("", "pods"): return authorizePod(request, node, reader)
         default: return authorizeByStaticRules(request)
@@ -49,7 +50,9 @@ package struct NodeAuthorizer: Sendable {
         AuthorizationDecision(rules.contains { $0.allows(request) } ? .allowed : .noOpinion)
     }
 
-    private func noOpinion(_ reason: String) -> AuthorizationDecision { AuthorizationDecision(.noOpinion, reason: reason) }
+    private func noOpinion(_ reason: String) -> AuthorizationDecision {
+        AuthorizationDecision(.noOpinion, reason: reason)
+    }
 
     /// The value that the request's field selector requires for `field`, if any. The selector is parsed exactly as the
     /// list request will parse it.
@@ -83,7 +86,9 @@ extension NodeAuthorizer {
     private func authorizeServiceAccount(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> AuthorizationDecision {
-        if request.verb == "get" && request.subresource.isEmpty { return authorizeNamespacedRead(request, node, reader) }
+        if request.verb == "get" && request.subresource.isEmpty {
+            return authorizeNamespacedRead(request, node, reader)
+        }
         if request.verb != "create" || request.name.isEmpty {
             return noOpinion("can only create tokens for individual service accounts")
         }
@@ -139,7 +144,9 @@ extension NodeAuthorizer {
 
     /// Whether a claim was generated from a template for a pod on this node. The pod's spec does not name such claims;
     /// they refer to the pod.
-    private func isGeneratedForPodOnNode(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
+    private func isGeneratedForPodOnNode(
+        _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
+    ) -> Bool {
         let claim = reader.get(.resourceClaims, namespace: request.namespace, name: request.name)
         guard let owner = claim?.controllerReference, owner.kind == "Pod", let name = owner["name"]?.string,
             let pod = reader.get(.pods, namespace: request.namespace, name: name)
@@ -149,7 +156,9 @@ extension NodeAuthorizer {
 
     /// Whether the requested Secret is a CSI Secret of a PersistentVolume that a pod on the node uses. The kubelet
     /// passes such Secrets to the driver.
-    private func isCSISecretOfUsedVolume(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
+    private func isCSISecretOfUsedVolume(
+        _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
+    ) -> Bool {
         podReferences(node, nil, reader).contains { use in
             use.references.claims.contains { claim in
                 let claimObject = reader.get(Self.claims, namespace: use.namespace, name: claim)

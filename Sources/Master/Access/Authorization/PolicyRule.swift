@@ -45,7 +45,9 @@ package struct PolicyRule: Sendable, Hashable {
             && (names.isEmpty || names.contains(request.name))
     }
 
-    private static func includes(_ list: [String], _ value: String) -> Bool { list.contains("*") || list.contains(value) }
+    private static func includes(_ list: [String], _ value: String) -> Bool {
+        list.contains("*") || list.contains(value)
+    }
 
     private func matches(_ resource: String, _ subresource: String) -> Bool {
         let full = subresource.isEmpty ? resource : "\(resource)/\(subresource)"

@@ -81,7 +81,11 @@ struct RoleIndex: Sendable {
         var allRules: [PolicyRule] = []
         var errors: [String] = []
         for (binding, _) in bindings(for: user, namespace: namespace) {
-            if let rules = rules(of: binding) { allRules += rules } else { errors.append(Self.roleNotFoundMessage(binding)) }
+            if let rules = rules(of: binding) {
+                allRules += rules
+            } else {
+                errors.append(Self.roleNotFoundMessage(binding))
+            }
         }
         return (allRules, errors)
     }

@@ -70,7 +70,9 @@ extension WebhookAuthorizerRules {
             return parsed == .zero ? defaultValue : parsed
         }
         let requestedTimeout = duration("timeout", nil) ?? Self.timeoutMax
-        if requestedTimeout > Self.timeoutMax { issues.invalid(path["timeout"], json["timeout"], "must be > 0s and <= 30s") }
+        if requestedTimeout > Self.timeoutMax {
+            issues.invalid(path["timeout"], json["timeout"], "must be > 0s and <= 30s")
+        }
         timeout = min(requestedTimeout, Self.timeoutMax)
         let authorized = duration("authorizedTTL", authorizedTTL)
         let unauthorized = duration("unauthorizedTTL", unauthorizedTTL)
@@ -153,7 +155,8 @@ extension CELSchema {
             "kubernetes.SelectorRequirement",
             stringProperties(["key", "operator"]) + [Property(name: "values", schema: .list(.string))])
         func selector(_ name: String) -> CELSchema {
-            object(name, stringProperties(["rawSelector"]) + [Property(name: "requirements", schema: .list(requirement))])
+            object(
+                name, stringProperties(["rawSelector"]) + [Property(name: "requirements", schema: .list(requirement))])
         }
         let resource = object(
             "kubernetes.ResourceAttributes",

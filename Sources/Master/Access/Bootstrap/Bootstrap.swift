@@ -110,7 +110,8 @@ package struct Bootstrap: Sendable {
         }
     }
 
-    private func reconcile(_ resource: GroupVersionResource, _ wanted: JSON, _ present: JSON?) async throws(StatusError) {
+    private func reconcile(_ resource: GroupVersionResource, _ wanted: JSON, _ present: JSON?) async throws(StatusError)
+    {
         guard let present else { return try await create(resource, wanted) }
         guard let merged = RoleReconciliation.merged(present, wanted) else { return }
         let namespace = wanted.namespace.isEmpty ? nil : wanted.namespace

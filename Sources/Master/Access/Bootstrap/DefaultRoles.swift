@@ -99,7 +99,8 @@ extension DefaultRoles {
         if isNamespaced, parts.count == 2 { object["metadata", "namespace"] = .string(String(parts[0])) }
         if kind.hasSuffix("Binding") {
             object["roleRef"] = [
-                "apiGroup": .string(group), "kind": .string(String(kind.dropLast("Binding".count))), "name": .string(name)
+                "apiGroup": .string(group), "kind": .string(String(kind.dropLast("Binding".count))),
+                "name": .string(name)
             ]
         }
         return object

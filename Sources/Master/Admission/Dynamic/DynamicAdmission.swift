@@ -18,7 +18,9 @@ package struct DynamicAdmission: Sendable {
     /// Runs the mutating policies and then the mutating webhooks, and returns whether the object changed.
     /// `isSecondPass` marks the second pass after such a change, which runs only those with `reinvocationPolicy:
     /// IfNeeded`.
-    package mutating func mutate(_ subject: inout AdmissionSubject, isSecondPass: Bool = false) throws(StatusError) -> Bool {
+    package mutating func mutate(
+        _ subject: inout AdmissionSubject, isSecondPass: Bool = false
+    ) throws(StatusError) -> Bool {
         let before = subject.object
         if !candidates.mutatingPolicies.isEmpty {
             policies.begin(subject.object, isSecondPass: isSecondPass)
@@ -153,12 +155,14 @@ extension DynamicAdmission {
             {
                 continue
             }
-            let result = invocation.policy.mutated(subject, invocation.match, params: invocation.params, namespace: namespace, context)
+            let result = invocation.policy.mutated(
+                subject, invocation.match, params: invocation.params, namespace: namespace, context)
             for error in result.errors { errors.add(common, invocation.binding, error, reason: "Invalid") }
             let changed = KindConversion.converted(result.object, to: subject.kind, context.schema)
             let hasChanged = changed != subject.object
             subject.object = changed
-            policies.recordCall(invocation.id, hasChanged: hasChanged, allowsReinvocation: invocation.policy.allowsReinvocation)
+            policies.recordCall(
+                invocation.id, hasChanged: hasChanged, allowsReinvocation: invocation.policy.allowsReinvocation)
         }
         if let refusal = errors.refusal(subject) { throw refusal }
     }

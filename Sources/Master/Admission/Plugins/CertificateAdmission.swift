@@ -12,10 +12,12 @@ struct CertificateAdmission: AdmissionPlugin {
     func validate(_ write: WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.attributes.group == "certificates.k8s.io" else { return }
         switch (write.attributes.resource, write.operation, write.attributes.subresource) {
-        case ("clustertrustbundles", .create, ""), ("clustertrustbundles", .update, ""): try checkTrustBundle(write, reader)
+        case ("clustertrustbundles", .create, ""), ("clustertrustbundles", .update, ""):
+            try checkTrustBundle(write, reader)
         case ("podcertificaterequests", .update, "status"): try checkPodCertificateSigner(write, reader)
         case ("certificatesigningrequests", .create, ""): try checkSubject(write)
-        case ("certificatesigningrequests", .update, "approval"): try checkSignerPermission(write, verb: "approve", reader)
+        case ("certificatesigningrequests", .update, "approval"):
+            try checkSignerPermission(write, verb: "approve", reader)
         case ("certificatesigningrequests", .update, "status"):
             let isUnchanged = ["certificate", "conditions"].allSatisfy { member in
                 Self.statusField(write.object, member) == Self.statusField(write.old, member)
@@ -68,7 +70,9 @@ struct CertificateAdmission: AdmissionPlugin {
         throw Status.invalid(write.kind, write.object.name, issues.list)
     }
 
-    private func checkSignerPermission(_ write: WriteRequest, verb: String, _ reader: any ObjectReader) throws(StatusError) {
+    private func checkSignerPermission(
+        _ write: WriteRequest, verb: String, _ reader: any ObjectReader
+    ) throws(StatusError) {
         let name = write.old?["spec", "signerName"]?.string ?? ""
         if isAllowed(verb, name, write, reader) { return }
         throw write.forbidden("user not permitted to \(verb) requests with signerName \(Go.quote(name))")

@@ -49,7 +49,8 @@ struct DeviceStatusRights: AdmissionPlugin {
         _ driver: String, _ allocation: JSON, _ request: RequestAttributes, _ reader: any ObjectReader,
         _ issues: inout Issues
     ) {
-        let isOnAllocatedNode = Self.node(of: allocation).map { request.user.extra[Self.nodeNameExtraKey] == [$0] } ?? false
+        let isOnAllocatedNode =
+            Self.node(of: allocation).map { request.user.extra[Self.nodeNameExtraKey] == [$0] } ?? false
         let isNodeLocalAccount = isOnAllocatedNode && Impersonation.serviceAccount(request.user.name) != nil
         let verbs = (isNodeLocalAccount ? ["associated-node:"] : []) + ["arbitrary-node:"]
         var firstRefusal: String?

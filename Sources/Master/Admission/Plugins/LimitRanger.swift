@@ -51,7 +51,8 @@ struct LimitRanger: AdmissionPlugin {
         for range in reader.list(.limitRanges, namespace: request.namespace) {
             var problems: [String] = []
             for limit in range["spec"]?[list: "limits"] ?? [] {
-                let limitProblems = isPod ? podProblems(write.object["spec"] ?? [:], limit) : claimProblems(write.object, limit)
+                let limitProblems =
+                    isPod ? podProblems(write.object["spec"] ?? [:], limit) : claimProblems(write.object, limit)
                 for problem in limitProblems where !problems.contains(problem) { problems.append(problem) }
             }
             if problems.isEmpty { continue }

@@ -14,7 +14,9 @@ struct MountableSecrets {
 
     /// Reads the Secrets that a ServiceAccount allows; nil if it does not restrict them.
     init?(_ account: JSON) {
-        guard let value = account.annotations[ServiceAccountKind.enforceMountableSecretsAnnotation], Self.trueValues.contains(value) else {
+        guard let value = account.annotations[ServiceAccountKind.enforceMountableSecretsAnnotation],
+            Self.trueValues.contains(value)
+        else {
             return nil
         }
         self.account = account.name

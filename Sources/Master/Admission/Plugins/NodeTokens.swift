@@ -41,7 +41,9 @@ struct NodeTokens {
         let audiences = write.object["spec", "audiences"]?.elements.compactMap(\.string) ?? []
         if audiences.count > 1 { throw write.forbidden("node may only request 0 or 1 audiences") }
         let requestedAudience = audiences.first ?? ""
-        if (pod["spec", "volumes"]?.elements ?? []).contains(where: { requestsAudience(requestedAudience, $0, pod) }) { return }
+        if (pod["spec", "volumes"]?.elements ?? []).contains(where: { requestsAudience(requestedAudience, $0, pod) }) {
+            return
+        }
         var request = write.attributes
         request.verb = "request-serviceaccounts-token-audience"
         request.resource = requestedAudience

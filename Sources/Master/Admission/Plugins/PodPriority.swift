@@ -14,12 +14,16 @@ struct PodPriority: AdmissionPlugin {
         }
         guard write.operation == .create else { return }
         let className = write.object["spec", "priorityClassName"]?.string ?? ""
-        let priorityClass = className.isEmpty ? Self.globalDefaultClass(reader) : reader.get(.priorityClasses, namespace: nil, name: className)
+        let priorityClass =
+            className.isEmpty
+            ? Self.globalDefaultClass(reader) : reader.get(.priorityClasses, namespace: nil, name: className)
         if !className.isEmpty && priorityClass == nil && PriorityClassKind.systemPriorities[className] == nil {
             throw write.forbidden("no PriorityClass with name \(className) was found")
         }
         let value = priorityClass?["value"]?.int ?? PriorityClassKind.systemPriorities[className] ?? 0
-        if className.isEmpty, let priorityClass { write.object["spec", "priorityClassName"] = .string(priorityClass.name) }
+        if className.isEmpty, let priorityClass {
+            write.object["spec", "priorityClassName"] = .string(priorityClass.name)
+        }
         if let requested = write.object["spec", "priority"]?.int, requested != value {
             throw write.forbidden(
                 "the integer value of priority (\(requested)) must not be provided in pod spec; "

@@ -4,7 +4,8 @@ import API
 import Objects
 
 struct RuntimeClassAdmission: AdmissionPlugin {
-    private static let overheadMismatchMessage = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
+    private static let overheadMismatchMessage =
+        "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
 
     func admit(_ write: inout WriteRequest, reader: any ObjectReader) throws(StatusError) {
         guard write.isCore("pods"), write.operation == .create, let classObject = try runtimeClass(write, reader) else {
@@ -47,7 +48,9 @@ struct RuntimeClassAdmission: AdmissionPlugin {
         let name = write.object["spec", "runtimeClassName"]?.string ?? ""
         let overhead = reader.get(.runtimeClasses, namespace: nil, name: name)?["overhead", "podFixed"]
         if let overhead {
-            guard let podValue, Self.haveEqualQuantities(podValue, overhead) else { throw write.forbidden(Self.overheadMismatchMessage) }
+            guard let podValue, Self.haveEqualQuantities(podValue, overhead) else {
+                throw write.forbidden(Self.overheadMismatchMessage)
+            }
         } else if podValue != nil {
             throw write.forbidden(
                 "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead")

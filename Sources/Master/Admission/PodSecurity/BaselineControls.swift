@@ -48,7 +48,9 @@ extension PodSecurityStandards {
             return ["RuntimeDefault", "Localhost"].contains(type) ? nil : type
         }
         let containers = pod.containerNames { forbiddenType($0["securityContext"]) != nil }
-        let types = Set(([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(forbiddenType)).sorted()
+        let types = Set(
+            ([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(forbiddenType)
+        ).sorted()
         let annotations = pod.annotations.filter { key, value in
             key.hasPrefix(AppArmorAnnotation.prefix) && !value.isEmpty && value != "runtime/default"
                 && !value.hasPrefix("localhost/")
@@ -70,7 +72,9 @@ extension PodSecurityStandards {
     ]
 
     private static func capabilities(_ pod: PodSecurityInput) -> PodSecurityViolation? {
-        func forbiddenAdded(_ container: JSON) -> Set<String> { addedCapabilities(container).subtracting(defaultCapabilities) }
+        func forbiddenAdded(_ container: JSON) -> Set<String> {
+            addedCapabilities(container).subtracting(defaultCapabilities)
+        }
         let violating = pod.containerNames { !forbiddenAdded($0).isEmpty }
         if violating.isEmpty { return nil }
         let names = Text.quoted(Set(pod.containers.flatMap(forbiddenAdded)).sorted())
@@ -146,7 +150,8 @@ extension PodSecurityStandards {
         if violating.isEmpty { return nil }
         let types = Text.quoted(Set(pod.containers.compactMap(type)).sorted())
         return PodSecurityViolation(
-            reason: "procMount", detail: "\(Text.containers(violating)) must not set securityContext.procMount to \(types)")
+            reason: "procMount",
+            detail: "\(Text.containers(violating)) must not set securityContext.procMount to \(types)")
     }
 
     private static func hostProcess(_ pod: PodSecurityInput) -> PodSecurityViolation? {
@@ -217,8 +222,11 @@ extension PodSecurityStandards {
 
     static func seccomp(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         let containers = pod.containerNames { forbiddenSeccompType($0["securityContext"]) != nil }
-        guard let offenders = Text.offenders(pod: forbiddenSeccompType(pod.securityContext) != nil, containers) else { return nil }
-        let types = ([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(forbiddenSeccompType)
+        guard let offenders = Text.offenders(pod: forbiddenSeccompType(pod.securityContext) != nil, containers) else {
+            return nil
+        }
+        let types = ([pod.securityContext] + pod.containers.map { $0["securityContext"] }).compactMap(
+            forbiddenSeccompType)
         return PodSecurityViolation(
             reason: "seccompProfile",
             detail:

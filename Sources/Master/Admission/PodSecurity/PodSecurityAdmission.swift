@@ -137,7 +137,8 @@ extension PodSecurityAdmission {
     }
 
     /// Warns that the labels of an exempt namespace have no effect.
-    private func exemptionWarnings(_ name: String, _ policy: PodSecurityPolicy, _ labels: [String: String]) -> [String] {
+    private func exemptionWarnings(_ name: String, _ policy: PodSecurityPolicy, _ labels: [String: String]) -> [String]
+    {
         if policy.isPrivileged || policy == configuration.defaults { return [] }
         let modes = [("enforce", policy.enforce), ("audit", policy.audit), ("warn", policy.warn)]
         let labelled = modes.filter { mode, levelVersion in
@@ -149,7 +150,9 @@ extension PodSecurityAdmission {
     }
 
     /// The warnings about existing pods that the new level would reject, grouped by their violations.
-    private func existingPodWarnings(_ pods: [JSON], in namespace: String, _ levelVersion: PodSecurityLevelVersion) -> [String] {
+    private func existingPodWarnings(
+        _ pods: [JSON], in namespace: String, _ levelVersion: PodSecurityLevelVersion
+    ) -> [String] {
         let pods = prioritized(pods)
         var podNamesByReason: [String: [String]] = [:]
         for pod in pods.prefix(Self.podsMax) {

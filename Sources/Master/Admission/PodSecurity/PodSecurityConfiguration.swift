@@ -52,7 +52,8 @@ package struct PodSecurityConfiguration: Sendable, Equatable {
         // Set `warn` explicitly, so that it does not follow `enforce`. That rule applies only to a namespace's labels.
         let warnDefault = [PodSecurityPolicy.labelPrefix + "warn": "privileged"]
         defaults = PodSecurityPolicy(
-            labels: labels.merging(warnDefault) { configured, _ in configured }, defaults: PodSecurityPolicy(), problems: &problems)
+            labels: labels.merging(warnDefault) { configured, _ in configured }, defaults: PodSecurityPolicy(),
+            problems: &problems)
         if let problem = problems.first {
             throw Problem(description: "defaults: \(problem.message)")
         }

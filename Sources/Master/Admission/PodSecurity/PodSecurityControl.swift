@@ -31,7 +31,9 @@ package struct PodSecurityInput: Sendable {
     var hasUserNamespace: Bool { spec["hostUsers"] == false }
 
     /// The names of the containers for which `isViolating` is true.
-    func containerNames(where isViolating: (JSON) -> Bool) -> [String] { containers.filter(isViolating).map { $0[text: "name"] } }
+    func containerNames(where isViolating: (JSON) -> Bool) -> [String] {
+        containers.filter(isViolating).map { $0[text: "name"] }
+    }
 }
 
 /// A control, with its check for each release that changed it.
@@ -60,7 +62,9 @@ package enum PodSecurityStandards {
         (baseline + restricted).flatMap(\.versions).map(\.minor).max() ?? 0
 
     /// The pod's violations, in Kubernetes' order; empty if it complies.
-    package static func violations(of pod: PodSecurityInput, by levelVersion: PodSecurityLevelVersion) -> [PodSecurityViolation] {
+    package static func violations(
+        of pod: PodSecurityInput, by levelVersion: PodSecurityLevelVersion
+    ) -> [PodSecurityViolation] {
         var minor = minorMax
         if case .release(let wanted) = levelVersion.version { minor = min(wanted, minorMax) }
         let controls: [PodSecurityControl]

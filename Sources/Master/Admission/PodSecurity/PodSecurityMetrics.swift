@@ -18,7 +18,8 @@ package final class PodSecurityMetrics: Sendable {
             labels: ["request_operation", "resource", "subresource"])
     }
 
-    func recordEvaluation(_ write: WriteRequest, _ levelVersion: PodSecurityLevelVersion, mode: String, isAllowed: Bool) {
+    func recordEvaluation(_ write: WriteRequest, _ levelVersion: PodSecurityLevelVersion, mode: String, isAllowed: Bool)
+    {
         let labels = [
             isAllowed ? "allow" : "deny", mode, levelVersion.level.rawValue, "\(levelVersion.version)"
         ]

@@ -10,24 +10,35 @@ extension PodSecurityStandards {
     static let restricted: [PodSecurityControl] = [
         .init(
             name: "allowPrivilegeEscalation",
-            versions: [.init(minor: 8, check: privilegeEscalation), .init(minor: 25) { $0.isWindows ? nil : privilegeEscalation($0) }]),
+            versions: [
+                .init(minor: 8, check: privilegeEscalation),
+                .init(minor: 25) { $0.isWindows ? nil : privilegeEscalation($0) }
+            ]),
         .init(
             name: "capabilities_restricted", replaces: "capabilities",
             versions: [
-                .init(minor: 22, check: restrictedCapabilities), .init(minor: 25) { $0.isWindows ? nil : restrictedCapabilities($0) }
+                .init(minor: 22, check: restrictedCapabilities),
+                .init(minor: 25) { $0.isWindows ? nil : restrictedCapabilities($0) }
             ]),
         .init(name: "procMount_restricted", replaces: "procMount", versions: [.init(minor: 35, check: procMount)]),
-        .init(name: "restrictedVolumes", replaces: "hostPathVolumes", versions: [.init(minor: 0, check: restrictedVolumes)]),
+        .init(
+            name: "restrictedVolumes", replaces: "hostPathVolumes",
+            versions: [.init(minor: 0, check: restrictedVolumes)]),
         .init(
             name: "runAsNonRoot",
-            versions: [.init(minor: 0, check: runAsNonRoot), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsNonRoot($0) }]),
+            versions: [
+                .init(minor: 0, check: runAsNonRoot), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsNonRoot($0) }
+            ]),
         .init(
             name: "runAsUser",
-            versions: [.init(minor: 23, check: runAsUser), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsUser($0) }]),
+            versions: [
+                .init(minor: 23, check: runAsUser), .init(minor: 35) { $0.hasUserNamespace ? nil : runAsUser($0) }
+            ]),
         .init(
             name: "seccompProfile_restricted", replaces: "seccompProfile",
             versions: [
-                .init(minor: 19, check: restrictedSeccomp), .init(minor: 25) { $0.isWindows ? nil : restrictedSeccomp($0) }
+                .init(minor: 19, check: restrictedSeccomp),
+                .init(minor: 25) { $0.isWindows ? nil : restrictedSeccomp($0) }
             ])
     ]
 
@@ -43,7 +54,9 @@ extension PodSecurityStandards {
         let notDroppingAll = pod.containerNames { container in
             !(container["securityContext", "capabilities", "drop"]?.elements ?? []).contains("ALL")
         }
-        func forbiddenAdded(_ container: JSON) -> Set<String> { addedCapabilities(container).subtracting(["NET_BIND_SERVICE"]) }
+        func forbiddenAdded(_ container: JSON) -> Set<String> {
+            addedCapabilities(container).subtracting(["NET_BIND_SERVICE"])
+        }
         let adding = pod.containerNames { !forbiddenAdded($0).isEmpty }
         var details: [String] = []
         if !notDroppingAll.isEmpty {
@@ -84,7 +97,8 @@ extension PodSecurityStandards {
             return PodSecurityViolation(
                 reason: reason, detail: "\(offenders) must not set securityContext.runAsNonRoot=false")
         }
-        let unset = setting(pod.securityContext) == true ? [] : pod.containerNames { setting($0["securityContext"]) == nil }
+        let unset =
+            setting(pod.securityContext) == true ? [] : pod.containerNames { setting($0["securityContext"]) == nil }
         if unset.isEmpty { return nil }
         return PodSecurityViolation(
             reason: reason, detail: "pod or \(Text.containers(unset)) must set securityContext.runAsNonRoot=true")
@@ -92,7 +106,9 @@ extension PodSecurityStandards {
 
     private static func runAsUser(_ pod: PodSecurityInput) -> PodSecurityViolation? {
         let containers = pod.containerNames { $0["securityContext", "runAsUser"] == 0 }
-        guard let offenders = Text.offenders(pod: pod.securityContext?["runAsUser"] == 0, containers) else { return nil }
+        guard let offenders = Text.offenders(pod: pod.securityContext?["runAsUser"] == 0, containers) else {
+            return nil
+        }
         return PodSecurityViolation(reason: "runAsUser=0", detail: "\(offenders) must not set runAsUser=0")
     }
 

@@ -80,7 +80,8 @@ package final class QuotaLedger: Sendable {
         var changes: [(key: Key, before: [UInt8], after: [UInt8])] = []
         for kv in stored {
             let pending = values[kv.key]
-            guard let quota = StoredObject(pending?.value ?? view.opened(kv).value, revision: kv.modRevision)?.tree(kind),
+            guard
+                let quota = StoredObject(pending?.value ?? view.opened(kv).value, revision: kv.modRevision)?.tree(kind),
                 let changed = try charge.applied(to: quota)
             else { continue }
             changes.append((kv.key, pending?.stored ?? kv.value, StoredObject.encode(changed)))
@@ -152,7 +153,8 @@ package final class QuotaLedger: Sendable {
     /// Records the result of a write that began in `generation`, and resumes those who waited for it. `appliedRevision`
     /// is the revision of the local store.
     private func end(
-        _ txn: Txn, _ result: Result<TxnResult, ProposeError>, _ namespace: String, _ generation: Int, _ appliedRevision: Revision
+        _ txn: Txn, _ result: Result<TxnResult, ProposeError>, _ namespace: String, _ generation: Int,
+        _ appliedRevision: Revision
     ) {
         let ready = chains.withLock { chains -> [CheckedContinuation<Void, Never>] in
             guard var chain = chains[namespace] else { return [] }

@@ -35,7 +35,9 @@ struct CloudLoop: ControllerArea {
     func registerHandlers() {
         guard let loop else { return }
         caches.services.onChange { _, old, new in
-            if [old, new].contains(where: { $0.map(CloudPlan.mayHaveLoadBalancer) == true }) { loop.enqueue(Self.queueKey) }
+            if [old, new].contains(where: { $0.map(CloudPlan.mayHaveLoadBalancer) == true }) {
+                loop.enqueue(Self.queueKey)
+            }
         }
         caches.nodes.onChange { _, old, new in
             if let old, let new, CloudPlan.isSame(old, new) { return }
@@ -87,7 +89,9 @@ private struct CloudRound {
         await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
-    private func syncLoadBalancer(_ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]) async -> ReconcileResult {
+    private func syncLoadBalancer(
+        _ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]
+    ) async -> ReconcileResult {
         do throws(CloudError) {
             if CloudPlan.needsLoadBalancer(service) {
                 guard let addresses = try await provider.ensureLoadBalancer(service, nodes: nodes, taken: taken) else {

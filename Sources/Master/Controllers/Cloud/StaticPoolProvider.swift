@@ -63,12 +63,15 @@ package struct StaticPoolProvider: CloudProvider {
             guard let family = IPAddress(requested)?.family, pool[family]?.contains(requested) == true else {
                 throw CloudError("address \(requested) is not in the pool")
             }
-            guard poolFamilies.contains(family) else { throw CloudError("the Service has no \(family.rawValue) address") }
+            guard poolFamilies.contains(family) else {
+                throw CloudError("the Service has no \(family.rawValue) address")
+            }
         }
         guard !poolFamilies.isEmpty else { throw CloudError("no free address in the pool") }
         var addresses: [String] = []
         for family in poolFamilies {
-            addresses.append(try chooseAddress(family, requested: requested, currentAddresses: taken[key] ?? [], usedByOthers))
+            addresses.append(
+                try chooseAddress(family, requested: requested, currentAddresses: taken[key] ?? [], usedByOthers))
         }
         return addresses
     }

@@ -63,16 +63,22 @@ struct DefinitionLoops: ControllerArea {
         // Another finalizer keeps the definition. The condition reports that all objects are gone.
         if definition.isConditionTrue("Terminating") {
             var conditions = definition.conditions
-            Conditions.set(&conditions, Conditions.make("Terminating", "False", completion.reason, completion.message, now: leader.now()))
+            Conditions.set(
+                &conditions,
+                Conditions.make("Terminating", "False", completion.reason, completion.message, now: leader.now()))
             return await leader.perform([
                 definition.patch(["status": ["conditions": .array(conditions)]], subresource: "status")
             ])
         }
-        return await leader.perform([definition.patch(["metadata": ["finalizers": .array(otherFinalizers)]], subresource: nil)])
+        return await leader.perform([
+            definition.patch(["metadata": ["finalizers": .array(otherFinalizers)]], subresource: nil)
+        ])
     }
 
     /// Sets the `Terminating` condition while objects of the CRD remain, and checks again soon.
-    private static func reportRemainingObjects(_ definition: DefinitionView,  _ leader: ActingLeader) async -> ReconcileResult {
+    private static func reportRemainingObjects(
+        _ definition: DefinitionView, _ leader: ActingLeader
+    ) async -> ReconcileResult {
         var conditions = definition.conditions
         let text = "CustomResource deletion is in progress"
         Conditions.set(

@@ -45,7 +45,9 @@ package enum DefinitionNamesPlan {
                 names.shortNames = wanted.shortNames
             } else {
                 let messages = taken.map { "\(Go.quote($0)) is already in use" }
-                conflict = ("ShortNamesConflict", messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]")
+                conflict = (
+                    "ShortNamesConflict", messages.count == 1 ? messages[0] : "[\(messages.joined(separator: ", "))]"
+                )
             }
             acceptIfFree(wanted.kind, \.kind, kinds, "KindConflict")
             acceptIfFree(wanted.listKind, \.listKind, kinds, "ListKindConflict")

@@ -11,7 +11,8 @@ enum PolicyStatusPlan {
         var changed = policy
         changed["status", "observedGeneration"] = .int(policy.generation)
         let expressionWarnings = warnings(policy)
-        changed["status", "typeChecking"] = expressionWarnings.isEmpty ? [:] : ["expressionWarnings": .array(expressionWarnings)]
+        changed["status", "typeChecking"] =
+            expressionWarnings.isEmpty ? [:] : ["expressionWarnings": .array(expressionWarnings)]
         return changed
     }
 }

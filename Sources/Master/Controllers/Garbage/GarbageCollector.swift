@@ -87,7 +87,9 @@ package final class GarbageCollector: Sendable {
             case .keep: return ReconcileResult()
             case .lookUp(let owners):
                 for owner in owners {
-                    guard let exists = await exists(owner, for: object, leader) else { return ReconcileResult.retryInOneSecond }
+                    guard let exists = await exists(owner, for: object, leader) else {
+                        return ReconcileResult.retryInOneSecond
+                    }
                     lookups[owner.uid] = exists
                 }
             case .dropReferences(let owners): return await removeOwnerReferences([object], from: owners, leader)
@@ -155,7 +157,9 @@ package final class GarbageCollector: Sendable {
     /// Removes the references to `object` from its dependents, and then its `orphan` finalizer.
     private func orphan(_ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
         let uid = object.target.uid
-        guard let unseenDependents = await listUnseenDependents(of: object, leader) else { return ReconcileResult(requeueAfter: 100) }
+        guard let unseenDependents = await listUnseenDependents(of: object, leader) else {
+            return ReconcileResult(requeueAfter: 100)
+        }
         let cachedDependents = graph.withLock { graph in graph.dependents(of: uid).compactMap { graph.object($0) } }
         let cachedUIDs = Set(cachedDependents.map(\.target.uid))
         let dependents = cachedDependents + unseenDependents.filter { !cachedUIDs.contains($0.target.uid) }
@@ -187,7 +191,9 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Removes the references to `owners` from the objects.
-    private func removeOwnerReferences(_ objects: [OwnedObject], from owners: [String], _ leader: ActingLeader) async -> ReconcileResult {
+    private func removeOwnerReferences(
+        _ objects: [OwnedObject], from owners: [String], _ leader: ActingLeader
+    ) async -> ReconcileResult {
         await rewriteOwners(objects, leader) { owners.contains($0["uid"]?.string ?? "") ? JSON?.none : $0 }
     }
 
@@ -205,7 +211,8 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    private func removeFinalizer(_ name: String, _ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
+    private func removeFinalizer(_ name: String, _ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult
+    {
         await patchMetadataList("finalizers", of: object, leader) { $0.string == name ? JSON?.none : $0 }
     }
 

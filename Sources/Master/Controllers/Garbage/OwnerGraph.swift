@@ -129,7 +129,8 @@ package struct OwnerGraph: Sendable {
         var waiting: [String] = []
         var unknown: [OwnedObject.Reference] = []
         for owner in object.owners {
-            if let cachedOwner = objects[owner.uid], canOwn(cachedOwner, object), cachedOwner.target.name == owner.name {
+            if let cachedOwner = objects[owner.uid], canOwn(cachedOwner, object), cachedOwner.target.name == owner.name
+            {
                 if cachedOwner.waitsForDependents { waiting.append(owner.uid) } else { live.append(owner.uid) }
             } else {
                 switch lookups[owner.uid] {
@@ -177,7 +178,9 @@ package struct OwnerGraph: Sendable {
     }
 
     /// References to owners that exist only in another namespace, which is invalid.
-    package func ownersInOtherNamespaces(among owners: [OwnedObject.Reference], of object: OwnedObject) -> [OwnedObject.Reference] {
+    package func ownersInOtherNamespaces(
+        among owners: [OwnedObject.Reference], of object: OwnedObject
+    ) -> [OwnedObject.Reference] {
         owners.filter { owner in objects[owner.uid].map { !canOwn($0, object) } ?? false }
     }
 }

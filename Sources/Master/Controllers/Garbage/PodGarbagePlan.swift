@@ -31,7 +31,10 @@ package struct PodGarbagePlan: Sendable {
         for pod in pods {
             if let since = missingSince[pod.nodeName], since &+ Self.quarantineMilliseconds <= now {
                 let node = Target(namespace: "", name: pod.nodeName, uid: "")
-                changes.append([.require(.missing(.nodes, node))] + markFailed(pod, Self.nodeGoneCondition(now)) + [forceDelete(pod)])
+                changes.append(
+                    [.require(.missing(.nodes, node))] + markFailed(pod, Self.nodeGoneCondition(now)) + [
+                        forceDelete(pod)
+                    ])
             } else if pod.isBeingDeleted && (pod.nodeName.isEmpty || outOfService.contains(pod.nodeName)) {
                 changes.append(markFailed(pod, nil) + [forceDelete(pod)])
             }

@@ -98,7 +98,9 @@ struct AccountTokenController: Sendable {
 
     func reconcile(_ key: String, _ leader: ActingLeader) async -> ReconcileResult {
         do throws(StatusError) {
-            if key.hasPrefix(Self.deletedKeyPrefix) { return try await removeSecretReference(key.dropFirst(Self.deletedKeyPrefix.count), leader) }
+            if key.hasPrefix(Self.deletedKeyPrefix) {
+                return try await removeSecretReference(key.dropFirst(Self.deletedKeyPrefix.count), leader)
+            }
             guard let token = caches.accountTokens.get(key) else { return ReconcileResult() }
             guard let account = try await account(of: token, leader) else {
                 return await leader.perform([.delete(.secrets, token.target, DeleteOptions(uid: token.target.uid))])
@@ -142,7 +144,9 @@ struct AccountTokenController: Sendable {
         return await leader.perform([.update(.secrets, filled)])
     }
 
-    private func removeSecretReference(_ key: Substring, _ leader: ActingLeader) async throws(StatusError) -> ReconcileResult {
+    private func removeSecretReference(
+        _ key: Substring, _ leader: ActingLeader
+    ) async throws(StatusError) -> ReconcileResult {
         let parts = key.split(separator: "/").map(String.init)
         guard parts.count == 3 else { return ReconcileResult() }
         let account = try await leader.client.get(.serviceAccounts, namespace: parts[0], name: parts[1])

@@ -164,7 +164,9 @@ struct CertificateController: Sendable {
         case .now(let message):
             return await leader.perform([CertificatePlan.approve(request, message, now: leader.now())])
         case .ask(let subresource, let message):
-            guard await isAllowed(request, subresource, leader) else { return ReconcileResult(requeueAfter: Self.recheckMilliseconds) }
+            guard await isAllowed(request, subresource, leader) else {
+                return ReconcileResult(requeueAfter: Self.recheckMilliseconds)
+            }
             if let joiningNodeName { return await joins.decide(request, joiningNodeName, authority, message, leader) }
             return await leader.perform([CertificatePlan.approve(request, message, now: leader.now())])
         case .deny(let message):
@@ -174,7 +176,8 @@ struct CertificateController: Sendable {
         guard CertificatePlan.needsSignature(request) else {
             // Recheck a pending request regularly, because the requested address may become free.
             let isPending = lifetime > CertificatePlan.decidedLifetimeMilliseconds
-            return ReconcileResult(requeueAfter: min(lifetime - age + 1000, isPending ? Self.recheckMilliseconds : .max))
+            return ReconcileResult(
+                requeueAfter: min(lifetime - age + 1000, isPending ? Self.recheckMilliseconds : .max))
         }
         return await sign(request, encodedRequest, leader)
     }
@@ -195,7 +198,8 @@ struct CertificateController: Sendable {
         var object = request
         do {
             let certificate = try await authority.sign(
-                encodedRequest, request["spec", "signerName"]?.string ?? "", usages, request["spec", "expirationSeconds"]?.int)
+                encodedRequest, request["spec", "signerName"]?.string ?? "", usages,
+                request["spec", "expirationSeconds"]?.int)
             object["status", "certificate"] = .string(certificate)
         } catch {
             var conditions = request["status", "conditions"]?.elements ?? []

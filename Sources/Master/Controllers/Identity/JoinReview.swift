@@ -55,14 +55,17 @@ struct JoinReview: Sendable {
         let taintAge = ready.status == "Unknown" ? taint?.since.map { now &- $0 } : nil
         return KnownNode(
             name: node.name, address: node.internalAddress, isReady: ready.status == "True",
-            silence: max(taintAge ?? 0, health.withLock { $0.silence(of: node.name, now: MonotonicClock.milliseconds) }))
+            silence: max(taintAge ?? 0, health.withLock { $0.silence(of: node.name, now: MonotonicClock.milliseconds) })
+        )
     }
 
     /// Approves or denies the request of a machine for the client certificate of the node `name`.
     func decide(
         _ request: JSON, _ name: String, _ authority: CertificateAuthority, _ message: String, _ leader: ActingLeader
     ) async -> ReconcileResult {
-        guard names.withLock({ $0.begin(name) }) else { return ReconcileResult(requeueAfter: Self.busyRetryMilliseconds) }
+        guard names.withLock({ $0.begin(name) }) else {
+            return ReconcileResult(requeueAfter: Self.busyRetryMilliseconds)
+        }
         defer { names.withLock { $0.end(name) } }
         do throws(StatusError) {
             try await loadEarlierGrants(authority, leader)
@@ -75,7 +78,9 @@ struct JoinReview: Sendable {
             if let refusal {
                 // Deny only requests that used a bootstrap token. Others stay pending, so that an administrator can
                 // approve them.
-                guard Self.token(of: request) != nil else { return ReconcileResult(requeueAfter: Self.pendingMilliseconds) }
+                guard Self.token(of: request) != nil else {
+                    return ReconcileResult(requeueAfter: Self.pendingMilliseconds)
+                }
                 return await leader.perform([CertificatePlan.deny(request, refusal, now: now)])
             }
             names.withLock { $0.record(GrantedNames.Grant(request, at: now), for: name) }
@@ -86,7 +91,8 @@ struct JoinReview: Sendable {
     }
 
     /// Loads the certificates that earlier leaders issued.
-    private func loadEarlierGrants(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError) {
+    private func loadEarlierGrants(_ authority: CertificateAuthority, _ leader: ActingLeader) async throws(StatusError)
+    {
         if names.withLock({ $0.hasLoadedEarlierGrants }) { return }
         let since = leader.now() &- KnownNode.reservationMilliseconds
         let all = try await leader.client.list(.certificateSigningRequests, namespace: nil, ListOptions()).items
@@ -113,7 +119,8 @@ struct JoinReview: Sendable {
         let limits = TokenLimits(secret)
         if let refusal = limits.refusal(of: request.uid, for: name) { return refusal }
         if let updatedSecret = limits.recordingUse(request.uid, in: secret) {
-            _ = try await leader.client.update(.secrets, namespace: updatedSecret.namespace, name: updatedSecret.name, updatedSecret)
+            _ = try await leader.client.update(
+                .secrets, namespace: updatedSecret.namespace, name: updatedSecret.name, updatedSecret)
         }
         return nil
     }

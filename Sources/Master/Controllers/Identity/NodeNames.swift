@@ -87,7 +87,9 @@ package enum NodeNamePlan {
     package static func refusal(
         _ name: String, for request: JSON, node: KnownNode?, grant: GrantedNames.Grant?, taken: TakenNames, now: Int64
     ) -> String? {
-        let isValidName = name.utf8.allSatisfy { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ".") || $0.isLowercaseLetterOrDigit }
+        let isValidName = name.utf8.allSatisfy {
+            $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ".") || $0.isLowercaseLetterOrDigit
+        }
         if name.isEmpty || !isValidName { return "'\(name)' is no name of a node: \(renameAdvice)" }
         if taken.names.contains(name) { return "clients find other servers under the name \(name): \(renameAdvice)" }
         if taken.masters.keys.contains(where: { $0.lowercased() == name }) {

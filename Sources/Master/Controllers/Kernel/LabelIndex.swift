@@ -29,7 +29,9 @@ enum LabelIndex {
 extension IndexedCache where Value == JSON {
     /// Creates a cache of objects that is indexed by their `spec.selector`. Set `isLabelMap` if that selector is a
     /// plain label map.
-    static func indexedBySelector(_ registry: CacheRegistry, _ scope: InformerScope, isLabelMap: Bool = false) -> IndexedCache<JSON> {
+    static func indexedBySelector(
+        _ registry: CacheRegistry, _ scope: InformerScope, isLabelMap: Bool = false
+    ) -> IndexedCache<JSON> {
         .wholeObjects(registry, scope) { json in
             let selectorJSON = json["spec", "selector"]
             let selector = isLabelMap ? LabelIndex.labelMapSelector(selectorJSON) : MatchSelector(selectorJSON)

@@ -105,7 +105,9 @@ enum NameHash {
     }
 
     /// Encodes a hash with consonants and digits only, so that it cannot spell a word.
-    static func encodeWithoutVowels(_ hash: UInt32) -> String { String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] }) }
+    static func encodeWithoutVowels(_ hash: UInt32) -> String {
+        String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] })
+    }
 
     private static func mix(_ json: JSON, _ hash: inout UInt32) {
         switch json {

@@ -31,7 +31,9 @@ package enum NamespaceConditions {
     /// `GROUP/VERSION`.
     package static func make(_ remainders: [RemainingObjects], unavailable: [String] = [], now: Int64) -> [JSON] {
         let errors = remainders.filter { !$0.error.isEmpty }.map(\.error).sorted()
-        let nonEmpty = remainders.filter { $0.count > 0 }.sorted { $0.resource.groupResource < $1.resource.groupResource }
+        let nonEmpty = remainders.filter { $0.count > 0 }.sorted {
+            $0.resource.groupResource < $1.resource.groupResource
+        }
         let finalizers = Dictionary(nonEmpty.flatMap(\.finalizers), uniquingKeysWith: +).sorted { $0.key < $1.key }
         func condition(
             _ type: String, _ isTrue: Bool, _ reasons: (ifTrue: String, ifFalse: String),
@@ -44,7 +46,8 @@ package enum NamespaceConditions {
                 isTrue ? messages.ifTrue : messages.ifFalse,
                 now: now)
         }
-        let resourceSummary = nonEmpty.map { "\(qualifiedName($0.resource)) has \($0.count) resource instances" }.joined(separator: ", ")
+        let resourceSummary = nonEmpty.map { "\(qualifiedName($0.resource)) has \($0.count) resource instances" }
+            .joined(separator: ", ")
         let finalizerSummary = finalizers.map { "\($0.key) in \($0.value) resource instances" }.joined(separator: ", ")
         return [
             condition(
@@ -76,11 +79,13 @@ package enum NamespaceConditions {
         let messages = versions.sorted().map { "\($0): stale GroupVersion discovery: \($0)" }
         return
             "Discovery failed for some groups, \(messages.count) failing: unable to retrieve the complete list of "
-                + "server APIs: \(messages.joined(separator: ", "))"
+            + "server APIs: \(messages.joined(separator: ", "))"
     }
 
     /// `pods.` or `deployments.apps`, as Kubernetes writes resources here.
-    private static func qualifiedName(_ resource: GroupVersionResource) -> String { "\(resource.resource).\(resource.group)" }
+    private static func qualifiedName(_ resource: GroupVersionResource) -> String {
+        "\(resource.resource).\(resource.group)"
+    }
 }
 
 /// Empties one namespace.
@@ -124,7 +129,9 @@ struct NamespaceSweep: Sendable {
         var result = await leader.perform(changes)
         let hadConflict = result.failures.contains { $0.error.isConflict }
         result.failures.removeAll { $0.error.isConflict || $0.error.isNotFound }
-        if isBlocked || hadConflict { result.requeueAfter = isBlocked ? Self.retryDelay(namespace, now: leader.now()) : 50 }
+        if isBlocked || hadConflict {
+            result.requeueAfter = isBlocked ? Self.retryDelay(namespace, now: leader.now()) : 50
+        }
         return result
     }
 
@@ -135,7 +142,9 @@ struct NamespaceSweep: Sendable {
     }
 
     /// Deletes the objects of one resource in the namespace, and reports those that remain.
-    private func deleteAll(_ served: ServedResource, _ namespace: String, _ leader: ActingLeader) async -> RemainingObjects {
+    private func deleteAll(
+        _ served: ServedResource, _ namespace: String, _ leader: ActingLeader
+    ) async -> RemainingObjects {
         let resource = served.resource
         do throws(StatusError) {
             if served.allows("deletecollection") {

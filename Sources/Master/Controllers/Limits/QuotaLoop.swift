@@ -37,9 +37,12 @@ struct QuotaLoop: ControllerArea {
 
     /// Recounts a quota's usage. The quota is read before the objects are listed: an object that is created later
     /// changes the quota, so the update with the outdated count fails with a conflict.
-    private static func recount(_ cachedQuota: JSON, _ served: [ServedResource], _ leader: ActingLeader) async -> ReconcileResult {
+    private static func recount(
+        _ cachedQuota: JSON, _ served: [ServedResource], _ leader: ActingLeader
+    ) async -> ReconcileResult {
         do throws(StatusError) {
-            let quota = try await leader.client.get(.resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
+            let quota = try await leader.client.get(
+                .resourceQuotas, namespace: cachedQuota.namespace, name: cachedQuota.name)
             var objects: [GroupVersionResource: [JSON]] = [:]
             for resource in QuotaPlan.resources(quota, served) {
                 let list = try await leader.client.list(resource, namespace: quota.namespace, ListOptions())

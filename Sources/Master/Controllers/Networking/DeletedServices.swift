@@ -40,7 +40,8 @@ package struct DeletedServices: Sendable {
     /// Whether these Endpoints were left behind by a deleted Service.
     package func isLeftover(_ endpoints: JSON) -> Bool {
         if let uid = leftoverUIDs[endpoints.key] { return uid == endpoints.uid }
-        guard let revision = deletionRevisions[endpoints.key], let endpointsRevision = UInt64(endpoints.resourceVersion) else { return false }
+        guard let revision = deletionRevisions[endpoints.key], let endpointsRevision = UInt64(endpoints.resourceVersion)
+        else { return false }
         return endpointsRevision <= revision
     }
 }

@@ -12,7 +12,9 @@ package enum EndpointSliceMirrorPlan {
 
     /// `slices` are the EndpointSlices that are labelled with the Service's name.
     package static func changes(_ endpoints: JSON?, service: JSON?, slices: [JSON]) -> [Change] {
-        let managedSlices = slices.filter { $0.labels[EndpointSlicePlan.managedByLabel] == manager && !$0.isBeingDeleted }
+        let managedSlices = slices.filter {
+            $0.labels[EndpointSlicePlan.managedByLabel] == manager && !$0.isBeingDeleted
+        }
         guard let endpoints, !endpoints.isBeingDeleted, isMirrored(endpoints), let service,
             service["spec", "selector"]?.stringMap.isEmpty ?? true
         else { return managedSlices.map(remove) }
@@ -41,13 +43,15 @@ package enum EndpointSliceMirrorPlan {
     }
 
     private static func hasSamePorts(_ left: JSON, _ right: JSON) -> Bool {
-        Set((left["ports"] ?? []).elements.map(\.withoutEmptyFields)) == Set((right["ports"] ?? []).elements.map(\.withoutEmptyFields))
+        Set((left["ports"] ?? []).elements.map(\.withoutEmptyFields))
+            == Set((right["ports"] ?? []).elements.map(\.withoutEmptyFields))
     }
 
     private static func createOrUpdate(_ old: JSON?, _ new: JSON) -> Change? {
         guard let old else { return .create(.endpointSlices, new) }
         let isSame =
-            (old["endpoints"] ?? []).withoutEmptyFields == (new["endpoints"] ?? []).withoutEmptyFields && hasSamePorts(old, new)
+            (old["endpoints"] ?? []).withoutEmptyFields == (new["endpoints"] ?? []).withoutEmptyFields
+            && hasSamePorts(old, new)
             && old.labels == new.labels && old.annotations == new.annotations
             && old.controllerReference?["uid"] == new.controllerReference?["uid"]
         if isSame { return nil }

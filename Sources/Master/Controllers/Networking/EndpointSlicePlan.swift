@@ -47,7 +47,9 @@ package enum EndpointSlicePlan {
         // A Service without backends gets one empty slice without ports.
         if groups.isEmpty { groups = [[]: []] }
         var changes: [Change] = []
-        for (ports, backends) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key, by: EndpointPort.isOrderedBefore) }
+        for (ports, backends) in groups.sorted(by: {
+            $0.key.lexicographicallyPrecedes($1.key, by: EndpointPort.isOrderedBefore)
+        }
         ) {
             let portsJSON = JSON.array(ports.map(\.json))
             let slicesWithPorts = managedSlices.filter { samePorts($0["ports"], portsJSON) }
@@ -111,7 +113,12 @@ package enum EndpointSlicePlan {
     private static func distribute(_ slices: [JSON], _ endpoints: [JSON], _ make: (JSON?, [JSON]) -> JSON) -> [Change] {
         var unplaced = Dictionary(endpoints.map { (identity($0), $0) }, uniquingKeysWith: { $1 })
         var contents = slices.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }.map { slice in
-            (slice: slice, endpoints: (slice["endpoints"]?.elements ?? []).compactMap { unplaced.removeValue(forKey: identity($0)) })
+            (
+                slice: slice,
+                endpoints: (slice["endpoints"]?.elements ?? []).compactMap {
+                    unplaced.removeValue(forKey: identity($0))
+                }
+            )
         }
         var queue = endpoints.filter { unplaced[identity($0)] != nil }[...]
         for i in contents.indices where contents[i].endpoints.count < endpointsMax {
@@ -143,7 +150,8 @@ package enum EndpointSlicePlan {
     }
 
     private static func differs(_ old: JSON, _ new: JSON) -> Bool {
-        (old["endpoints"] ?? []).withoutEmptyFields != (new["endpoints"] ?? []).withoutEmptyFields || old.labels != new.labels
+        (old["endpoints"] ?? []).withoutEmptyFields != (new["endpoints"] ?? []).withoutEmptyFields
+            || old.labels != new.labels
     }
 
     private static func slice(

@@ -40,7 +40,9 @@ package enum EndpointsPlan {
         return [.update(.endpoints, object)]
     }
 
-    private static func areEquivalent(_ old: JSON?, _ new: JSON) -> Bool { (old ?? []).withoutEmptyFields == new.withoutEmptyFields }
+    private static func areEquivalent(_ old: JSON?, _ new: JSON) -> Bool {
+        (old ?? []).withoutEmptyFields == new.withoutEmptyFields
+    }
 
     private static func makeEndpoints(
         _ service: JSON, _ labels: [String: String], _ annotations: [String: String], _ subsets: JSON

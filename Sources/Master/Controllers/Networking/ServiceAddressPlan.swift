@@ -40,7 +40,9 @@ enum ServiceAddressPlan {
             }
             let name = address.description
             guard let ipAddress = snapshot.address(name) else {
-                guard snapshot.isOldEnough(service.createdAt) else { return [.requeue(milliseconds: minimumAgeMilliseconds)] }
+                guard snapshot.isOldEnough(service.createdAt) else {
+                    return [.requeue(milliseconds: minimumAgeMilliseconds)]
+                }
                 let target = Target(namespace: "", name: name, uid: "")
                 return [
                     .require(.missing(.ipAddresses, target)), .require(.alive(.services, Target(service))),
@@ -58,7 +60,8 @@ enum ServiceAddressPlan {
     }
 
     private static func repair(
-        _ ipAddress: AddressView, _ family: String, _ service: JSON, _ snapshot: Snapshot, _ warning: (String, String) -> Change
+        _ ipAddress: AddressView, _ family: String, _ service: JSON, _ snapshot: Snapshot,
+        _ warning: (String, String) -> Change
     ) -> [Change] {
         let name = ipAddress.target.name
         let replace: [Change] = [

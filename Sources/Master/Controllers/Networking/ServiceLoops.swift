@@ -96,7 +96,9 @@ struct ServiceLoops: ControllerArea {
             if Self.isIrrelevantUpdate(old, new) { return }
             for pod in [old, new].compactMap({ $0 }) {
                 for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)
-                where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) { enqueueEndpointsAndSlices(service.key) }
+                where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) {
+                    enqueueEndpointsAndSlices(service.key)
+                }
             }
         }
     }

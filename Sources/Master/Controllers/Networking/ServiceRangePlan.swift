@@ -16,11 +16,14 @@ enum ServiceRangePlan {
             let text =
                 "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new "
                 + "ServiceCIDR"
-            return setReadyCondition(object, "False", "Terminating", text, now) + [.requeue(milliseconds: recheckMilliseconds)]
+            return setReadyCondition(object, "False", "Terminating", text, now) + [
+                .requeue(milliseconds: recheckMilliseconds)
+            ]
         }
         var released = object
         let otherFinalizers = object.finalizers.filter { $0 != finalizer }
-        released["metadata", "finalizers"] = otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
+        released["metadata", "finalizers"] =
+            otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
         return [.update(.serviceCIDRs, released)]
     }
 

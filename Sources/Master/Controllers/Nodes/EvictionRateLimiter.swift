@@ -57,7 +57,9 @@ package struct EvictionRateLimiter: Sendable {
     }
 
     /// Whether an unready node may get the NoExecute taint now. The rate limit applies only to a node's first request.
-    package mutating func allowsEviction(_ node: String, in zone: String, now: Int64, _ options: NodeLifecycleOptions) -> Bool {
+    package mutating func allowsEviction(
+        _ node: String, in zone: String, now: Int64, _ options: NodeLifecycleOptions
+    ) -> Bool {
         guard !isSuspended else { return false }
         if granted.contains(node) { return true }
         let state = zones[zone] ?? Zone()

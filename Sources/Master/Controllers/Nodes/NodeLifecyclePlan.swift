@@ -93,7 +93,9 @@ package struct NodeLifecyclePlan: Sendable {
         round.restartsGrace = memory.evictionLimiter.observe(
             countedForZoneHealth.map { ($0.name, $0.zoneKey, ready($0) == "True") }, options)
         let (added, gone) = memory.updateMembership(nodes)
-        round.nodes += gone.map { registrationEvent($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller") }
+        round.nodes += gone.map {
+            registrationEvent($0, uid: "", "RemovingNode", "Removing Node \($0) from Controller")
+        }
         round.nodes += added.map {
             registrationEvent($0.name, uid: $0.uid, "RegisteredNode", "Registered Node \($0.name) in Controller")
         }
@@ -145,7 +147,8 @@ package struct NodeLifecyclePlan: Sendable {
 
     /// Updates the taints that reflect the node's conditions, and leaves other taints alone. The NoExecute taint, which
     /// evicts pods, is subject to the zone's rate limit.
-    private func updateTaints(_ node: NodeView, ready: String, _ evictionLimiter: inout EvictionRateLimiter) -> [Change] {
+    private func updateTaints(_ node: NodeView, ready: String, _ evictionLimiter: inout EvictionRateLimiter) -> [Change]
+    {
         var wanted: [Taint] = []
         let key = ready == "False" ? Self.notReady : Self.unreachable
         if ready != "True" {
@@ -157,7 +160,9 @@ package struct NodeLifecyclePlan: Sendable {
         }
         if node.unschedulable { wanted.append(Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")) }
         let kept = node.taints.filter { old in
-            guard Self.managedTaintKeys.contains(old.taint.key), old.taint.effect != "PreferNoSchedule" else { return true }
+            guard Self.managedTaintKeys.contains(old.taint.key), old.taint.effect != "PreferNoSchedule" else {
+                return true
+            }
             return wanted.contains { $0.key == old.taint.key && $0.effect == old.taint.effect }
         }
         let added = wanted.filter { new in !kept.contains { $0.taint.key == new.key && $0.taint.effect == new.effect } }

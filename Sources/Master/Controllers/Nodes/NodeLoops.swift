@@ -127,12 +127,15 @@ struct NodeLoops: ControllerArea {
     func registerHandlers() {
         caches.nodeLeases.onChange { [health] _, old, new in
             guard let name = (new ?? old)?.name else { return }
-            if let new { health.withLock { $0.observe(lease: new.renewTime, of: name, now: MonotonicClock.milliseconds) } }
+            if let new {
+                health.withLock { $0.observe(lease: new.renewTime, of: name, now: MonotonicClock.milliseconds) }
+            }
         }
         caches.nodes.onChange { [health, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
             guard let new else { return health.withLock { $0.forget(key) } }
             health.withLock {
-                $0.observe(heartbeat: new.conditions["Ready"]?.heartbeat ?? "", of: key, now: MonotonicClock.milliseconds)
+                $0.observe(
+                    heartbeat: new.conditions["Ready"]?.heartbeat ?? "", of: key, now: MonotonicClock.milliseconds)
             }
             if NodeIPAMPlan.isIncomplete(new, podRanges) { ranges.enqueue(Self.allNodesKey) }
             if old == nil { roles.enqueue(Self.allNodesKey) }
@@ -155,5 +158,7 @@ struct NodeLoops: ControllerArea {
         }
     }
 
-    private static func conditionStatuses(_ node: NodeView?) -> [String: String] { node?.conditions.mapValues(\.status) ?? [:] }
+    private static func conditionStatuses(_ node: NodeView?) -> [String: String] {
+        node?.conditions.mapValues(\.status) ?? [:]
+    }
 }

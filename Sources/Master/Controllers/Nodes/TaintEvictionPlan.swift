@@ -21,7 +21,10 @@ package struct TaintMemory: Sendable {
         // Ignore a `timeAdded` in the future, which comes from a clock that was ahead, and use the time at which the
         // taint was first seen.
         let times = taints.map { timedTaint in
-            (timedTaint.taint, timedTaint.since.flatMap { $0 <= now ? $0 : nil } ?? min(taintTimes[timedTaint.taint] ?? now, now))
+            (
+                timedTaint.taint,
+                timedTaint.since.flatMap { $0 <= now ? $0 : nil } ?? min(taintTimes[timedTaint.taint] ?? now, now)
+            )
         }
         taintTimes = Dictionary(times, uniquingKeysWith: { min($0, $1) })
         var changes: [[Change]] = []

@@ -56,7 +56,9 @@ package final class Caches: Sendable {
         pods = IndexedCache(
             registry, InformerScope(.pods), transform: { PodView($0) }, identity: { ($0.uid, $0.isBeingDeleted) }
         ) { Caches.indexEntries(of: $0) }
-        nodes = IndexedCache(registry, InformerScope(.nodes), transform: { NodeView($0) }, identity: { ($0.uid, false) }) {
+        nodes = IndexedCache(
+            registry, InformerScope(.nodes), transform: { NodeView($0) }, identity: { ($0.uid, false) }
+        ) {
             $0.addresses.map { "ip:\($0)" }
         }
         nodeLeases = IndexedCache(

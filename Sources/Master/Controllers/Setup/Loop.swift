@@ -102,7 +102,9 @@ package final class Loop: Sendable {
         guard let expectedWrites else { return }
         // Check the caches without holding the loop's lock, to avoid a deadlock: cache handlers take that lock while
         // they hold a cache's lock.
-        guard expectedWrites.allSatisfy({ caches.isMet($0) }) else { return finish(key, ReconcileResult(requeueAfter: 5), term) }
+        guard expectedWrites.allSatisfy({ caches.isMet($0) }) else {
+            return finish(key, ReconcileResult(requeueAfter: 5), term)
+        }
         state.withLock { if $0.term == term { $0.expectations.clear(for: key) } }
         let result = await work(key, leader)
         // The write may still commit. A plan that does not see it could create or delete a second pod.
@@ -115,7 +117,9 @@ package final class Loop: Sendable {
             guard state.term == term else { return }
             state.expectations.expect(result.written, for: key, now: MonotonicClock.milliseconds)
             let delay = state.queue.done(key, failed: !result.failures.isEmpty, at: MonotonicClock.nanoseconds)
-            if let wait = [delay, result.requeueAfter].compactMap({ $0 }).min() { scheduleRequeue(key, wait, &state, term) }
+            if let wait = [delay, result.requeueAfter].compactMap({ $0 }).min() {
+                scheduleRequeue(key, wait, &state, term)
+            }
             startWorkers(&state)
         }
     }

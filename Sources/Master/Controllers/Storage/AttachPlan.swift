@@ -46,10 +46,12 @@ package enum AttachPlan {
         let needsAttachment = inputs.driver?["spec", "attachRequired"] != false && !inputs.volume.isBeingDeleted
         let users = needsAttachment ? inputs.pods.filter { !$0.isFinished && inputs.nodes[$0.nodeName] != nil } : []
         let wantedNodes = Set(users.map(\.nodeName))
-        let planner = AttachmentPlanner(inputs: inputs, key: AttachedVolume.name(driver: driver, handle: handle), users: users)
+        let planner = AttachmentPlanner(
+            inputs: inputs, key: AttachedVolume.name(driver: driver, handle: handle), users: users)
         let existingChanges = managedAttachments.flatMap { attachment -> [Change] in
             let node = attachment["spec", "nodeName"]?.string ?? ""
-            return wantedNodes.contains(node) ? planner.reportAttachment(attachment, node) : planner.detach(attachment, node)
+            return wantedNodes.contains(node)
+                ? planner.reportAttachment(attachment, node) : planner.detach(attachment, node)
         }
         let attachedNodes = Set(managedAttachments.compactMap { $0["spec", "nodeName"]?.string })
         let unattachedNodes = wantedNodes.subtracting(attachedNodes)
@@ -105,7 +107,8 @@ private struct AttachmentPlanner {
         }
         guard let node = inputs.nodes[nodeName], !AttachedVolume.attached(to: node).contains(key) else { return [] }
         let text = "AttachVolume.Attach succeeded for volume \(quotedName) "
-        return [patchVolumesAttached(AttachedVolume.attached(to: node) + [key], node)] + podEvents(nodeName, "SuccessfulAttachVolume", text)
+        return [patchVolumesAttached(AttachedVolume.attached(to: node) + [key], node)]
+            + podEvents(nodeName, "SuccessfulAttachVolume", text)
     }
 
     /// Patches the Node's `volumesAttached`. The patch fails if the Node has changed since it was read.

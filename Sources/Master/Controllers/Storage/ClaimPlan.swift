@@ -33,7 +33,9 @@ enum ClaimPlan {
         if claim["spec", "volumeName"]?.string?.isEmpty == false { return bindToNamedVolume(inputs) }
         if let volume = inputs.reservedVolumes.first(where: { VolumeMatch.isReserved($0, for: claim) }) {
             if let problem = VolumeMatch.problem(volume, claim) {
-                return markPending(claim) + [.event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem))]
+                return markPending(claim) + [
+                    .event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem))
+                ]
             }
             return bind(volume, claim)
         }
@@ -67,7 +69,9 @@ enum ClaimPlan {
         if VolumeMatch.isReserved(volume, for: claim) { return bind(volume, claim) }
         if volume["spec", "claimRef"] == nil {
             guard let problem = VolumeMatch.problem(volume, claim) else { return bind(volume, claim) }
-            return markPending(claim) + [.event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem))]
+            return markPending(claim) + [
+                .event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem))
+            ]
         }
         let text = "volume \(Go.quote(volume.name)) already bound to a different claim."
         return markPending(claim) + [.event(claim, warning: true, "FailedBinding", text)]
@@ -81,7 +85,8 @@ enum ClaimPlan {
                 claim, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!")
         }
         guard let volume = inputs.namedVolume else {
-            return markLost(claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
+            return markLost(
+                claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
         }
         if volume["spec", "claimRef"] == nil || VolumeMatch.isReserved(volume, for: claim) {
             return bind(volume, claim) + VolumeExpansion.changes(volume, claim)
@@ -111,7 +116,9 @@ enum ClaimPlan {
         var changes: [Change] = []
         var changed = volume
         if volume["spec", "claimRef", "uid"]?.string != claim.uid {
-            if volume["spec", "claimRef"] == nil { changed["metadata", "annotations", boundByControllerAnnotation] = "yes" }
+            if volume["spec", "claimRef"] == nil {
+                changed["metadata", "annotations", boundByControllerAnnotation] = "yes"
+            }
             changed["spec", "claimRef"] = [
                 "kind": "PersistentVolumeClaim", "namespace": .string(claim.namespace), "name": .string(claim.name),
                 "uid": .string(claim.uid), "apiVersion": "v1", "resourceVersion": .string(claim.resourceVersion)

@@ -45,7 +45,9 @@ enum ClaimProvision {
         var changes: [Change] = []
         if provisionerAnnotations.contains(where: { claim.annotations[$0] != provisioner }) {
             var changed = claim
-            for annotation in provisionerAnnotations { changed["metadata", "annotations", annotation] = .string(provisioner) }
+            for annotation in provisionerAnnotations {
+                changed["metadata", "annotations", annotation] = .string(provisioner)
+            }
             changes.append(.update(.persistentVolumeClaims, changed))
         }
         let text =

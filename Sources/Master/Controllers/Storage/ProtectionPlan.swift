@@ -8,7 +8,8 @@ enum ProtectionPlan {
             // Only scheduled pods can have the volume mounted. A pod that is shut down does not protect
             // its own ephemeral claims.
             guard !pod.nodeName.isEmpty else { return false }
-            return pod.claims.named.contains(claim.name) || (!pod.isShutDown && pod.claims.ephemeral.contains(claim.name))
+            return pod.claims.named.contains(claim.name)
+                || (!pod.isShutDown && pod.claims.ephemeral.contains(claim.name))
         }
         return isUsed ? [] : removeFinalizer(claim, "kubernetes.io/pvc-protection", .persistentVolumeClaims)
     }
@@ -42,11 +43,14 @@ enum ProtectionPlan {
         return isUsed ? [] : removeFinalizer(attributesClass, "kubernetes.io/vac-protection", .volumeAttributesClasses)
     }
 
-    private static func removeFinalizer(_ object: JSON, _ finalizer: String, _ resource: GroupVersionResource) -> [Change] {
+    private static func removeFinalizer(
+        _ object: JSON, _ finalizer: String, _ resource: GroupVersionResource
+    ) -> [Change] {
         guard object.isBeingDeleted, object.finalizers.contains(finalizer) else { return [] }
         var changed = object
         let otherFinalizers = object.finalizers.filter { $0 != finalizer }
-        changed["metadata", "finalizers"] = otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
+        changed["metadata", "finalizers"] =
+            otherFinalizers.isEmpty ? JSON?.none : .array(otherFinalizers.map { .string($0) })
         return [.update(resource, changed)]
     }
 }

@@ -29,10 +29,12 @@ struct StorageLoops: ControllerArea {
             } catch { return ReconcileResult.retryInOneSecond }
             return await leader.perform(VolumePlan.changes(volume, claim: claim, node: node))
         }
-        protection = Loop("storage-protection-controller", setup, seed: { Self.protectionKeys(storage) }) { key, leader in
+        protection = Loop("storage-protection-controller", setup, seed: { Self.protectionKeys(storage) }) {
+            key, leader in
             await Self.syncProtection(key, caches, leader)
         }
-        ephemeral = Loop("ephemeral-volume-controller", setup, seed: { Self.keysOfPodsWithEphemeralVolumes(caches) }) { key, leader in
+        ephemeral = Loop("ephemeral-volume-controller", setup, seed: { Self.keysOfPodsWithEphemeralVolumes(caches) }) {
+            key, leader in
             await Self.makeClaims(key, caches, leader)
         }
     }
@@ -59,7 +61,9 @@ struct StorageLoops: ControllerArea {
         }
         let namespace = reference["namespace"]?.string ?? ""
         let name = reference["name"]?.string ?? ""
-        if let cachedClaim = caches.storage.claims.get("\(namespace)/\(name)"), cachedClaim.uid == uid { return cachedClaim }
+        if let cachedClaim = caches.storage.claims.get("\(namespace)/\(name)"), cachedClaim.uid == uid {
+            return cachedClaim
+        }
         do throws(StatusError) {
             return try await leader.client.get(.persistentVolumeClaims, namespace: namespace, name: name)
         } catch {
@@ -86,7 +90,8 @@ extension StorageLoops {
             + storage.attributesClasses.all.filter(\.isBeingDeleted).map { "class:\($0.name)" }
     }
 
-    private static func syncProtection(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {
+    private static func syncProtection(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult
+    {
         let parts = key.split(separator: ":", maxSplits: 1).map(String.init)
         let storage = caches.storage
         let name = parts.last ?? ""
@@ -106,7 +111,9 @@ extension StorageLoops {
                 return await leader.perform(ProtectionPlan.volume(volume, node: try await node(of: volume, leader)))
             } catch { return ReconcileResult.retryInOneSecond }
         default:
-            guard let attributesClass = storage.attributesClasses.get(name), attributesClass.isBeingDeleted else { return ReconcileResult() }
+            guard let attributesClass = storage.attributesClasses.get(name), attributesClass.isBeingDeleted else {
+                return ReconcileResult()
+            }
             let changes = ProtectionPlan.attributesClass(
                 attributesClass, volumes: storage.volumes.all, claims: storage.claims.all)
             return await leader.perform(changes)
@@ -118,7 +125,9 @@ extension StorageLoops {
     }
 
     private static func makeClaims(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {
-        guard let cachedPod = caches.pods.get(key), !cachedPod.claims.ephemeral.isEmpty else { return ReconcileResult() }
+        guard let cachedPod = caches.pods.get(key), !cachedPod.claims.ephemeral.isEmpty else {
+            return ReconcileResult()
+        }
         let cache = caches.storage.claims
         var existing: [String: JSON] = [:]
         for name in cachedPod.claims.ephemeral { existing[name] = cache.get("\(cachedPod.namespace)/\(name)") }

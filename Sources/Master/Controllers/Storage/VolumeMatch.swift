@@ -28,7 +28,8 @@ enum VolumeMatch {
             return "incompatible accessMode"
         }
         if volumeMode(volume) != volumeMode(claim) { return "incompatible volumeMode" }
-        return attributesClassName(volume) == attributesClassName(claim) ? nil : "volumeAttributesClassName does not match"
+        return attributesClassName(volume) == attributesClassName(claim)
+            ? nil : "volumeAttributesClassName does not match"
     }
 
     private static func volumeMode(_ object: JSON) -> String { object["spec", "volumeMode"]?.string ?? "Filesystem" }

@@ -52,7 +52,8 @@ enum VolumePlan {
                     "no deleter for volume \(Go.quote(volume.name)): nothing says which provisioner made it")
             default: return []  // its provisioner sees the phase
             }
-        case "Recycle": return markFailed(volume, "VolumeFailedRecycle", "volumes are not recycled: use Delete or Retain")
+        case "Recycle":
+            return markFailed(volume, "VolumeFailedRecycle", "volumes are not recycled: use Delete or Retain")
         default: return []
         }
     }

@@ -59,7 +59,9 @@ package final class JobPodView: Sendable {
             (pod["spec", "initContainers"]?.elements ?? []).filter { $0["restartPolicy"] == "Always" }
                 .compactMap { $0["name"]?.string })
         let longRunning = containers + initContainers.filter { sidecars.contains($0["name"]?.string ?? "") }
-        let finishTimes = longRunning.map { Timestamp.milliseconds($0["state", "terminated"]?["finishedAt"]?.string ?? "") }
+        let finishTimes = longRunning.map {
+            Timestamp.milliseconds($0["state", "terminated"]?["finishedAt"]?.string ?? "")
+        }
         if !finishTimes.isEmpty, !finishTimes.contains(nil) { return finishTimes.compactMap { $0 }.max() ?? 0 }
         if let ready = pod.condition("Ready"), ready["status"] == "False",
             let since = Timestamp.milliseconds(ready["lastTransitionTime"]?.string ?? "")

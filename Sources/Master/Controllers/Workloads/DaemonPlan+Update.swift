@@ -25,7 +25,9 @@ extension DaemonPlan {
         for daemonNode in daemonNodes where daemonNode.shouldRun {
             let hasAvailablePod = daemonNode.alive.contains(where: isAvailable)
             if !hasAvailablePod { unavailable += 1 }
-            guard daemonNode.alive.count == 1, let pod = daemonNode.alive.first, !history.isCurrent(pod) else { continue }
+            guard daemonNode.alive.count == 1, let pod = daemonNode.alive.first, !history.isCurrent(pod) else {
+                continue
+            }
             if hasAvailablePod { available.append(pod) } else { oldUnavailable.append(pod) }
         }
         delete(oldUnavailable + available.prefix(Int(clamping: max(0, unavailableMax - unavailable))))

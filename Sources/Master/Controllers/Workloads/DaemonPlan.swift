@@ -105,7 +105,9 @@ package struct DaemonPlan: Sendable {
             // With `maxSurge`, a new pod need not wait until the previous pod has terminated.
             let isFree = daemonNode.pods.allSatisfy { surge > 0 && $0.isBeingDeleted }
             if daemonNode.shouldRun && isFree { missing.append(daemonNode.node.name) }
-            surplus += daemonNode.shouldContinueRunning ? duplicates(daemonNode.alive) : daemonNode.pods.filter { !$0.isBeingDeleted }
+            surplus +=
+                daemonNode.shouldContinueRunning
+                ? duplicates(daemonNode.alive) : daemonNode.pods.filter { !$0.isBeingDeleted }
         }
         create(on: missing)
         delete(surplus)
@@ -156,7 +158,8 @@ package struct DaemonPlan: Sendable {
 
     mutating func delete(_ pods: [PodView]) {
         guard !pods.isEmpty else { return }
-        changes.append(.inParallel(pods.prefix(Self.burstMax).map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+        changes.append(
+            .inParallel(pods.prefix(Self.burstMax).map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
     }
 
     private func pod(for node: String) -> JSON {

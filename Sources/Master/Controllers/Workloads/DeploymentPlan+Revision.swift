@@ -102,11 +102,14 @@ extension DeploymentPlan {
     mutating func pruneOldSets() {
         let limit = deployment.number("spec", "revisionHistoryLimit", or: 10)
         guard limit != Self.noDeadline else { return }
-        let candidates = old.filter { !$0.object.isBeingDeleted }.sorted { ($0.revision, $0.name) < ($1.revision, $1.name) }
+        let candidates = old.filter { !$0.object.isBeingDeleted }.sorted {
+            ($0.revision, $0.name) < ($1.revision, $1.name)
+        }
         guard Int64(candidates.count) > limit else { return }
         for draft in candidates.prefix(candidates.count - Int(max(0, limit))) {
             let set = draft.object
-            guard draft.statusReplicas == 0, draft.replicas == 0, set.number("status", "observedGeneration") >= set.generation
+            guard draft.statusReplicas == 0, draft.replicas == 0,
+                set.number("status", "observedGeneration") >= set.generation
             else { continue }
             // Delete only the cached version, because a user may have scaled the ReplicaSet up since.
             let options = DeleteOptions(uid: set.uid, resourceVersion: set.resourceVersion)

@@ -7,7 +7,8 @@ extension DeploymentPlan {
     mutating func recordScalingEvent(_ name: String, from before: Int64, to after: Int64) {
         let direction = after > before ? "up" : "down"
         events.append(
-            .event(deployment, "ScalingReplicaSet", "Scaled \(direction) replica set \(name) from \(before) to \(after)"))
+            .event(
+                deployment, "ScalingReplicaSet", "Scaled \(direction) replica set \(name) from \(before) to \(after)"))
     }
 
     /// Sets a ReplicaSet's replicas and its `desired-replicas` and `max-replicas` annotations. Returns whether the
@@ -168,7 +169,8 @@ extension DeploymentPlan {
         if replicas == 0 {
             fraction = -draft.replicas
         } else {
-            let maxReplicas = Int64(draft.object.annotations[Revision.maxReplicas] ?? "") ?? deployment.number("status", "replicas")
+            let maxReplicas =
+                Int64(draft.object.annotations[Revision.maxReplicas] ?? "") ?? deployment.number("status", "replicas")
             let size = Double(draft.replicas) * Double(replicas + rolloutLimits.surge) / Double(max(1, maxReplicas))
             // The comparison keeps the conversion to an integer from overflowing.
             fraction = (size < 1e15 ? Int64(size.rounded()) : replicas) - draft.replicas

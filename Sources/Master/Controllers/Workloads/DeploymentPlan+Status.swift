@@ -17,7 +17,9 @@ extension DeploymentPlan {
         for (key, count) in counts where count != 0 { status[key] = .int(count) }
         // Report `terminatingReplicas` only if every ReplicaSet reports it.
         let terminatingCounts = all.map { $0.object["status", "terminatingReplicas"]?.int }
-        if !terminatingCounts.contains(nil) { status["terminatingReplicas"] = .int(terminatingCounts.reduce(0) { $0 + ($1 ?? 0) }) }
+        if !terminatingCounts.contains(nil) {
+            status["terminatingReplicas"] = .int(terminatingCounts.reduce(0) { $0 + ($1 ?? 0) })
+        }
         status["collisionCount"] = original["status", "collisionCount"]
         return status
     }

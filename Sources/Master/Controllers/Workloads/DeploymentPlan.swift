@@ -141,12 +141,16 @@ package struct DeploymentPlan: Sendable {
                     owned.append(set)
                 } else {
                     changes.append(
-                        .patch(.replicaSets, Target(set), .strategic, ControllerRefManager.release(deployment, uid: set.uid)))
+                        .patch(
+                            .replicaSets, Target(set), .strategic,
+                            ControllerRefManager.release(deployment, uid: set.uid)))
                 }
             } else if owner == nil && selector.matches(set.labels) && !set.isBeingDeleted && !deployment.isBeingDeleted
             {
                 adoptions.append(
-                    .patch(.replicaSets, Target(set), .strategic, ControllerRefManager.adoption(deployment, Self.kind, uid: set.uid)))
+                    .patch(
+                        .replicaSets, Target(set), .strategic,
+                        ControllerRefManager.adoption(deployment, Self.kind, uid: set.uid)))
             }
         }
         if adoptions.isEmpty { return owned }

@@ -59,7 +59,8 @@ package struct ReplicaPlan: Sendable {
             return [.inParallel(Array(repeating: .create(.pods, pod), count: min(Int(missing), Self.burstMax)))]
         }
         guard missing < 0 else { return [] }
-        let toDelete = DeletionOrder.sorted(activePods, related: related, now: now).prefix(min(Int(-missing), Self.burstMax))
+        let toDelete = DeletionOrder.sorted(activePods, related: related, now: now).prefix(
+            min(Int(-missing), Self.burstMax))
         return [.inParallel(toDelete.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) })]
     }
 

@@ -15,7 +15,8 @@ enum RevisionOwnership {
     ) -> [Change] {
         [ControllerRefManager.confirmation(of: set, resource)]
             + orphans.map {
-                .patch(.controllerRevisions, Target($0), .strategic, ControllerRefManager.adoption(set, kind, uid: $0.uid))
+                .patch(
+                    .controllerRevisions, Target($0), .strategic, ControllerRefManager.adoption(set, kind, uid: $0.uid))
             }
     }
 
@@ -31,8 +32,11 @@ enum RevisionOwnership {
         do throws(StatusError) {
             let existing = try await leader.client.get(
                 .controllerRevisions, namespace: wanted.namespace, name: wanted.name)
-            let isOurs = existing.controllerReference?["uid"]?.string == set.uid || !orphans([existing], for: set).isEmpty
-            if isOurs && existing["data"]?.withoutEmptyFields == wanted["data"]?.withoutEmptyFields { return ReconcileResult(requeueAfter: 20) }
+            let isOurs =
+                existing.controllerReference?["uid"]?.string == set.uid || !orphans([existing], for: set).isEmpty
+            if isOurs && existing["data"]?.withoutEmptyFields == wanted["data"]?.withoutEmptyFields {
+                return ReconcileResult(requeueAfter: 20)
+            }
         } catch {
             return result
         }

@@ -187,7 +187,9 @@ extension WorkloadLoops {
         for key in maybeSelecting(caches.replicationControllers, ReplicaKind.replicationController.selector) {
             replicationControllers.enqueue(key)
         }
-        for key in maybeSelecting(caches.daemonSets, { MatchSelector($0["spec", "selector"]) }) { daemonSets.enqueue(key) }
+        for key in maybeSelecting(caches.daemonSets, { MatchSelector($0["spec", "selector"]) }) {
+            daemonSets.enqueue(key)
+        }
     }
 }
 

@@ -26,7 +26,8 @@ struct PolicyBindingKind: StoredKind {
         }
         if spec.has("paramRef") { validateParamRef(spec["paramRef"] ?? [:], at: path["paramRef"], &issues) }
         if spec.has("matchResources") {
-            AdmissionRuleValidation.validateMatchResources(spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
+            AdmissionRuleValidation.validateMatchResources(
+                spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
         }
         if !isMutating { validateActions(spec[list: "validationActions"], at: path["validationActions"], &issues) }
     }

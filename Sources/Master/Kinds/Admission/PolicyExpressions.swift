@@ -81,7 +81,8 @@ struct PolicyExpressions {
         issues.oneOf(path["reason"], validation["reason"], Self.reasons)
     }
 
-    func validateAuditAnnotations(_ annotations: [JSON], of policy: String, at path: FieldPath, _ issues: inout Issues) {
+    func validateAuditAnnotations(_ annotations: [JSON], of policy: String, at path: FieldPath, _ issues: inout Issues)
+    {
         if annotations.count > Self.auditAnnotationsMax {
             let detail = "must not have more than \(Self.auditAnnotationsMax) auditAnnotations"
             return issues.invalid(path, .array(annotations), detail)

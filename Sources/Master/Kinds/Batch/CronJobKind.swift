@@ -101,6 +101,7 @@ struct CronJobKind: StoredKind {
         let hasValidCharacters = part.utf8.allSatisfy { byte in
             Names.isLetter(byte) || Names.isDigit(byte) || ".-_+".utf8.contains(byte)
         }
-        return (1...14).contains(part.utf8.count) && hasValidCharacters && part != "." && part != ".." && !part.hasPrefix("-")
+        return (1...14).contains(part.utf8.count) && hasValidCharacters && part != "." && part != ".."
+            && !part.hasPrefix("-")
     }
 }

@@ -124,9 +124,13 @@ struct JobKind: StoredKind {
             allowedTemplate["spec", field] = newTemplate["spec", field]
         }
         allowedTemplate["spec", "affinity", "nodeAffinity"] = newTemplate["spec", "affinity", "nodeAffinity"]
-        if allowedTemplate["spec", "affinity"] == [:] { allowedTemplate["spec", "affinity"] = newTemplate["spec", "affinity"] }
+        if allowedTemplate["spec", "affinity"] == [:] {
+            allowedTemplate["spec", "affinity"] = newTemplate["spec", "affinity"]
+        }
         for list in ["containers", "initContainers"] {
-            let (newContainers, oldContainers) = (newTemplate["spec"]?[list: list] ?? [], allowedTemplate["spec"]?[list: list] ?? [])
+            let (newContainers, oldContainers) = (
+                newTemplate["spec"]?[list: list] ?? [], allowedTemplate["spec"]?[list: list] ?? []
+            )
             guard newContainers.count == oldContainers.count, !newContainers.isEmpty else { continue }
             allowedTemplate["spec", list] = .array(
                 zip(newContainers, oldContainers).map { new, old in

@@ -20,11 +20,14 @@ struct JobPolicyValidation {
         let rulesPath = path["podFailurePolicy"]["rules"]
         if rules.count > Self.rulesMax { issues.tooMany(rulesPath, count: rules.count, max: Self.rulesMax) }
         let template = spec["template", "spec"] ?? [:]
-        let containerNames = Set((template[list: "containers"] + template[list: "initContainers"]).map { $0[text: "name"] })
+        let containerNames = Set(
+            (template[list: "containers"] + template[list: "initContainers"]).map { $0[text: "name"] })
         for (i, rule) in rules.enumerated() { validateFailureRule(rule, containerNames, at: rulesPath[i], &issues) }
     }
 
-    private func validateFailureRule(_ rule: JSON, _ containerNames: Set<String>, at rulePath: FieldPath, _ issues: inout Issues) {
+    private func validateFailureRule(
+        _ rule: JSON, _ containerNames: Set<String>, at rulePath: FieldPath, _ issues: inout Issues
+    ) {
         let actions = ["Count", "FailIndex", "FailJob", "Ignore"]
         requireOneOf(rule, "action", actions, at: rulePath, &issues)
         if rule["action"] == "FailIndex" && !spec.has("backoffLimitPerIndex") {
@@ -52,7 +55,9 @@ struct JobPolicyValidation {
         }
     }
 
-    private func validateOnExitCodes(_ codes: JSON, _ containerNames: Set<String>, at codesPath: FieldPath, _ issues: inout Issues) {
+    private func validateOnExitCodes(
+        _ codes: JSON, _ containerNames: Set<String>, at codesPath: FieldPath, _ issues: inout Issues
+    ) {
         requireOneOf(codes, "operator", ["In", "NotIn"], at: codesPath, &issues)
         if codes.has("containerName"), !containerNames.contains(codes[text: "containerName"]) {
             let detail = "must be one of the container or initContainer names in the pod template"
@@ -154,7 +159,9 @@ enum JobIndexText {
     }
 
     private static func range(_ part: Substring, below completions: Int64) -> Result<ClosedRange<Int64>, Problem> {
-        func parseError(_ message: String) -> Result<ClosedRange<Int64>, Problem> { .failure(Problem(message: message)) }
+        func parseError(_ message: String) -> Result<ClosedRange<Int64>, Problem> {
+            .failure(Problem(message: message))
+        }
         let bounds = part.split(separator: "-", omittingEmptySubsequences: false).map(String.init)
         if bounds.count > 2 {
             let rule = "an index interval can have at most two parts separated by '-'"

@@ -93,12 +93,17 @@ struct JobStatusValidation {
 
     private func validateFinishedJob(_ issues: inout Issues) {
         let conditionsPath = path["conditions"]
-        if isFailedChanged || hasChanged("failedIndexes"), newConditions.isFailed && !newConditions.isTrue("FailureTarget") {
+        if isFailedChanged || hasChanged("failedIndexes"),
+            newConditions.isFailed && !newConditions.isTrue("FailureTarget")
+        {
             issues.invalidWithoutValue(
                 conditionsPath, "cannot set Failed=True condition without the FailureTarget=true condition")
         }
-        let isCriteriaMetChanged = newConditions.isTrue("SuccessCriteriaMet") != oldConditions.isTrue("SuccessCriteriaMet")
-        if isCompleteChanged || isCriteriaMetChanged, newConditions.isComplete && !newConditions.isTrue("SuccessCriteriaMet") {
+        let isCriteriaMetChanged =
+            newConditions.isTrue("SuccessCriteriaMet") != oldConditions.isTrue("SuccessCriteriaMet")
+        if isCompleteChanged || isCriteriaMetChanged,
+            newConditions.isComplete && !newConditions.isTrue("SuccessCriteriaMet")
+        {
             issues.invalidWithoutValue(
                 conditionsPath, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition")
         }
@@ -139,7 +144,8 @@ struct JobStatusValidation {
             issues.invalid(path["failedIndexes"], .string(failed), detail)
         }
         let count = completions ?? 0
-        let commonIndex = IndexIntervals(failed, below: count).firstCommon(with: IndexIntervals(completed, below: count))
+        let commonIndex = IndexIntervals(failed, below: count).firstCommon(
+            with: IndexIntervals(completed, below: count))
         if let commonIndex {
             let detail = "failedIndexes and completedIndexes overlap at index: \(commonIndex)"
             issues.invalid(path["failedIndexes"], .string(failed), detail)
@@ -162,7 +168,8 @@ struct JobStatusValidation {
             issues.invalidWithoutValue(conditionsPath, "cannot set SuccessCriteriaMet=True and Failed=true conditions")
         }
         if isMet && newConditions.isTrue("FailureTarget") {
-            issues.invalidWithoutValue(conditionsPath, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
+            issues.invalidWithoutValue(
+                conditionsPath, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
         }
         if spec.has("successPolicy") && !isMet && newConditions.isComplete {
             let detail = "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
@@ -173,12 +180,14 @@ struct JobStatusValidation {
     /// Rejects changes that undo progress: a removed terminal condition, a lower counter or a changed timestamp.
     private func validateTransitions(_ issues: inout Issues) {
         let conditionsPath = path["conditions"]
-        for type in ["Failed", "Complete", "FailureTarget"] where oldConditions.isTrue(type) && !newConditions.isTrue(type) {
+        for type in ["Failed", "Complete", "FailureTarget"]
+        where oldConditions.isTrue(type) && !newConditions.isTrue(type) {
             issues.invalidWithoutValue(conditionsPath, "cannot disable the terminal \(type)=True condition")
         }
         // An elastic indexed Job may be scaled down, which lowers `succeeded`.
         let isElasticIndexed = isIndexed && spec["completions"] == spec["parallelism"]
-        for field in isElasticIndexed ? ["failed"] : ["failed", "succeeded"] where count(field) < (oldStatus[field]?.int ?? 0) {
+        for field in isElasticIndexed ? ["failed"] : ["failed", "succeeded"]
+        where count(field) < (oldStatus[field]?.int ?? 0) {
             issues.invalid(path[field], .int(count(field)), "cannot decrease the \(field) counter")
         }
         if status.has("completionTime"), oldStatus.has("completionTime"), hasChanged("completionTime") {

@@ -100,7 +100,8 @@ struct JobValidation {
         if completions == nil { issues.required(path["completions"], "when completion mode is Indexed") }
         requireAtMost("parallelism", parallelism, Self.indexedParallelismMax, " when completion mode is Indexed")
         if let completions, let maxFailedIndexes, maxFailedIndexes > completions {
-            issues.invalid(path["maxFailedIndexes"], .int(maxFailedIndexes), "must be less than or equal to completions")
+            issues.invalid(
+                path["maxFailedIndexes"], .int(maxFailedIndexes), "must be less than or equal to completions")
         }
         if let maxFailedIndexes { requireAtMost("maxFailedIndexes", maxFailedIndexes, Self.failedIndexesMax) }
         guard let completions, completions > Self.completionsSoftMax, spec.has("backoffLimitPerIndex") else { return }
@@ -110,7 +111,9 @@ struct JobValidation {
             issues.required(path["maxFailedIndexes"], detail)
         }
         requireAtMost("parallelism", parallelism, Self.limitForHighCompletions, condition)
-        if let maxFailedIndexes { requireAtMost("maxFailedIndexes", maxFailedIndexes, Self.limitForHighCompletions, condition) }
+        if let maxFailedIndexes {
+            requireAtMost("maxFailedIndexes", maxFailedIndexes, Self.limitForHighCompletions, condition)
+        }
     }
 
     /// Requires `restartPolicy` to be OnFailure or Never, because a pod that always restarts never completes. `Always`
@@ -124,7 +127,8 @@ struct JobValidation {
         case "OnFailure":
             if spec.has("podFailurePolicy") {
                 issues.invalid(
-                    restartPolicyPath, .string(policy), "only \"Never\" is supported when podFailurePolicy is specified")
+                    restartPolicyPath, .string(policy), "only \"Never\" is supported when podFailurePolicy is specified"
+                )
             }
         default: issues.unsupported(restartPolicyPath, .string(policy), ["OnFailure", "Never"])
         }

@@ -123,7 +123,8 @@ struct PlainKind: StoredKind {
     var createsOnUpdate: Bool
 
     init(
-        nameRule: NameRule = .subdomain, isNamespaced: Bool = true, hasStatus: Bool = false, hasGeneration: Bool = false,
+        nameRule: NameRule = .subdomain, isNamespaced: Bool = true, hasStatus: Bool = false,
+        hasGeneration: Bool = false,
         createsOnUpdate: Bool = false
     ) {
         self.nameRule = nameRule

@@ -40,7 +40,9 @@ struct CertificateSigningRequestKind: StoredKind {
         switch subresource {
         case "approval":
             write.object["status"] = old["status"] ?? [:]
-            write.object["status", "conditions"] = submitted["status", "conditions"].map { withTimestamps($0, old, write.now) }
+            write.object["status", "conditions"] = submitted["status", "conditions"].map {
+                withTimestamps($0, old, write.now)
+            }
         case "status":
             write.object["status"] = submitted["status"].map { status in
                 var status = status
@@ -77,7 +79,8 @@ struct CertificateSigningRequestKind: StoredKind {
                     condition["lastUpdateTime"] = oldCondition?["lastUpdateTime"] ?? .string(Timestamp.text(now))
                 }
                 if (condition["lastTransitionTime"]?.string ?? "").isEmpty {
-                    condition["lastTransitionTime"] = oldCondition?["lastTransitionTime"] ?? .string(Timestamp.text(now))
+                    condition["lastTransitionTime"] =
+                        oldCondition?["lastTransitionTime"] ?? .string(Timestamp.text(now))
                 }
                 return condition
             })
@@ -126,10 +129,14 @@ struct CertificateSigningRequestKind: StoredKind {
         let oldConditions = conditions(of: old)
         check(conditions: newConditions, &issues)
         let types = Set(newConditions.compactMap { $0["type"]?.string })
-        for type in Self.approvalTypes + ["Failed"] { validateConditionUpdate(type, oldConditions, newConditions, subresource, &issues) }
+        for type in Self.approvalTypes + ["Failed"] {
+            validateConditionUpdate(type, oldConditions, newConditions, subresource, &issues)
+        }
         if types.isSuperset(of: Self.approvalTypes) {
-            let lastApprovalType = newConditions.compactMap { $0["type"]?.string }.last { Self.approvalTypes.contains($0) } ?? ""
-            issues.invalid("status.conditions", .string(lastApprovalType), "Approved and Denied conditions are mutually exclusive")
+            let lastApprovalType =
+                newConditions.compactMap { $0["type"]?.string }.last { Self.approvalTypes.contains($0) } ?? ""
+            issues.invalid(
+                "status.conditions", .string(lastApprovalType), "Approved and Denied conditions are mutually exclusive")
         }
         if subresource == "status" { validateCertificate(new, old, &issues) }
     }
@@ -148,7 +155,9 @@ struct CertificateSigningRequestKind: StoredKind {
 
     /// Checks the conditions of one type: Approved, Denied or Failed. None may be removed. Only `approval` may add or
     /// change Approved and Denied, because a user who may only write the status must not approve requests.
-    private func validateConditionUpdate(_ type: String, _ old: [JSON], _ new: [JSON], _ subresource: String, _ issues: inout Issues) {
+    private func validateConditionUpdate(
+        _ type: String, _ old: [JSON], _ new: [JSON], _ subresource: String, _ issues: inout Issues
+    ) {
         let path: FieldPath = "status.conditions"
         let oldOfType = old.filter { $0["type"]?.string == type }
         let newOfType = new.filter { $0["type"]?.string == type }

@@ -139,7 +139,8 @@ struct PodCertificateStatusValidation {
         default:
             let otherFields = (status.object?.members ?? []).filter { $0.key != "conditions" && !$0.value.isNull }
             if !otherFields.isEmpty {
-                let detail = "non-condition status fields must be empty when denying or failing the PodCertificateRequest"
+                let detail =
+                    "non-condition status fields must be empty when denying or failing the PodCertificateRequest"
                 issues.invalid("status", detail)
             }
         }
@@ -188,7 +189,9 @@ struct PodCertificateStatusValidation {
     private func validateDNSNames(_ leaf: ClientCertificate, _ issues: inout Issues) {
         for name in leaf.dnsNames {
             let value = JSON.string(name)
-            if name.isEmpty { issues.invalid(Self.chainPath, value, "leaf certificate should not contain empty DNSName") }
+            if name.isEmpty {
+                issues.invalid(Self.chainPath, value, "leaf certificate should not contain empty DNSName")
+            }
             if name.contains("..") {
                 issues.invalid(Self.chainPath, value, "leaf certificate's DNSName should not contain '..'")
             }
@@ -215,9 +218,13 @@ struct PodCertificateStatusValidation {
         func time(_ field: String) -> Double? { status["\(field)"]?.string.flatMap(Timestamp.parse) }
         let certificateDetail = "must be present and consistent with the issued certificate"
         let rangeDetail = "must be present and in the range [notbefore+10min, notafter-10min]"
-        for (field, detail) in [("notBefore", certificateDetail), ("notAfter", certificateDetail), ("beginRefreshAt", rangeDetail)]
+        for (field, detail) in [
+            ("notBefore", certificateDetail), ("notAfter", certificateDetail), ("beginRefreshAt", rangeDetail)
+        ]
         where time(field) == nil { issues.required(path[field], detail) }
-        guard let notBefore = time("notBefore"), let notAfter = time("notAfter"), let beginRefreshAt = time("beginRefreshAt") else {
+        guard let notBefore = time("notBefore"), let notAfter = time("notAfter"),
+            let beginRefreshAt = time("beginRefreshAt")
+        else {
             return
         }
         func reportInvalid(_ field: String, _ detail: String) { issues.invalid(path[field], status[field], detail) }
@@ -230,7 +237,9 @@ struct PodCertificateStatusValidation {
         if notAfter != Double(leaf.notAfter) {
             return reportInvalid("notAfter", "must be set to the NotAfter time encoded in the leaf certificate")
         }
-        let (lifetime, secondsMax) = (leaf.notAfter - leaf.notBefore, old["spec", "maxExpirationSeconds"]?.int ?? 86_400)
+        let (lifetime, secondsMax) = (
+            leaf.notAfter - leaf.notBefore, old["spec", "maxExpirationSeconds"]?.int ?? 86_400
+        )
         if lifetime < 3600 {
             return issues.invalid(Self.chainPath, .int(lifetime), "leaf certificate lifetime must be >= 1 hour")
         }
@@ -238,8 +247,12 @@ struct PodCertificateStatusValidation {
             let detail = "leaf certificate lifetime must be <= spec.maxExpirationSeconds (\(secondsMax))"
             return issues.invalid(Self.chainPath, .int(lifetime), detail)
         }
-        if beginRefreshAt < notBefore + 600 { reportInvalid("beginRefreshAt", "must be at least 10 minutes after status.notBefore") }
-        if beginRefreshAt > notAfter - 600 { reportInvalid("beginRefreshAt", "must be at least 10 minutes before status.notAfter") }
+        if beginRefreshAt < notBefore + 600 {
+            reportInvalid("beginRefreshAt", "must be at least 10 minutes after status.notBefore")
+        }
+        if beginRefreshAt > notAfter - 600 {
+            reportInvalid("beginRefreshAt", "must be at least 10 minutes before status.notAfter")
+        }
     }
 }
 

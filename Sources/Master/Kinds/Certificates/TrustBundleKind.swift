@@ -59,7 +59,9 @@ struct TrustBundleKind: StoredKind {
                 indicesByCertificate[block.bytes ?? [], default: []].append(i)
             }
         }
-        if problems.isEmpty && indicesByCertificate.isEmpty { problems = ["at least one trust anchor must be provided"] }
+        if problems.isEmpty && indicesByCertificate.isEmpty {
+            problems = ["at least one trust anchor must be provided"]
+        }
         if problems.isEmpty {
             problems = indicesByCertificate.values.filter { $0.count > 1 }.sorted { $0[0] < $1[0] }.map { indices in
                 "duplicate trust anchor (indices [\(indices.map(String.init).joined(separator: " "))])"

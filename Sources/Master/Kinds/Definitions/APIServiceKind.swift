@@ -28,7 +28,8 @@ struct APIServiceKind: StoredKind {
         let expectedName = "\(version).\(group)"
         if object.name != expectedName {
             issues.invalid(
-                "metadata.name", .string(object.name), "must be `spec.version+\".\"+spec.group`: \(Go.quote(expectedName))")
+                "metadata.name", .string(object.name),
+                "must be `spec.version+\".\"+spec.group`: \(Go.quote(expectedName))")
         }
         if group.isEmpty && version != "v1" {
             issues.required("spec.group", "only v1 may have an empty group and it better be legacy kube")

@@ -65,7 +65,8 @@ package struct CustomResourceKind: KindBehavior {
         var issues = Issues()
         issues.add(
             Metadata.check(
-                write.object, nameRule: .subdomain, isNamespaced: resource.isNamespaced, requiresQualifiedFinalizers: false
+                write.object, nameRule: .subdomain, isNamespaced: resource.isNamespaced,
+                requiresQualifiedFinalizers: false
             ))
         return issues.list + check(write.object, old: nil, isStatus: false)
     }
@@ -95,7 +96,9 @@ package struct CustomResourceKind: KindBehavior {
         guard values.isComplete else { return [Self.tooComplexError] }
         var causes = values.causes + validateScaleReplicas(object, isStatus: isStatus)
         var structure = StructureCheck()
-        if !isStatus { structure.validateEmbeddedResources(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) } }
+        if !isStatus {
+            structure.validateEmbeddedResources(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) }
+        }
         var oldStructure = StructureCheck()
         if let old { oldStructure.validateListTypes(old, schema) }
         // Check lists for duplicates only if the old object had none, because they may predate the rule that forbids
@@ -103,7 +106,9 @@ package struct CustomResourceKind: KindBehavior {
         if oldStructure.causes.isEmpty { structure.validateListTypes(object, schema) }
         causes += structure.causes
         guard schema.hasRules else { return causes }
-        if causes.contains(where: { Self.blockingReasons.contains($0.reason) }) { return causes + [Self.rulesSkippedError] }
+        if causes.contains(where: { Self.blockingReasons.contains($0.reason) }) {
+            return causes + [Self.rulesSkippedError]
+        }
         var rules = StructureCheck()
         rules.rules(object, schema, old: old)
         return causes + rules.causes

@@ -25,7 +25,9 @@ struct DefinitionCheck {
     }
 
     /// Whether a field has the same value in all versions.
-    private func isSameInAllVersions(_ field: String) -> Bool { versions.allSatisfy { $0[field] == versions[0][field] } }
+    private func isSameInAllVersions(_ field: String) -> Bool {
+        versions.allSatisfy { $0[field] == versions[0][field] }
+    }
 
     mutating func validateSpec() {
         let path: FieldPath = "spec"
@@ -65,8 +67,12 @@ struct DefinitionCheck {
             validateDeprecationWarning(version, path[index]["deprecationWarning"])
             if !isSameInAllVersions("schema") { validateSchema(version, path[index]["schema"]) }
             if !isSameInAllVersions("subresources") { validateSubresources(version, path[index]["subresources"]) }
-            if !isSameInAllVersions("additionalPrinterColumns") { validatePrinterColumns(version, path[index]["additionalPrinterColumns"]) }
-            if !isSameInAllVersions("selectableFields") { validateSelectableFields(version, path[index]["selectableFields"]) }
+            if !isSameInAllVersions("additionalPrinterColumns") {
+                validatePrinterColumns(version, path[index]["additionalPrinterColumns"])
+            }
+            if !isSameInAllVersions("selectableFields") {
+                validateSelectableFields(version, path[index]["selectableFields"])
+            }
         }
         if !isUnique { issues.invalid(path, printedVersions, "must contain unique version names") }
         if versions.count(where: { $0["storage"] == true }) != 1 {
@@ -111,7 +117,9 @@ struct DefinitionCheck {
         guard let first = versions.first else { return }
         if isSameInAllVersions("schema") { validateSchema(first, path["validation"]) }
         if isSameInAllVersions("subresources") { validateSubresources(first, path["subresources"]) }
-        if isSameInAllVersions("additionalPrinterColumns") { validatePrinterColumns(first, path["additionalPrinterColumns"]) }
+        if isSameInAllVersions("additionalPrinterColumns") {
+            validatePrinterColumns(first, path["additionalPrinterColumns"])
+        }
         if isSameInAllVersions("selectableFields") { validateSelectableFields(first, path["selectableFields"]) }
     }
 
@@ -234,6 +242,8 @@ extension DefinitionCheck {
             }
             if !seen.insert(jsonPath).inserted { issues.duplicate(fieldPath, .string(jsonPath)) }
         }
-        if seen.count > Self.selectableFieldsMax { issues.tooMany(path, count: seen.count, max: Self.selectableFieldsMax) }
+        if seen.count > Self.selectableFieldsMax {
+            issues.tooMany(path, count: seen.count, max: Self.selectableFieldsMax)
+        }
     }
 }

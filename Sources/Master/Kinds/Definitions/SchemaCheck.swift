@@ -45,7 +45,9 @@ struct SchemaCheck {
                 "only \"object\" is allowed as the type at the root of the schema if the status subresource is enabled"
             return issues.invalid(path["type"], .string(type), detail)
         }
-        guard let disallowed = root.object?.first(where: { !Self.rootFieldsAllowedWithStatus.contains($0.key) }) else { return }
+        guard let disallowed = root.object?.first(where: { !Self.rootFieldsAllowedWithStatus.contains($0.key) }) else {
+            return
+        }
         let names = Self.rootFieldsAllowedWithStatus.joined(separator: " ")
         issues.invalid(
             path, .string(disallowed.key),
@@ -124,14 +126,18 @@ extension SchemaCheck {
         }
         validateNode(node["not"], path["not"], childContext)
         for name in ["allOf", "oneOf", "anyOf"] {
-            for (index, subschema) in (node[name]?.elements ?? []).enumerated() { validateNode(subschema, path[name][index], childContext) }
+            for (index, subschema) in (node[name]?.elements ?? []).enumerated() {
+                validateNode(subschema, path[name][index], childContext)
+            }
         }
         validateNode(node["items"], path["items"], childContext)
     }
 
     private mutating func validateExtensions(_ node: JSON, _ path: FieldPath) {
         let preserveUnknownFields = "x-kubernetes-preserve-unknown-fields"
-        if node[preserveUnknownFields] == false { issues.invalid(path[preserveUnknownFields], false, "must be true or undefined") }
+        if node[preserveUnknownFields] == false {
+            issues.invalid(path[preserveUnknownFields], false, "must be true or undefined")
+        }
         let type = node["type"]?.string ?? ""
         let kinds = [("map", "object", ["atomic", "granular"]), ("list", "array", ["atomic", "set", "map"])]
         for (kind, requiredType, values) in kinds {
@@ -159,7 +165,11 @@ extension SchemaCheck {
         if !keys.isEmpty && listType != "map" {
             let detail = "must be map if x-kubernetes-list-map-keys is non-empty"
             let listTypePath = path["x-kubernetes-list-type"]
-            if let listType { issues.invalid(listTypePath, .string(listType), detail) } else { issues.required(listTypePath, detail) }
+            if let listType {
+                issues.invalid(listTypePath, .string(listType), detail)
+            } else {
+                issues.required(listTypePath, detail)
+            }
         }
         guard listType == "map" || listType == "set", let items = node["items"], case .object = items else { return }
         if items["nullable"] == true {
@@ -182,7 +192,9 @@ extension SchemaCheck {
         let required = items["required"]?.elements ?? []
         var seen: Set<JSON> = []
         for key in keys {
-            if !seen.insert(key).inserted { issues.invalid(keysPath, .array(keys), "must not contain duplicate entries") }
+            if !seen.insert(key).inserted {
+                issues.invalid(keysPath, .array(keys), "must not contain duplicate entries")
+            }
             guard let property = items["properties"]?[key.string ?? ""] else {
                 issues.invalid(keysPath, .array(keys), "entries must all be names of item properties")
                 continue
@@ -194,9 +206,12 @@ extension SchemaCheck {
             }
             let detailPrefix = "this property is in x-kubernetes-list-map-keys, so it"
             if !required.contains(key) && (property["default"] ?? .null).isNull {
-                issues.required(propertyPath["default"], "\(detailPrefix) must have a default or be a required property")
+                issues.required(
+                    propertyPath["default"], "\(detailPrefix) must have a default or be a required property")
             }
-            if property["nullable"] == true { issues.forbidden(propertyPath["nullable"], "\(detailPrefix) cannot be nullable") }
+            if property["nullable"] == true {
+                issues.forbidden(propertyPath["nullable"], "\(detailPrefix) cannot be nullable")
+            }
         }
     }
 

@@ -43,7 +43,9 @@ struct SchemaStructure {
         }
         if let additionalProperties = node["additionalProperties"] {
             if level == .root { issues.forbidden(path["additionalProperties"], "must not be used at the root") }
-            if case .object = additionalProperties { validateNode(additionalProperties, .field, path["additionalProperties"]) }
+            if case .object = additionalProperties {
+                validateNode(additionalProperties, .field, path["additionalProperties"])
+            }
         }
         validateIntOrString(node, path)
         validateValueRestrictions(node, path, skipsAnyOf: Self.isIntOrString(node["anyOf"]))
@@ -118,12 +120,17 @@ struct SchemaStructure {
 extension SchemaStructure {
     private mutating func validateValueRestrictions(_ node: JSON, _ path: FieldPath, skipsAnyOf: Bool) {
         if !skipsAnyOf {
-            for (index, subschema) in (node["anyOf"]?.elements ?? []).enumerated() { validateNestedSchema(subschema, path["anyOf"][index]) }
+            for (index, subschema) in (node["anyOf"]?.elements ?? []).enumerated() {
+                validateNestedSchema(subschema, path["anyOf"][index])
+            }
         }
         for (index, subschema) in (node["allOf"]?.elements ?? []).enumerated() {
-            validateNestedSchema(subschema, path["allOf"][index], skipsAnyOf: index == 0 && Self.isIntOrString(subschema["anyOf"]))
+            validateNestedSchema(
+                subschema, path["allOf"][index], skipsAnyOf: index == 0 && Self.isIntOrString(subschema["anyOf"]))
         }
-        for (index, subschema) in (node["oneOf"]?.elements ?? []).enumerated() { validateNestedSchema(subschema, path["oneOf"][index]) }
+        for (index, subschema) in (node["oneOf"]?.elements ?? []).enumerated() {
+            validateNestedSchema(subschema, path["oneOf"][index])
+        }
         if let not = node["not"] { validateNestedSchema(not, path["not"]) }
         if let pattern = node["pattern"]?.string, let problem = language.problem(ofPattern: pattern) {
             let detail = "must be a valid regular expression, but isn't: \(problem)"
@@ -158,7 +165,9 @@ extension SchemaStructure {
     }
 
     /// Every field that is restricted under `allOf`, `anyOf`, `oneOf` or `not` must exist in the schema itself.
-    private mutating func validateCompleteness(_ restrictions: JSON, _ schema: JSON?, _ schemaPath: FieldPath, _ path: FieldPath) {
+    private mutating func validateCompleteness(
+        _ restrictions: JSON, _ schema: JSON?, _ schemaPath: FieldPath, _ path: FieldPath
+    ) {
         for name in ["allOf", "anyOf", "oneOf"] {
             for (index, subschema) in (restrictions[name]?.elements ?? []).enumerated() {
                 validateNestedCompleteness(subschema, schema, schemaPath, path[name][index])
@@ -167,15 +176,20 @@ extension SchemaStructure {
         if let not = restrictions["not"] { validateNestedCompleteness(not, schema, schemaPath, path["not"]) }
     }
 
-    private mutating func validateNestedCompleteness(_ restrictions: JSON, _ schema: JSON?, _ schemaPath: FieldPath, _ path: FieldPath) {
+    private mutating func validateNestedCompleteness(
+        _ restrictions: JSON, _ schema: JSON?, _ schemaPath: FieldPath, _ path: FieldPath
+    ) {
         guard let schema else { return issues.required(schemaPath, "because it is defined in \(path.text)") }
         validateCompleteness(restrictions, schema, schemaPath, path)
         if let items = restrictions["items"] {
             validateNestedCompleteness(items, schema["items"], schemaPath["items"], path["items"])
         }
         for property in SchemaCheck.sortedEntries(restrictions["properties"]) {
-            let (restrictionPath, propertyPath) = (path["properties"].key(property.key), schemaPath["properties"].key(property.key))
-            validateNestedCompleteness(property.value, schema["properties"]?[property.key], propertyPath, restrictionPath)
+            let (restrictionPath, propertyPath) = (
+                path["properties"].key(property.key), schemaPath["properties"].key(property.key)
+            )
+            validateNestedCompleteness(
+                property.value, schema["properties"]?[property.key], propertyPath, restrictionPath)
         }
     }
 }

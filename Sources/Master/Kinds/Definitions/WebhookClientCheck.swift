@@ -17,7 +17,8 @@ enum WebhookClientCheck {
         if host.isEmpty {
             issues.invalid(path, .string(""), "host must be specified\(formatHint)")
         } else if hasInvalidPort(host) {
-            issues.required(path, "url must be a valid URL: parse \(Go.quote(text)): invalid port after host\(formatHint)")
+            issues.required(
+                path, "url must be a valid URL: parse \(Go.quote(text)): invalid port after host\(formatHint)")
         }
         if parts.count > 1 {
             let user = parts.dropLast().joined(separator: "@")

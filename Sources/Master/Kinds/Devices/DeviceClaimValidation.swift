@@ -20,7 +20,9 @@ struct DeviceClaimValidation {
         for request in spec["devices"]?[list: "requests"] ?? [] {
             let name = request[text: "name"]
             requestNames.insert(name)
-            for subrequest in request[list: "firstAvailable"] { requestNames.insert("\(name)/\(subrequest[text: "name"])") }
+            for subrequest in request[list: "firstAvailable"] {
+                requestNames.insert("\(name)/\(subrequest[text: "name"])")
+            }
         }
         self.requestNames = requestNames
     }
@@ -36,11 +38,13 @@ struct DeviceClaimValidation {
         }
         Self.validateUnique(requests.map { $0[text: "name"] }, at: path["requests"], &issues)
         let constraints = devices[list: "constraints"]
-        Self.validateEach(constraints, at: path["constraints"], max: Self.constraintsMax, &issues) { item, itemPath, issues in
+        Self.validateEach(constraints, at: path["constraints"], max: Self.constraintsMax, &issues) {
+            item, itemPath, issues in
             validateConstraint(item, at: itemPath, &issues)
         }
         let configurations = devices[list: "config"]
-        Self.validateEach(configurations, at: path["config"], max: Self.configurationsMax, &issues) { item, itemPath, issues in
+        Self.validateEach(configurations, at: path["config"], max: Self.configurationsMax, &issues) {
+            item, itemPath, issues in
             validateRequestReferences(item[list: "requests"], at: itemPath["requests"], &issues)
             Self.validateConfiguration(item, at: itemPath, &issues)
         }
@@ -58,7 +62,8 @@ struct DeviceClaimValidation {
         case (true, false): validateDeviceRequest(request["exactly"] ?? [:], at: path["exactly"], &issues)
         case (false, true):
             let subrequestsPath = path["firstAvailable"]
-            Self.validateEach(subrequests, at: subrequestsPath, max: Self.subrequestsMax, &issues) { item, itemPath, issues in
+            Self.validateEach(subrequests, at: subrequestsPath, max: Self.subrequestsMax, &issues) {
+                item, itemPath, issues in
                 let name = item[text: "name"]
                 issues.invalid(itemPath["name"], .string(name), Names.label(name))
                 validateDeviceRequest(item, at: itemPath, &issues)
@@ -131,7 +136,9 @@ extension DeviceClaimValidation {
 
     static func validateSelectors(_ selectors: [JSON], at path: FieldPath, _ issues: inout Issues) {
         validateEach(selectors, at: path, max: selectorsMax, &issues) { selector, itemPath, issues in
-            guard let expression = selector["cel", "expression"]?.string else { return issues.required(itemPath["cel"]) }
+            guard let expression = selector["cel", "expression"]?.string else {
+                return issues.required(itemPath["cel"])
+            }
             let expressionPath = itemPath["cel"]["expression"]
             if expression.isEmpty { issues.required(expressionPath) }
             if expression.utf8.count > expressionBytesMax {
@@ -184,7 +191,9 @@ enum DeviceNames {
     static let poolBytesMax = 253
 
     /// Checks an attribute's name, `name` or `domain/name`. With `requiresDomain` the domain is required.
-    static func validateAttributeName(_ text: String, requiresDomain: Bool = false, at path: FieldPath, _ issues: inout Issues) {
+    static func validateAttributeName(
+        _ text: String, requiresDomain: Bool = false, at path: FieldPath, _ issues: inout Issues
+    ) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         if parts.count == 2 {
             if parts[0].isEmpty {

@@ -19,7 +19,8 @@ struct ResourceClaimKind: StoredKind {
         let oldStatus = old["status"] ?? [:]
         let consumers = status[list: "reservedFor"]
         let path: FieldPath = "status.reservedFor"
-        DeviceClaimValidation.validateEach(consumers, at: path, max: Self.consumersMax, &issues) { item, itemPath, issues in
+        DeviceClaimValidation.validateEach(consumers, at: path, max: Self.consumersMax, &issues) {
+            item, itemPath, issues in
             for field in ["resource", "name", "uid"] { issues.requireString(item, field, at: itemPath) }
         }
         DeviceClaimValidation.validateUnique(consumers.map { $0[text: "uid"] }, at: path, &issues)
@@ -63,7 +64,8 @@ struct DeviceClassKind: StoredKind {
         let path: FieldPath = "spec"
         DeviceClaimValidation.validateSelectors(spec[list: "selectors"], at: path["selectors"], &issues)
         let max = DeviceClaimValidation.configurationsMax
-        DeviceClaimValidation.validateEach(spec[list: "config"], at: path["config"], max: max, &issues) { item, itemPath, issues in
+        DeviceClaimValidation.validateEach(spec[list: "config"], at: path["config"], max: max, &issues) {
+            item, itemPath, issues in
             DeviceClaimValidation.validateConfiguration(item, at: itemPath, &issues)
         }
         if let name = spec["extendedResourceName"]?.string, !ResourceValidation.isExtended(name) {

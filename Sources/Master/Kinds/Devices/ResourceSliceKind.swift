@@ -24,13 +24,15 @@ struct ResourceSliceKind: StoredKind {
         }
         let devices = spec[list: "devices"]
         let selectsNodesPerDevice = spec["perDeviceNodeSelection"] == true
-        DeviceClaimValidation.validateEach(devices, at: path["devices"], max: Self.devicesMax, &issues) { item, itemPath, issues in
+        DeviceClaimValidation.validateEach(devices, at: path["devices"], max: Self.devicesMax, &issues) {
+            item, itemPath, issues in
             validateDevice(item, selectsNodesPerDevice: selectsNodesPerDevice, at: itemPath, &issues)
         }
         DeviceClaimValidation.validateUnique(devices.map { $0[text: "name"] }, at: path["devices"], &issues)
         let counters = spec[list: "sharedCounters"]
         let countersPath = path["sharedCounters"]
-        DeviceClaimValidation.validateEach(counters, at: countersPath, max: Self.counterSetsMax, &issues) { item, itemPath, issues in
+        DeviceClaimValidation.validateEach(counters, at: countersPath, max: Self.counterSetsMax, &issues) {
+            item, itemPath, issues in
             // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(itemPath["name"], .string(item[text: "name"]), Names.label(item[text: "name"]))
             if item["counters"]?.object?.isEmpty ?? true { issues.required(itemPath["counters"]) }
@@ -75,13 +77,15 @@ struct ResourceSliceKind: StoredKind {
         }
     }
 
-    private func validateDevice(_ device: JSON, selectsNodesPerDevice: Bool, at path: FieldPath, _ issues: inout Issues) {
+    private func validateDevice(_ device: JSON, selectsNodesPerDevice: Bool, at path: FieldPath, _ issues: inout Issues)
+    {
         let name = device[text: "name"]
         issues.invalid(path["name"], .string(name), Names.label(name))
         let attributes = device["attributes"]?.sortedMembers ?? []
         let capacity = device["capacity"]?.sortedMembers ?? []
         if attributes.count + capacity.count > Self.attributesAndCapacitiesMax {
-            let detail = "the total number of attributes and capacities must not exceed \(Self.attributesAndCapacitiesMax)"
+            let detail =
+                "the total number of attributes and capacities must not exceed \(Self.attributesAndCapacitiesMax)"
             issues.invalid(path, .int(Int64(attributes.count + capacity.count)), detail)
         }
         for entry in capacity { DeviceNames.validateAttributeName(entry.key, at: path["capacity"], &issues) }
@@ -92,7 +96,8 @@ struct ResourceSliceKind: StoredKind {
             }
         }
         let taints = device[list: "taints"]
-        DeviceClaimValidation.validateEach(taints, at: path["taints"], max: Self.taintsMax, &issues) { taint, itemPath, issues in
+        DeviceClaimValidation.validateEach(taints, at: path["taints"], max: Self.taintsMax, &issues) {
+            taint, itemPath, issues in
             issues.invalid(itemPath["key"], .string(taint[text: "key"]), Names.qualifiedName(taint[text: "key"]))
             issues.requireOneOf(taint, "effect", DeviceNames.effects, at: itemPath)
         }

@@ -62,7 +62,8 @@ package enum FlowDefaults {
         guard ["exempt", "catch-all"].contains(object.name) else { return }
         let isLevel = object.kind == "PriorityLevelConfiguration"
         let defaults = isLevel ? levelObjects : schemaObjects
-        guard var expectedSpec = defaults.first(where: { $0.name == object.name })?["spec"], var spec = object["spec"] else {
+        guard var expectedSpec = defaults.first(where: { $0.name == object.name })?["spec"], var spec = object["spec"]
+        else {
             return
         }
         var detail = "spec of '\(object.name)' must equal the fixed value"
@@ -79,14 +80,18 @@ package enum FlowDefaults {
 extension FlowDefaults {
     private static let allUserGroups = ["system:unauthenticated", "system:authenticated"]
 
-    private static func subjects(groups: [String] = [], users: [String] = [], kubeSystemAccounts: Bool = false) -> [JSON] {
+    private static func subjects(
+        groups: [String] = [], users: [String] = [], kubeSystemAccounts: Bool = false
+    ) -> [JSON] {
         groups.map { ["kind": "Group", "group": ["name": .string($0)]] }
             + users.map { ["kind": "User", "user": ["name": .string($0)]] }
             + (kubeSystemAccounts
                 ? [["kind": "ServiceAccount", "serviceAccount": ["namespace": "kube-system", "name": "*"]]] : [])
     }
 
-    private static func resourceRule(_ verbs: [String], _ group: String, _ names: [String], isClusterScoped: Bool) -> JSON {
+    private static func resourceRule(
+        _ verbs: [String], _ group: String, _ names: [String], isClusterScoped: Bool
+    ) -> JSON {
         var rule: JSON = [
             "verbs": .array(verbs.map { .string($0) }), "apiGroups": [.string(group)],
             "resources": .array(names.map { .string($0) })
@@ -139,7 +144,8 @@ extension FlowDefaults {
                 "kube-controller-manager", "workload-high", 800, by: "ByNamespace", subjects(users: [managers[0]])),
             schema("kube-scheduler", "workload-high", 800, by: "ByNamespace", subjects(users: [managers[1]])),
             schema(
-                "kube-system-service-accounts", "workload-high", 900, by: "ByNamespace", subjects(kubeSystemAccounts: true)),
+                "kube-system-service-accounts", "workload-high", 900, by: "ByNamespace",
+                subjects(kubeSystemAccounts: true)),
             schema(
                 "service-accounts", "workload-low", 9000, by: "ByUser", subjects(groups: ["system:serviceaccounts"])),
             schema("global-default", "global-default", 9900, by: "ByUser", subjects(groups: allUserGroups)),

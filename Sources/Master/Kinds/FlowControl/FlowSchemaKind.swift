@@ -93,7 +93,9 @@ struct FlowSchemaKind: StoredKind {
         _ = validateWildcardList(rule, "resources", "resources", missing: "\(detail) resource", at: path, &issues)
         if rule["clusterScope"] == true && rule[list: "namespaces"].isEmpty { return }
         let missing = "resource rules that are not cluster scoped must supply at least one namespace"
-        guard validateWildcardList(rule, "namespaces", "namespaces", missing: missing, at: path, &issues) else { return }
+        guard validateWildcardList(rule, "namespaces", "namespaces", missing: missing, at: path, &issues) else {
+            return
+        }
         for (i, namespace) in rule[list: "namespaces"].enumerated() {
             let problems = Names.label(namespace.string ?? "")
             issues.invalid(
@@ -105,7 +107,8 @@ struct FlowSchemaKind: StoredKind {
     private func validateNonResourceRule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
         validateVerbs(rule, at: path, &issues)
         let missing = "nonResourceURLs must contain at least one value"
-        guard validateWildcardList(rule, "nonResourceURLs", "non-resource URLs", missing: missing, at: path, &issues) else { return }
+        guard validateWildcardList(rule, "nonResourceURLs", "non-resource URLs", missing: missing, at: path, &issues)
+        else { return }
         for (i, url) in rule[list: "nonResourceURLs"].enumerated() {
             if let problem = Self.urlProblem(url.string ?? "") {
                 issues.invalid(path["nonResourceURLs"][i], url, problem)
@@ -120,7 +123,8 @@ struct FlowSchemaKind: StoredKind {
         if url.contains(" ") { return "must not contain white-space" }
         if url.contains("//") { return "must not contain double slash" }
         let wildcardCount = url.filter { $0 == "*" }.count
-        return wildcardCount == 0 || (wildcardCount == 1 && url.hasSuffix("/*")) ? nil : "wildcard can only do suffix matching"
+        return wildcardCount == 0 || (wildcardCount == 1 && url.hasSuffix("/*"))
+            ? nil : "wildcard can only do suffix matching"
     }
 }
 

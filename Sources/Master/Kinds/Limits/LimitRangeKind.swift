@@ -39,7 +39,8 @@ package struct LimitRangeKind: StoredKind {
                 continue
             }
             for entry in members {
-                ResourceValidation.validateLimitResourceName(entry.key, of: type, at: path[list].key(entry.key), &issues)
+                ResourceValidation.validateLimitResourceName(
+                    entry.key, of: type, at: path[list].key(entry.key), &issues)
             }
         }
         if type == "PersistentVolumeClaim", limit["min", "storage"] == nil, limit["max", "storage"] == nil {
@@ -67,11 +68,15 @@ package struct LimitRangeKind: StoredKind {
         requireOrdered(minimum, "min", maximum, "max", "min", reported: minimum)
         requireOrdered(minimum, "min", defaultRequest, "default request", "defaultRequest", reported: defaultRequest)
         requireOrdered(defaultRequest, "default request", maximum, "max", "defaultRequest", reported: defaultRequest)
-        requireOrdered(defaultRequest, "default request", defaultLimit, "default limit", "defaultRequest", reported: defaultRequest)
+        requireOrdered(
+            defaultRequest, "default request", defaultLimit, "default limit", "defaultRequest", reported: defaultRequest
+        )
         requireOrdered(minimum, "min", defaultLimit, "default", "default", reported: minimum)
         requireOrdered(defaultLimit, "default", maximum, "max", "default", reported: maximum)
         validateRatio(Quantity(limit["maxLimitRequestRatio", name]), minimum, maximum, at: path, name, &issues)
-        if !ResourceValidation.allowsOvercommit(name), let defaultLimit, let defaultRequest, defaultLimit != defaultRequest {
+        if !ResourceValidation.allowsOvercommit(name), let defaultLimit, let defaultRequest,
+            defaultLimit != defaultRequest
+        {
             issues.invalid(
                 path["defaultRequest"].key(name), .string(defaultRequest.text),
                 "default value \(defaultLimit.text) must equal to "

@@ -72,7 +72,9 @@ struct ResourceQuotaKind: StoredKind {
         validateScopesDoNotConflict(requirements.map { $0[text: "scopeName"] }, spec, &issues)
     }
 
-    private func validateSelectorValues(_ requirement: JSON, _ operation: String, at path: FieldPath, _ issues: inout Issues) {
+    private func validateSelectorValues(
+        _ requirement: JSON, _ operation: String, at path: FieldPath, _ issues: inout Issues
+    ) {
         let values = requirement[list: "values"]
         switch operation {
         case "In", "NotIn":

@@ -13,8 +13,12 @@ struct NetworkPolicyKind: StoredKind {
         for (list, peersField) in [("ingress", "from"), ("egress", "to")] {
             for (i, rule) in spec[list: list].enumerated() {
                 let rulePath = path[list][i]
-                for (j, port) in rule[list: "ports"].enumerated() { validatePort(port, at: rulePath["ports"][j], &issues) }
-                for (j, peer) in rule[list: peersField].enumerated() { validatePeer(peer, at: rulePath[peersField][j], &issues) }
+                for (j, port) in rule[list: "ports"].enumerated() {
+                    validatePort(port, at: rulePath["ports"][j], &issues)
+                }
+                for (j, peer) in rule[list: peersField].enumerated() {
+                    validatePeer(peer, at: rulePath[peersField][j], &issues)
+                }
             }
         }
         let types = spec[list: "policyTypes"]

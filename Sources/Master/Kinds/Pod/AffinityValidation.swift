@@ -20,7 +20,8 @@ enum AffinityValidation {
         for (i, weighted) in affinity[list: preferred].enumerated() {
             let termPath = path[preferred][i]
             validateWeight(weighted, at: termPath, &issues)
-            validateNodeSelectorTerm(weighted["preference"] ?? [:], at: termPath["preference"], checksValues: false, &issues)
+            validateNodeSelectorTerm(
+                weighted["preference"] ?? [:], at: termPath["preference"], checksValues: false, &issues)
         }
     }
 
@@ -33,7 +34,9 @@ enum AffinityValidation {
     }
 
     /// Checks a node selector term. `checksValues` is false for preferred terms, where upstream accepts any value.
-    private static func validateNodeSelectorTerm(_ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues) {
+    private static func validateNodeSelectorTerm(
+        _ term: JSON, at path: FieldPath, checksValues: Bool, _ issues: inout Issues
+    ) {
         for (i, requirement) in term[list: "matchExpressions"].enumerated() {
             let requirementPath = path["matchExpressions"][i]
             Selectors.checkRequirement(requirement, at: requirementPath, allowsGtLt: true, &issues)
@@ -71,7 +74,9 @@ enum AffinityValidation {
     }
 
     private static func validatePodAffinity(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
-        for (i, term) in affinity[list: required].enumerated() { validatePodAffinityTerm(term, at: path[required][i], &issues) }
+        for (i, term) in affinity[list: required].enumerated() {
+            validatePodAffinityTerm(term, at: path[required][i], &issues)
+        }
         for (i, weighted) in affinity[list: preferred].enumerated() {
             let termPath = path[preferred][i]
             validateWeight(weighted, at: termPath, &issues)
@@ -171,7 +176,8 @@ enum TopologySpreadValidation {
             issues.positive(itemPath["maxSkew"], constraint["maxSkew"] ?? 0)
             if constraint[text: "topologyKey"].isEmpty { issues.required(itemPath["topologyKey"], "can not be empty") }
             issues.oneOf(
-                itemPath["whenUnsatisfiable"], constraint["whenUnsatisfiable"] ?? "", ["DoNotSchedule", "ScheduleAnyway"])
+                itemPath["whenUnsatisfiable"], constraint["whenUnsatisfiable"] ?? "",
+                ["DoNotSchedule", "ScheduleAnyway"])
             // Report a constraint if a later one has the same key.
             count[keys[i], default: 0] -= 1
             if count[keys[i], default: 0] > 0 {

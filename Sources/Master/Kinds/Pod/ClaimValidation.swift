@@ -51,7 +51,8 @@ enum ClaimValidation {
     private static func validateDataSources(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let setFields = ["dataSource", "dataSourceRef"].filter(spec.has)
         for field in setFields { validateDataSource(spec[field] ?? [:], at: path[field], &issues) }
-        guard setFields.count == 2, let dataSource = spec["dataSource"], let dataSourceRef = spec["dataSourceRef"] else { return }
+        guard setFields.count == 2, let dataSource = spec["dataSource"], let dataSourceRef = spec["dataSourceRef"]
+        else { return }
         let printedPath = JSON.string(path["dataSource"].text)
         if !dataSourceRef[text: "namespace"].isEmpty {
             issues.invalid(path, printedPath, "may not be specified when dataSourceRef.namespace is specified")

@@ -94,7 +94,8 @@ package struct ContainerValidation {
         EnvironmentValidation.check(container, at: path, &issues)
         MountValidation(volumes: volumes).check(container, at: path, &issues)
         issues.requireOneOf(container, "imagePullPolicy", ["Always", "IfNotPresent", "Never"], at: path)
-        ResourceValidation(claims: claims).validateContainerResources(container["resources"], at: path["resources"], &issues)
+        ResourceValidation(claims: claims).validateContainerResources(
+            container["resources"], at: path["resources"], &issues)
         RestartValidation.validateResizePolicy(
             container["resizePolicy"], ofPod: spec[text: "restartPolicy"], at: path["resizePolicy"], &issues)
         SecurityValidation.validateContainerContext(
@@ -102,7 +103,9 @@ package struct ContainerValidation {
             &issues)
     }
 
-    private func validateUniqueName(_ container: JSON, in names: inout Set<String>, at path: FieldPath, _ issues: inout Issues) {
+    private func validateUniqueName(
+        _ container: JSON, in names: inout Set<String>, at path: FieldPath, _ issues: inout Issues
+    ) {
         let name = container[text: "name"]
         if !names.insert(name).inserted { issues.duplicate(path["name"], .string(name)) }
     }

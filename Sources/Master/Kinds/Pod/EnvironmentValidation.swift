@@ -15,7 +15,8 @@ enum EnvironmentValidation {
                 issues.invalid(variablePath["name"], .string(name), Names.environmentVariable(name))
             }
             guard let source = variable["valueFrom"], !source.isNull else { continue }
-            validateValueFrom(source, hasValue: !variable[text: "value"].isEmpty, at: variablePath["valueFrom"], &issues)
+            validateValueFrom(
+                source, hasValue: !variable[text: "value"].isEmpty, at: variablePath["valueFrom"], &issues)
         }
         for (i, source) in container[list: "envFrom"].enumerated() {
             validateEnvFrom(source, at: path["envFrom"], index: i, &issues)
@@ -23,12 +24,15 @@ enum EnvironmentValidation {
     }
 
     private static func validateValueFrom(_ source: JSON, hasValue: Bool, at path: FieldPath, _ issues: inout Issues) {
-        let setFields = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"].filter(source.has)
+        let setFields = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"].filter(
+            source.has)
         for field in setFields {
             let reference = source[field] ?? [:]
             switch field {
-            case "fieldRef": DownwardAPIValidation.validateFieldRef(reference, isVolume: false, at: path[field], &issues)
-            case "resourceFieldRef": DownwardAPIValidation.validateResourceFieldRef(reference, isVolume: false, at: path[field], &issues)
+            case "fieldRef":
+                DownwardAPIValidation.validateFieldRef(reference, isVolume: false, at: path[field], &issues)
+            case "resourceFieldRef":
+                DownwardAPIValidation.validateResourceFieldRef(reference, isVolume: false, at: path[field], &issues)
             case "fileKeyRef": validateFileKeyRef(reference, at: path[field], &issues)
             default: validateKeyRef(reference, at: path[field], &issues)
             }
@@ -183,7 +187,9 @@ enum DownwardAPIValidation {
             if ["1m", "1"].contains(divisor.text) { return }
             issues.invalid(
                 path["divisor"], .string(name), "only divisor's values 1m and 1 are supported with the cpu resource")
-        } else if let displayName, isHugePages || supportedResources.contains(name), !byteDivisors.contains(divisor.text) {
+        } else if let displayName, isHugePages || supportedResources.contains(name),
+            !byteDivisors.contains(divisor.text)
+        {
             let detail =
                 "only divisor's values \(byteDivisors.joined(separator: ", ")) "
                 + "are supported with the \(displayName) resource"

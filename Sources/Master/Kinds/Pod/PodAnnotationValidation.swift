@@ -13,7 +13,8 @@ package enum PodAnnotationValidation {
         let annotations = pod.annotations
         if let mirrorValue = annotations[ComponentPod.mirror], (pod["spec", "nodeName"]?.string ?? "").isEmpty {
             issues.invalid(
-                path.key(ComponentPod.mirror), .string(mirrorValue), "must set spec.nodeName if mirror pod annotation is set")
+                path.key(ComponentPod.mirror), .string(mirrorValue),
+                "must set spec.nodeName if mirror pod annotation is set")
         }
         if let cost = annotations[deletionCost], !isValidDeletionCost(cost) {
             issues.invalid(path.key(deletionCost), .string(cost), "must be a 32bit integer")
@@ -61,7 +62,8 @@ package enum PodAnnotationValidation {
         let podLevel = spec["securityContext"]
         if let annotation = annotations[seccompPod], let profile = podLevel?["seccompProfile"] {
             let values = ["runtime/default", "docker/default"]
-            validateProfileMatches(annotation, profile, values, "seccomp", at: path["securityContext"]["seccompProfile"], &issues)
+            validateProfileMatches(
+                annotation, profile, values, "seccomp", at: path["securityContext"]["seccompProfile"], &issues)
         }
         let containers = ContainerValidation.all(of: spec, at: path)
         for container in containers {
@@ -86,7 +88,8 @@ package enum PodAnnotationValidation {
     /// Compares an annotation with a profile field. `runtimeDefaultValues` are the annotation values that mean
     /// `RuntimeDefault`; `profileKind` is for the message.
     private static func validateProfileMatches(
-        _ annotation: String, _ profile: JSON, _ runtimeDefaultValues: [String], _ profileKind: String, at path: FieldPath,
+        _ annotation: String, _ profile: JSON, _ runtimeDefaultValues: [String], _ profileKind: String,
+        at path: FieldPath,
         _ issues: inout Issues
     ) {
         let isSameType =

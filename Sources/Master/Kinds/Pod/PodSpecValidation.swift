@@ -24,7 +24,8 @@ struct PodSpecValidation {
         AffinityValidation.check(spec["affinity"], at: path["affinity"], &issues)
         validateDNSConfig(spec, at: path["dnsConfig"], &issues)
         validateGates(spec, at: path, &issues)
-        TopologySpreadValidation.check(spec["topologySpreadConstraints"], at: path["topologySpreadConstraints"], &issues)
+        TopologySpreadValidation.check(
+            spec["topologySpreadConstraints"], at: path["topologySpreadConstraints"], &issues)
         WindowsValidation.validateHostProcess(spec, at: path, &issues)
         validateUserNamespace(spec, at: path, &issues)
         validateHostnameOverride(spec, at: path, &issues)
@@ -168,7 +169,8 @@ struct PodSpecValidation {
             issues.requireOneOf(spec, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: path)
         }
         if let overhead = spec["overhead"] {
-            ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: path["overhead"], &issues)
+            ResourceValidation(claims: []).validateContainerResources(
+                ["limits": overhead], at: path["overhead"], &issues)
         }
     }
 
@@ -237,7 +239,9 @@ extension PodSpecValidation {
 
 enum TolerationValidation {
     static func check(_ tolerations: JSON?, at path: FieldPath, _ issues: inout Issues) {
-        for (i, toleration) in (tolerations?.elements ?? []).enumerated() { validateToleration(toleration, at: path[i], &issues) }
+        for (i, toleration) in (tolerations?.elements ?? []).enumerated() {
+            validateToleration(toleration, at: path[i], &issues)
+        }
     }
 
     private static func validateToleration(_ toleration: JSON, at path: FieldPath, _ issues: inout Issues) {

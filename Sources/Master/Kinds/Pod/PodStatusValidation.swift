@@ -36,7 +36,9 @@ enum PodStatusValidation {
         }
     }
 
-    private static func validateNominatedNodeName(_ status: JSON, _ old: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateNominatedNodeName(
+        _ status: JSON, _ old: JSON, at path: FieldPath, _ issues: inout Issues
+    ) {
         let name = status[text: "nominatedNodeName"]
         if name.isEmpty || status["nominatedNodeName"] == old["status", "nominatedNodeName"] { return }
         issues.invalid(path, .string(name), Names.dnsSubdomain(name))
@@ -48,7 +50,8 @@ enum PodStatusValidation {
     /// Rejects a terminated container that becomes waiting or running again, unless it may be restarted.
     /// `containersField` is "" for ephemeral containers.
     private static func validateStateTransitions(
-        _ status: JSON, _ old: JSON, _ statusesField: String, _ containersField: String, at path: FieldPath, _ issues: inout Issues
+        _ status: JSON, _ old: JSON, _ statusesField: String, _ containersField: String, at path: FieldPath,
+        _ issues: inout Issues
     ) {
         let spec = old["spec"] ?? [:]
         let newStatuses = status[list: statusesField]

@@ -26,7 +26,8 @@ enum PodUpdateValidation {
                 ContainerValidation.validateImageHasNoPadding(container, at: path[i], &issues)
             }
         }
-        guard validateDeadlineUpdate(spec["activeDeadlineSeconds"]?.int, oldSpec["activeDeadlineSeconds"]?.int, &issues) else {
+        guard validateDeadlineUpdate(spec["activeDeadlineSeconds"]?.int, oldSpec["activeDeadlineSeconds"]?.int, &issues)
+        else {
             return
         }
         validateTolerationsUpdate(spec["tolerations"], oldSpec["tolerations"], &issues)
@@ -34,7 +35,9 @@ enum PodUpdateValidation {
         let isGated = !oldSpec[list: "schedulingGates"].isEmpty
         if isGated { validateNodeSelectionUpdate(spec, oldSpec, &issues) }
         // With the permitted changes undone, any remaining difference is forbidden.
-        if revertingMutableFields(spec, from: oldSpec, isGated: isGated) != oldSpec { issues.forbidden("spec", forbiddenChangeDetail + "\n") }
+        if revertingMutableFields(spec, from: oldSpec, isGated: isGated) != oldSpec {
+            issues.forbidden("spec", forbiddenChangeDetail + "\n")
+        }
     }
 
     /// Checks the new pod as a whole, and ignores faults that the old one had too.
@@ -52,7 +55,8 @@ enum PodUpdateValidation {
         let (newAnnotations, oldAnnotations) = (new.annotations, old.annotations)
         if newAnnotations == oldAnnotations { return }
         let mirror = ComponentPod.mirror
-        for key in Set(newAnnotations.keys).union(oldAnnotations.keys).sorted() where newAnnotations[key] != oldAnnotations[key] {
+        for key in Set(newAnnotations.keys).union(oldAnnotations.keys).sorted()
+        where newAnnotations[key] != oldAnnotations[key] {
             let path = FieldPath("metadata.annotations").key(key)
             let verb = oldAnnotations[key] == nil ? "add" : "remove or update"
             if key.hasPrefix(AppArmorAnnotation.prefix) {
@@ -106,7 +110,8 @@ enum PodUpdateValidation {
     private static func revertingMutableFields(_ new: JSON, from old: JSON, isGated: Bool) -> JSON {
         var spec = new
         for field in ["containers", "initContainers"] {
-            guard var containers = spec[field]?.array, let oldContainers = old[field]?.array, containers.count == oldContainers.count
+            guard var containers = spec[field]?.array, let oldContainers = old[field]?.array,
+                containers.count == oldContainers.count
             else { continue }
             for i in containers.indices { containers[i]["image"] = oldContainers[i]["image"] }
             spec[field] = .array(containers)

@@ -13,8 +13,10 @@ struct PodWarnings {
     /// The warnings for a pod, or for a workload's template at `root`.
     static func forPod(_ pod: JSON, at root: FieldPath) -> [String] {
         let warnings = PodWarnings(pod, at: root)
-        return warnings.nodeSelectionWarnings() + warnings.deprecatedAnnotationWarnings() + VolumeWarnings.forPodSpec(warnings.spec, at: warnings.path)
-            + warnings.listEntryWarnings() + warnings.overheadWarnings() + warnings.containerWarnings() + warnings.portWarnings() + warnings.otherWarnings()
+        return warnings.nodeSelectionWarnings() + warnings.deprecatedAnnotationWarnings()
+            + VolumeWarnings.forPodSpec(warnings.spec, at: warnings.path)
+            + warnings.listEntryWarnings() + warnings.overheadWarnings() + warnings.containerWarnings()
+            + warnings.portWarnings() + warnings.otherWarnings()
     }
 
     private init(_ pod: JSON, at root: FieldPath) {
@@ -210,7 +212,8 @@ extension PodWarnings {
         let affinity = spec["affinity", "nodeAffinity"]
         let nodeAffinityPath = path["affinity"]["nodeAffinity"]
         for (i, term) in (affinity?[Self.required]?[list: "nodeSelectorTerms"] ?? []).enumerated() {
-            warnings += Self.termWarnings(term, isPreferred: false, at: nodeAffinityPath[Self.required]["nodeSelectorTerms"][i])
+            warnings += Self.termWarnings(
+                term, isPreferred: false, at: nodeAffinityPath[Self.required]["nodeSelectorTerms"][i])
         }
         for (i, weighted) in (affinity?[list: Self.preferred] ?? []).enumerated() {
             let preferencePath = nodeAffinityPath[Self.preferred][i]["preference"]
@@ -219,7 +222,9 @@ extension PodWarnings {
         for (i, constraint) in spec[list: "topologySpreadConstraints"].enumerated() {
             let constraintPath = path["topologySpreadConstraints"][i]
             let key = constraint[text: "topologyKey"]
-            if let deprecation = Self.deprecatedLabels[key] { warnings.append("\(constraintPath["topologyKey"].text): \(key) is \(deprecation)") }
+            if let deprecation = Self.deprecatedLabels[key] {
+                warnings.append("\(constraintPath["topologyKey"].text): \(key) is \(deprecation)")
+            }
             if !constraint.has("labelSelector") { warnings.append(Self.nullSelectorWarning(constraintPath)) }
         }
         return warnings

@@ -57,7 +57,9 @@ struct ProjectedValidation {
     private func validateTokenSource(_ token: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
         let seconds = token["expirationSeconds"]?.int ?? 0
         let secondsPath = sourcePath["expirationSeconds"]
-        if seconds < 600 { issues.invalid(secondsPath, .int(seconds), "may not specify a duration less than 10 minutes") }
+        if seconds < 600 {
+            issues.invalid(secondsPath, .int(seconds), "may not specify a duration less than 10 minutes")
+        }
         if seconds > (1 << 32) {
             issues.invalid(secondsPath, .int(seconds), "may not specify a duration larger than 2^32 seconds")
         }
@@ -71,13 +73,15 @@ struct ProjectedValidation {
             issues.invalid(sourcePath, bundle.printed(fields), "only one of name and signerName may be used")
         case (let name?, nil):
             if name.isEmpty { issues.required(sourcePath["name"], "must be a valid object name") }
-            let unprefixedName = name.split(separator: ":", omittingEmptySubsequences: false).last.map(String.init) ?? ""
+            let unprefixedName =
+                name.split(separator: ":", omittingEmptySubsequences: false).last.map(String.init) ?? ""
             for problem in Names.dnsSubdomain(unprefixedName) {
                 issues.invalid(sourcePath["name"], .string(name), "not a valid clustertrustbundlename: \(problem)")
             }
             if bundle.has("labelSelector") {
                 issues.invalid(
-                    sourcePath["labelSelector"], bundle["labelSelector"], "labelSelector must be unset if name is specified")
+                    sourcePath["labelSelector"], bundle["labelSelector"],
+                    "labelSelector must be unset if name is specified")
             }
         case (nil, let signer?):
             if signer.isEmpty { issues.required(sourcePath["signerName"], "must be a valid signer name") }
@@ -89,7 +93,8 @@ struct ProjectedValidation {
         registerFilePath(bundle[text: "path"], of: bundle[text: "path"], &issues)
     }
 
-    private mutating func validatePodCertificateSource(_ value: JSON, at sourcePath: FieldPath, _ issues: inout Issues) {
+    private mutating func validatePodCertificateSource(_ value: JSON, at sourcePath: FieldPath, _ issues: inout Issues)
+    {
         let signer = value[text: "signerName"]
         SignerName.check(signer, at: sourcePath["signerName"], &issues)
         for key in value["userAnnotations"]?.object?.keys.sorted() ?? [] {
@@ -112,7 +117,8 @@ struct ProjectedValidation {
             registerFilePath(value[text: file], of: value[text: file], &issues)
         }
         if files.isEmpty {
-            issues.required(sourcePath, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
+            issues.required(
+                sourcePath, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
         }
     }
 

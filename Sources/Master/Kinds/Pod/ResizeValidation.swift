@@ -55,8 +55,12 @@ enum ResizeValidation {
             if immutableAmounts(newResources) != immutableAmounts(oldResources) {
                 issues.forbidden("spec", "only cpu and memory resources are mutable")
             }
-            let restartsOnResize = container[list: "resizePolicy"].contains { $0["restartPolicy"] == "RestartContainer" }
-            if list == "initContainers" && newResources != oldResources && container["restartPolicy"] != "Always" && restartsOnResize {
+            let restartsOnResize = container[list: "resizePolicy"].contains {
+                $0["restartPolicy"] == "RestartContainer"
+            }
+            if list == "initContainers" && newResources != oldResources && container["restartPolicy"] != "Always"
+                && restartsOnResize
+            {
                 let detail = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
                 issues.forbidden(path[i], detail)
             }

@@ -34,7 +34,8 @@ struct ResourceValidation {
                 name(entry.key, itemPath, &issues)
                 Self.validateAmount(entry.key, entry.value, at: itemPath, &issues)
                 if list == "requests" {
-                    Self.validateRequestAgainstLimit(entry.key, entry.value, limit: limits?[entry.key], at: path, &issues)
+                    Self.validateRequestAgainstLimit(
+                        entry.key, entry.value, limit: limits?[entry.key], at: path, &issues)
                 }
                 Self.validateHugePages(entry.key, entry.value, at: itemPath, &issues)
             }
@@ -91,7 +92,8 @@ struct ResourceValidation {
         issues.invalid(path, .string(name), problems)
         if !problems.isEmpty { return false }
         let isKnown =
-            name.contains("/") || standardResources.contains(name) || isHugePages(name) || name.hasPrefix("requests.hugepages-")
+            name.contains("/") || standardResources.contains(name) || isHugePages(name)
+            || name.hasPrefix("requests.hugepages-")
         if !isKnown { issues.invalid(path, .string(name), "must be a standard resource type or fully qualified") }
         return isKnown
     }
@@ -135,7 +137,8 @@ struct ResourceValidation {
         if !allowsOvercommit(name) && requestAmount != limitAmount {
             issues.invalid(path["requests"], request, "must be equal to \(name) limit of \(limitAmount.text)")
         } else if limitAmount < requestAmount {
-            issues.invalid(path["requests"], request, "must be less than or equal to \(name) limit of \(limitAmount.text)")
+            issues.invalid(
+                path["requests"], request, "must be less than or equal to \(name) limit of \(limitAmount.text)")
         }
     }
 }
@@ -145,7 +148,9 @@ extension ResourceValidation {
     func validatePodResources(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let resources = spec["resources"], !resources.isNull else { return }
         let resourcesPath = path["resources"]
-        if spec["os", "name"] == "windows" { return issues.forbidden(resourcesPath, "may not be set for a windows pod") }
+        if spec["os", "name"] == "windows" {
+            return issues.forbidden(resourcesPath, "may not be set for a windows pod")
+        }
         if resources.has("claims") {
             issues.forbidden(resourcesPath["claims"], "claims may not be set for Resources at pod-level")
         }
@@ -158,12 +163,16 @@ extension ResourceValidation {
     }
 
     /// Checks that the pod-level resources cover the requests and limits of the containers.
-    private static func validatePodCoversContainers(_ spec: JSON, _ resources: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validatePodCoversContainers(
+        _ spec: JSON, _ resources: JSON, at path: FieldPath, _ issues: inout Issues
+    ) {
         for (list, isCompared) in [("requests", { _ in true }), ("limits", isHugePages)] as [(String, (String) -> Bool)]
         {
             for (name, sum) in PodResources.containerTotals(spec, list).byName.sorted(by: { $0.key < $1.key })
             where isCompared(name) {
-                guard let value = resources[list, name], let podAmount = Quantity(value), podAmount < sum else { continue }
+                guard let value = resources[list, name], let podAmount = Quantity(value), podAmount < sum else {
+                    continue
+                }
                 let detail = "must be greater than or equal to aggregate container \(list) of \(sum.text)"
                 issues.invalid(path[list].key(name), value, detail)
             }

@@ -34,7 +34,9 @@ enum RestartValidation {
     }
 
     /// Checks the `resizePolicy` of a container; upstream leaves the index out of most paths.
-    static func validateResizePolicy(_ policies: JSON?, ofPod restartPolicy: String, at path: FieldPath, _ issues: inout Issues) {
+    static func validateResizePolicy(
+        _ policies: JSON?, ofPod restartPolicy: String, at path: FieldPath, _ issues: inout Issues
+    ) {
         var seen = Set<String>()
         for (i, policy) in (policies?.elements ?? []).enumerated() {
             let resource = policy[text: "resourceName"]

@@ -8,7 +8,9 @@ enum SecurityValidation {
     /// Checks the pod's security context, whose field path is `path`.
     static func validatePodContext(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         let context = spec["securityContext"] ?? [:]
-        for field in ["fsGroup", "runAsUser", "runAsGroup"] { validateUserOrGroupID(context[field], at: path[field], &issues) }
+        for field in ["fsGroup", "runAsUser", "runAsGroup"] {
+            validateUserOrGroupID(context[field], at: path[field], &issues)
+        }
         for (i, group) in context[list: "supplementalGroups"].enumerated() {
             validateUserOrGroupID(group, at: path["supplementalGroups"][i], &issues)
         }
@@ -77,7 +79,8 @@ enum SecurityValidation {
         return name.split(omittingEmptySubsequences: false) { $0 == "." || $0 == "/" }.allSatisfy { part in
             guard let first = part.utf8.first, let last = part.utf8.last else { return false }
             let isAlphanumeric: (UInt8) -> Bool = { Names.isLowercaseLetter($0) || Names.isDigit($0) }
-            return isAlphanumeric(first) && isAlphanumeric(last) && part.utf8.allSatisfy { isAlphanumeric($0) || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
+            return isAlphanumeric(first) && isAlphanumeric(last)
+                && part.utf8.allSatisfy { isAlphanumeric($0) || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
         }
     }
 
@@ -117,7 +120,9 @@ enum SecurityValidation {
             }
             if (name ?? "").utf8.count > 4095 { issues.tooLong(profilePath, bytesMax: 4095) }
         case "RuntimeDefault", "Unconfined":
-            if let name { issues.invalid(profilePath, .string(name), "can only be set when AppArmor type is Localhost") }
+            if let name {
+                issues.invalid(profilePath, .string(name), "can only be set when AppArmor type is Localhost")
+            }
         case "": issues.required(path["type"], "type is required when appArmorProfile is set")
         case let other:
             issues.unsupported(path["type"], .string(other), ["Localhost", "RuntimeDefault", "Unconfined"])
@@ -132,7 +137,9 @@ extension SecurityValidation {
         "readOnlyRootFilesystem", "allowPrivilegeEscalation", "procMount", "seccompProfile", "appArmorProfile"
     ]
 
-    static func validateContainerContext(_ context: JSON?, usesHostUsers: Bool, at path: FieldPath, _ issues: inout Issues) {
+    static func validateContainerContext(
+        _ context: JSON?, usesHostUsers: Bool, at path: FieldPath, _ issues: inout Issues
+    ) {
         guard let context, !context.isNull else { return }
         for field in ["runAsUser", "runAsGroup"] { validateUserOrGroupID(context[field], at: path[field], &issues) }
         issues.oneOf(path["procMount"], context["procMount"], ["Default", "Unmasked"])
@@ -146,7 +153,8 @@ extension SecurityValidation {
                 issues.invalid(path, context.printed(containerContextFields), "\(detail) `privileged` to true")
             }
             for capability in context["capabilities", "add"]?.elements ?? [] where capability == "CAP_SYS_ADMIN" {
-                issues.invalid(path, context.printed(containerContextFields), "\(detail) `capabilities.Add` CAP_SYS_ADMIN")
+                issues.invalid(
+                    path, context.printed(containerContextFields), "\(detail) `capabilities.Add` CAP_SYS_ADMIN")
             }
         }
         WindowsValidation.validateWindowsOptions(context["windowsOptions"], at: path["windowsOptions"], &issues)

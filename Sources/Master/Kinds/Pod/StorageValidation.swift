@@ -41,7 +41,9 @@ enum StorageValidation {
         }
     }
 
-    private static func validateISCSI(_ value: JSON, _ volumeName: String, at volumePath: FieldPath, _ issues: inout Issues) {
+    private static func validateISCSI(
+        _ value: JSON, _ volumeName: String, at volumePath: FieldPath, _ issues: inout Issues
+    ) {
         let path = volumePath["iscsi"]
         let iqn = value[text: "iqn"]
         if iqn.isEmpty {
@@ -55,7 +57,9 @@ enum StorageValidation {
         let isAuthenticated = value["chapAuthDiscovery"] == true || value["chapAuthSession"] == true
         if isAuthenticated && !value.has("secretRef") { issues.required(path["secretRef"]) }
         guard let initiatorName = value["initiatorName"]?.string else { return }
-        if let problem = iscsiNameProblem(initiatorName) { issues.invalid(path["initiatorname"], .string(initiatorName), problem) }
+        if let problem = iscsiNameProblem(initiatorName) {
+            issues.invalid(path["initiatorname"], .string(initiatorName), problem)
+        }
         if "\(volumeName):\(value[text: "targetPortal"])".utf8.count > 64 {
             let detail =
                 "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
@@ -105,7 +109,9 @@ enum StorageValidation {
         issues.requireString(value, "image", at: path)
     }
 
-    private static func validateCinderOrStorageOS(_ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateCinderOrStorageOS(
+        _ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues
+    ) {
         if source == "storageos" {
             for (field, isRequired) in [("volumeName", true), ("volumeNamespace", false)] {
                 let name = value[text: field]

@@ -148,7 +148,8 @@ extension VolumeValidation {
     static func validateDownwardAPIItem(_ item: JSON, at path: FieldPath, _ issues: inout Issues) {
         validateFilePath(item, at: path, &issues)
         if item.has("fieldRef") {
-            DownwardAPIValidation.validateFieldRef(item["fieldRef"] ?? [:], isVolume: true, at: path["fieldRef"], &issues)
+            DownwardAPIValidation.validateFieldRef(
+                item["fieldRef"] ?? [:], isVolume: true, at: path["fieldRef"], &issues)
             if item.has("resourceFieldRef") {
                 issues.invalid(
                     path, "resource", "fieldRef and resourceFieldRef can not be specified simultaneously")

@@ -94,7 +94,9 @@ enum VolumeWarnings {
         let projections = projections.map { ProjectedFile(path: withoutTrailingSlashes($0.path), source: $0.source) }
         for (i, file) in projections.enumerated() where !file.path.isEmpty {
             let ancestorPaths = ancestors(of: file.path)
-            let overlapping = Set((indicesByPath[file.path] ?? []) + (indicesByAncestor[file.path] ?? []) + ancestorPaths.flatMap { indicesByPath[$0] ?? [] })
+            let overlapping = Set(
+                (indicesByPath[file.path] ?? []) + (indicesByAncestor[file.path] ?? [])
+                    + ancestorPaths.flatMap { indicesByPath[$0] ?? [] })
             for other in overlapping.sorted().prefix(warningsMax - min(warningsMax, overlaps.count)) {
                 overlaps.append("\(file.text) with \(projections[other].text)")
             }

@@ -43,12 +43,16 @@ enum AutoscalerValidation {
             issues.invalid(path["minReplicas"], .int(minReplicas), "must be greater than or equal to 1")
         }
         if maxReplicas == 0 { issues.required(path["maxReplicas"], "must be set and greater than 0") }
-        if maxReplicas < 0 { issues.invalid(path["maxReplicas"], .int(maxReplicas), "must be greater than or equal to 1") }
+        if maxReplicas < 0 {
+            issues.invalid(path["maxReplicas"], .int(maxReplicas), "must be greater than or equal to 1")
+        }
         if let minReplicas, maxReplicas < minReplicas {
             issues.invalid(path["maxReplicas"], .int(maxReplicas), "must be greater than or equal to `minReplicas`")
         }
         validateObjectReference(spec["scaleTargetRef"] ?? [:], needsGroup: true, at: path["scaleTargetRef"], &issues)
-        for (i, metric) in spec[list: "metrics"].enumerated() { validateMetric(metric, at: path["metrics"][i], &issues) }
+        for (i, metric) in spec[list: "metrics"].enumerated() {
+            validateMetric(metric, at: path["metrics"][i], &issues)
+        }
         if minReplicas == 0, !spec[list: "metrics"].contains(where: { ["Object", "External"].contains($0["type"]) }) {
             let detail = "must specify at least one Object or External metric to support scaling to zero replicas"
             issues.forbidden(path["metrics"], detail)
@@ -130,7 +134,8 @@ enum AutoscalerValidation {
         }
     }
 
-    private static func validateMetricSource(_ source: JSON, _ name: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateMetricSource(_ source: JSON, _ name: String, at path: FieldPath, _ issues: inout Issues)
+    {
         switch name {
         case "resource": issues.requiredText(source, "name", "must specify a resource name", at: path)
         case "containerResource":
@@ -150,7 +155,9 @@ enum AutoscalerValidation {
         validateMetricTarget(source["target"] ?? [:], name, at: path["target"], &issues)
     }
 
-    private static func validateMetricTarget(_ target: JSON, _ source: String, at path: FieldPath, _ issues: inout Issues) {
+    private static func validateMetricTarget(
+        _ target: JSON, _ source: String, at path: FieldPath, _ issues: inout Issues
+    ) {
         let type = target[text: "type"]
         if type.isEmpty { issues.required(path["type"], "must specify a metric target type") }
         if !["Utilization", "Value", "AverageValue"].contains(type) {
@@ -177,7 +184,9 @@ enum AutoscalerValidation {
             if !hasValue && !hasAverageValue {
                 issues.required(path["averageValue"], "must set either \(detail) or a per-pod target")
             }
-            if hasValue && hasAverageValue { issues.forbidden(path["value"], "may not set both \(detail) and a per-pod target") }
+            if hasValue && hasAverageValue {
+                issues.forbidden(path["value"], "may not set both \(detail) and a per-pod target")
+            }
         case "pods":
             if !hasAverageValue { issues.required(path["averageValue"], "must specify a positive target averageValue") }
         default:

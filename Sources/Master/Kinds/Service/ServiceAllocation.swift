@@ -55,7 +55,9 @@ struct ServiceAllocation {
                 keys.insert(portKey(number, port["protocol"]?.string ?? "TCP"))
             }
         }
-        if let healthCheckPort = service["spec", "healthCheckNodePort"]?.int, healthCheckPort > 0 { keys.insert(portKey(healthCheckPort, "TCP")) }
+        if let healthCheckPort = service["spec", "healthCheckNodePort"]?.int, healthCheckPort > 0 {
+            keys.insert(portKey(healthCheckPort, "TCP"))
+        }
         return keys
     }
 
@@ -64,7 +66,11 @@ struct ServiceAllocation {
     mutating func allocate() throws(StatusError) {
         let heldKeys = old.map { Self.keys(of: $0, in: view) } ?? []
         if ServiceKind.needsClusterIP(service) && !ServiceKind.isHeadless(service) { try allocateClusterIPs(heldKeys) }
-        if ServiceKind.needsNodePort(service) { try allocateNodePorts(heldKeys) } else { try reserveRequestedNodePorts(heldKeys) }
+        if ServiceKind.needsNodePort(service) {
+            try allocateNodePorts(heldKeys)
+        } else {
+            try reserveRequestedNodePorts(heldKeys)
+        }
         if ServiceKind.needsHealthCheckNodePort(service) { try allocateHealthCheckPort(heldKeys) }
         let released = heldKeys.subtracting(Self.keys(of: service))
         effects += released.sorted().map { .delete($0) }
@@ -131,7 +137,8 @@ extension ServiceAllocation {
             if i < addresses.count && !addresses[i].isEmpty {
                 try reserveRequestedAddress(addresses[i], heldKeys)
             } else {
-                let allocated = try allocateAddress(families.indices.contains(i) ? families[i] : network.families.first ?? .v4)
+                let allocated = try allocateAddress(
+                    families.indices.contains(i) ? families[i] : network.families.first ?? .v4)
                 if i < addresses.count { addresses[i] = allocated } else { addresses.append(allocated) }
             }
         }
@@ -158,7 +165,8 @@ extension ServiceAllocation {
         let name = address?.description ?? requested
         if heldKeys.contains(Self.addressKey(name)) { return }
         func allocationError(_ detail: String) -> StatusError {
-            invalidError("spec.clusterIPs", service["spec", "clusterIPs"], "failed to allocate IP \(requested): \(detail)")
+            invalidError(
+                "spec.clusterIPs", service["spec", "clusterIPs"], "failed to allocate IP \(requested): \(detail)")
         }
         let entries = ServiceRanges(network, reader, view).entries
         let containingRanges = entries.filter { entry in address.map { entry.range.contains($0) } ?? false }
@@ -219,7 +227,8 @@ extension ServiceAllocation {
                     $0["port"] == ports[i]["port"] && $0["protocol"] != ports[i]["protocol"]
                         && ($0["nodePort"]?.int ?? 0) > 0
                 }
-                ports[i]["nodePort"] = .int(try allocatePort(portProtocol, preferred: samePortOtherProtocol?["nodePort"]?.int, salt: i + 1))
+                ports[i]["nodePort"] = .int(
+                    try allocatePort(portProtocol, preferred: samePortOtherProtocol?["nodePort"]?.int, salt: i + 1))
             }
         }
         service["spec", "ports"] = .array(ports)
@@ -229,7 +238,8 @@ extension ServiceAllocation {
     private mutating func reserveRequestedNodePorts(_ heldKeys: Set<Key>) throws(StatusError) {
         for (i, port) in (service["spec", "ports"]?.elements ?? []).enumerated() {
             guard let requested = port["nodePort"]?.int, requested > 0 else { continue }
-            try reserveRequestedPort(requested, port["protocol"]?.string ?? "TCP", heldKeys, FieldPath("spec.ports")[i]["nodePort"])
+            try reserveRequestedPort(
+                requested, port["protocol"]?.string ?? "TCP", heldKeys, FieldPath("spec.ports")[i]["nodePort"])
         }
     }
 
@@ -250,7 +260,9 @@ extension ServiceAllocation {
     }
 
     /// Allocates `preferred` if it is free, or else any free node port. `salt` varies where the search begins.
-    private mutating func allocatePort(_ portProtocol: String, preferred: Int64?, salt: Int) throws(StatusError) -> Int64 {
+    private mutating func allocatePort(
+        _ portProtocol: String, preferred: Int64?, salt: Int
+    ) throws(StatusError) -> Int64 {
         if let preferred, isFree(Self.portKey(preferred, portProtocol)) {
             reserve(Self.portKey(preferred, portProtocol))
             return preferred

@@ -70,7 +70,9 @@ extension ServiceFamilies {
         }
         if families.isEmpty { families = [(clusterFamilies.first ?? .v4).rawValue] }
         let supportsBothFamilies = isHeadlessWithoutSelector || clusterFamilies.count == 2
-        if policy != "SingleStack", families.count == 1, supportsBothFamilies, let family = IPFamily(rawValue: families[0]) {
+        if policy != "SingleStack", families.count == 1, supportsBothFamilies,
+            let family = IPFamily(rawValue: families[0])
+        {
             families.append(family.other.rawValue)
         }
         return families
@@ -84,7 +86,9 @@ extension ServiceFamilies {
         var fieldIssues = Issues()
         validateFields(&fieldIssues)
         if fieldIssues.isEmpty && !isUnchangedPreferDualStack { validateAgainstPolicy(&fieldIssues) }
-        if fieldIssues.isEmpty && !isUnchangedPreferDualStack && !isHeadlessWithoutSelector { validateAgainstCluster(&fieldIssues) }
+        if fieldIssues.isEmpty && !isUnchangedPreferDualStack && !isHeadlessWithoutSelector {
+            validateAgainstCluster(&fieldIssues)
+        }
         issues.add(fieldIssues.list)
     }
 
@@ -172,7 +176,8 @@ extension ServiceFamilies {
                 "spec.ipFamilyPolicy", service["spec", "ipFamilyPolicy"],
                 "this cluster is not configured for dual-stack services")
         }
-        for (i, family) in requestedFamilies.enumerated() where !clusterFamilies.contains(where: { $0.rawValue == family }) {
+        for (i, family) in requestedFamilies.enumerated()
+        where !clusterFamilies.contains(where: { $0.rawValue == family }) {
             issues.invalid(FieldPath("spec.ipFamilies")[i], .string(family), "not configured on this cluster")
         }
     }
@@ -186,7 +191,9 @@ extension ServiceFamilies {
         let wasHeadless = ServiceKind.isHeadless(old)
         if isHeadless && wasHeadless { return }
         validateListUpdate(addresses, Self.strings(old, "clusterIPs"), "clusterIPs", &issues)
-        if isHeadless == wasHeadless { validateListUpdate(requestedFamilies, Self.strings(old, "ipFamilies"), "ipFamilies", &issues) }
+        if isHeadless == wasHeadless {
+            validateListUpdate(requestedFamilies, Self.strings(old, "ipFamilies"), "ipFamilies", &issues)
+        }
     }
 
     /// Checks a change of `clusterIPs` or `ipFamilies`: only a second entry may be added or removed.

@@ -82,7 +82,9 @@ struct ServiceKind: StoredKind {
             for i in ports.indices { ports[i]["nodePort"] = nil }
             service["spec", "ports"] = .array(ports)
         }
-        if Self.needsHealthCheckNodePort(old) && !Self.needsHealthCheckNodePort(service) { drop(["healthCheckNodePort"]) }
+        if Self.needsHealthCheckNodePort(old) && !Self.needsHealthCheckNodePort(service) {
+            drop(["healthCheckNodePort"])
+        }
         if old["spec", "type"] == "LoadBalancer" && service["spec", "type"] != "LoadBalancer" {
             drop(["allocateLoadBalancerNodePorts", "loadBalancerClass"])
         }

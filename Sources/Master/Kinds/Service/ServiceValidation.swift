@@ -77,8 +77,9 @@ struct ServiceValidation {
         }
     }
 
-    private func validatePort(_ port: JSON, isOnlyPort: Bool, at path: FieldPath, names: inout Set<String>, _ issues: inout Issues)
-    {
+    private func validatePort(
+        _ port: JSON, isOnlyPort: Bool, at path: FieldPath, names: inout Set<String>, _ issues: inout Issues
+    ) {
         let name = port["name"]?.string ?? ""
         if name.isEmpty {
             if !isOnlyPort { issues.required(path["name"]) }
@@ -180,7 +181,9 @@ struct ServiceValidation {
         } else if isExternal {
             issues.required("spec.externalTrafficPolicy", "")
         }
-        if let healthCheckPort = spec["healthCheckNodePort"]?.int, healthCheckPort != 0, !ServiceKind.needsHealthCheckNodePort(service) {
+        if let healthCheckPort = spec["healthCheckNodePort"]?.int, healthCheckPort != 0,
+            !ServiceKind.needsHealthCheckNodePort(service)
+        {
             let detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
             issues.invalid("spec.healthCheckNodePort", .int(healthCheckPort), detail)
         }

@@ -15,7 +15,8 @@ struct ServiceWarnings {
         var list: [String] = []
         let legacyHints = "service.kubernetes.io/topology-aware-hints"
         if service.annotations[legacyHints] != nil {
-            list.append("annotation \(legacyHints) is deprecated, please use service.kubernetes.io/topology-mode instead")
+            list.append(
+                "annotation \(legacyHints) is deprecated, please use service.kubernetes.io/topology-mode instead")
         }
         if isHeadless { list += headlessWarnings } else { list += addressWarnings("clusterIPs") }
         list += addressWarnings("externalIPs")

@@ -104,7 +104,11 @@ struct PersistentVolumeValidation {
         case "hostPath": VolumeValidation().validateHostPath(value, at: path, &issues)
         case "local":
             let folder = value[text: "path"]
-            if folder.isEmpty { issues.required(path["path"]) } else { issues.validateNoBacksteps(path["path"], folder) }
+            if folder.isEmpty {
+                issues.required(path["path"])
+            } else {
+                issues.validateNoBacksteps(path["path"], folder)
+            }
             if !spec.has("nodeAffinity") {
                 issues.required(specPath["nodeAffinity"], "Local volume requires node affinity")
             }

@@ -21,7 +21,9 @@ enum ConditionValidation {
                 issues.unsupported(conditionPath["status"], status, ["False", "True", "Unknown"])
             }
             issues.nonNegative(conditionPath["observedGeneration"], condition["observedGeneration"])
-            if !condition.has("lastTransitionTime") { issues.required(conditionPath["lastTransitionTime"], "must be set") }
+            if !condition.has("lastTransitionTime") {
+                issues.required(conditionPath["lastTransitionTime"], "must be set")
+            }
             if condition[text: "reason"].isEmpty { issues.required(conditionPath["reason"], "must be set") }
         }
     }

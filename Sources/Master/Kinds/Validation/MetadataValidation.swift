@@ -42,7 +42,9 @@ package enum Metadata {
         }
     }
 
-    private static func validateCommonFields(_ object: JSON, _ requiresQualifiedFinalizers: Bool, _ issues: inout Issues) {
+    private static func validateCommonFields(
+        _ object: JSON, _ requiresQualifiedFinalizers: Bool, _ issues: inout Issues
+    ) {
         if let generation = object["metadata", "generation"] { issues.nonNegative("metadata.generation", generation) }
         labels(object["metadata", "labels"], at: "metadata.labels", &issues)
         annotations(object["metadata", "annotations"], at: "metadata.annotations", &issues)
@@ -98,8 +100,9 @@ package enum Metadata {
         }
     }
 
-    private static func validateFinalizers(_ values: [JSON], at path: FieldPath, mustBeQualified: Bool, _ issues: inout Issues)
-    {
+    private static func validateFinalizers(
+        _ values: [JSON], at path: FieldPath, mustBeQualified: Bool, _ issues: inout Issues
+    ) {
         let names = values.compactMap(\.string)
         for name in names { issues.invalid(path, .string(name), Names.qualifiedName(name)) }
         if names.contains("orphan") && names.contains("foregroundDeletion") {

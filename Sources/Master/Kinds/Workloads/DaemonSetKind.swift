@@ -25,7 +25,8 @@ struct DaemonSetKind: StoredKind {
         GatedFields.dropFromTemplate(&write.object, old: old)
         let oldGeneration = old.annotations[Self.templateGenerationAnnotation].flatMap { Int64($0) } ?? 1
         let isChanged = write.object["spec", "template"] != old["spec", "template"]
-        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = .string(String(isChanged ? oldGeneration &+ 1 : oldGeneration))
+        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = .string(
+            String(isChanged ? oldGeneration &+ 1 : oldGeneration))
     }
 
     func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write) }

@@ -28,7 +28,8 @@ struct ReplicaSetKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
-            return WorkloadValidation.validateStatusCounters(new["status"], all: Self.counts, bounded: Self.bounded, &issues)
+            return WorkloadValidation.validateStatusCounters(
+                new["status"], all: Self.counts, bounded: Self.bounded, &issues)
         }
         validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
         issues.immutable(

@@ -40,7 +40,8 @@ struct StatefulSetKind: StoredKind {
         let spec = object["spec"] ?? [:]
         validatePolicies(spec, &issues)
         for (i, claim) in spec[list: "volumeClaimTemplates"].enumerated() {
-            ClaimValidation.validateSpec(claim["spec"] ?? [:], at: FieldPath("spec.volumeClaimTemplates")[i]["spec"], &issues)
+            ClaimValidation.validateSpec(
+                claim["spec"] ?? [:], at: FieldPath("spec.volumeClaimTemplates")[i]["spec"], &issues)
         }
         validateNonNegativeFields(spec, &issues)
         let name = spec[text: "serviceName"]
@@ -54,7 +55,8 @@ struct StatefulSetKind: StoredKind {
         validatePolicies(spec, &issues)
         validateNonNegativeFields(spec, &issues)
         validateSelectorAndTemplate(spec, old: oldSpec, &issues)
-        let immutableFields = Set((spec.object?.keys ?? []) + (oldSpec.object?.keys ?? [])).subtracting(Self.mutableFields)
+        let immutableFields = Set((spec.object?.keys ?? []) + (oldSpec.object?.keys ?? [])).subtracting(
+            Self.mutableFields)
         if immutableFields.contains(where: { spec[$0] != oldSpec[$0] }) {
             let allowed =
                 "'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', "

@@ -70,7 +70,8 @@ final class ComponentPodTask: LeaderTask {
         for master in masters where !nodesOfOtherVersions.contains(master.name) {
             hosts.append(await probeMaster(master.name, master.host))
         }
-        hosts += await probeWorkers(nodes.filter { !nodesOfOtherVersions.contains($0.name) && !$0.internalAddress.isEmpty })
+        hosts += await probeWorkers(
+            nodes.filter { !nodesOfOtherVersions.contains($0.name) && !$0.internalAddress.isEmpty })
         let plan = ComponentPods(now: Timestamp.text(Timestamp.nowSeconds()))
         let names = plan.outdated(hosts) { caches.pods.get("\(ComponentPod.namespace)/\($0)") }
         var present: [String: JSON] = [:]

@@ -191,7 +191,11 @@ final class KMSPlugin: ValueSealer {
     }
 
     private func unwrapInBackground(for key: WrappedKey) {
-        guard state.withLock({ $0.pendingUnwraps.count < Self.pendingUnwrapsMax && $0.pendingUnwraps.insert(key).inserted }) else { return }
+        guard
+            state.withLock({
+                $0.pendingUnwraps.count < Self.pendingUnwrapsMax && $0.pendingUnwraps.insert(key).inserted
+            })
+        else { return }
         Task {
             await unwrap(key)
             state.withLock { _ = $0.pendingUnwraps.remove(key) }

@@ -29,7 +29,9 @@ final class KeyCheck: Sendable {
         if replica.hasJoined {
             do throws(MasterError) { return try check() } catch {
                 let status = replica.status
-                let hasOtherVoters = status.members.contains { $0.id != status.id && $0.role == .voter && !$0.isWitness }
+                let hasOtherVoters = status.members.contains {
+                    $0.id != status.id && $0.role == .voter && !$0.isWitness
+                }
                 guard hasOtherVoters else { throw error }
                 report(error, logger)
             }

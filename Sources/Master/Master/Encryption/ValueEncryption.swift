@@ -100,7 +100,8 @@ final class ValueEncryption: Sendable {
             keys.isEmpty
                 ? all
                 : KeyRing(
-                    configuration, missingKeys: keys, hasEncryptedValues: { StoredKeys.hasEncryptedValues($0, view) }, plugin: sealer))
+                    configuration, missingKeys: keys, hasEncryptedValues: { StoredKeys.hasEncryptedValues($0, view) },
+                    plugin: sealer))
         let isNew = state.withLock { state in
             defer { (state.configuration, state.plugins, state.missingKeys) = (configuration, plugins, missingKeys) }
             return state.missingKeys != missingKeys
@@ -115,7 +116,9 @@ final class ValueEncryption: Sendable {
         KeyAgreement.missingKeys(fingerprints, among: otherMasters, view)
     }
 
-    private var otherMasters: [String] { replica.status.members.filter { !$0.isWitness && $0.name != masterName }.map(\.name) }
+    private var otherMasters: [String] {
+        replica.status.members.filter { !$0.isWitness && $0.name != masterName }.map(\.name)
+    }
 
     /// The result of the `kms-providers` health check. As in Kubernetes, the check exists only if there are KMS plugins
     /// or the file is reloaded automatically; otherwise this is nil.

@@ -30,7 +30,8 @@ package struct ClusterIdentity: Sendable {
         clusterCA = try authority("ca")
         storeCA = try authority("store-ca")
         frontProxyCA = try authority("front-proxy-ca")
-        serviceAccountKey = try ServiceAccountKey(pem: try PrivateFile.read("\(directory)/\(Self.completionMarkerFile)"))
+        serviceAccountKey = try ServiceAccountKey(
+            pem: try PrivateFile.read("\(directory)/\(Self.completionMarkerFile)"))
         let keys = "\(directory)/\(KeyFiles.tokenKeysFile)", bridgesFile = "\(directory)/\(KeyFiles.bridgesFile)"
         if PrivateFile.exists(keys) { tokenKeys = try ServiceAccountPublicKey.all(pem: try PrivateFile.read(keys)) }
         if PrivateFile.exists(bridgesFile) { bridgesPEM = try PrivateFile.read(bridgesFile) }
@@ -51,7 +52,8 @@ package struct ClusterIdentity: Sendable {
         ]
         var issued = try clusterCA.issue(
             CertificateSpec(
-                commonName: "kube-apiserver", dnsNames: Self.unique(service + ["localhost", name] + sharedNames.dnsNames),
+                commonName: "kube-apiserver",
+                dnsNames: Self.unique(service + ["localhost", name] + sharedNames.dnsNames),
                 ipAddresses: Self.unique([serviceAddress, "127.0.0.1"] + addresses + sharedNames.addresses),
                 usages: [.server],
                 validitySeconds: Self.masterValiditySeconds))
@@ -77,12 +79,17 @@ package struct ClusterIdentity: Sendable {
     }
 
     /// The client certificate with which a master queries the status of other masters.
-    package func masterCertificate() throws(PKIError) -> IssuedCertificate { try masterClientCertificate(Bootstrap.masterName) }
+    package func masterCertificate() throws(PKIError) -> IssuedCertificate {
+        try masterClientCertificate(Bootstrap.masterName)
+    }
 
-    private func masterClientCertificate(_ name: String, organizations: [String] = []) throws(PKIError) -> IssuedCertificate {
+    private func masterClientCertificate(
+        _ name: String, organizations: [String] = []
+    ) throws(PKIError) -> IssuedCertificate {
         try clusterCA.issue(
             CertificateSpec(
-                commonName: name, organizations: organizations, usages: [.client], validitySeconds: Self.masterValiditySeconds))
+                commonName: name, organizations: organizations, usages: [.client],
+                validitySeconds: Self.masterValiditySeconds))
     }
 
     /// The certificate with which a master passes requests on to aggregated servers.

@@ -44,14 +44,17 @@ struct IdentityDirectory {
     }
 
     private func stageFiles() throws(PKIError) {
-        guard mkdir(stagingDirectory, 0o700) == 0 || errno == EEXIST else { throw .file(path: stagingDirectory, errno: errno) }
+        guard mkdir(stagingDirectory, 0o700) == 0 || errno == EEXIST else {
+            throw .file(path: stagingDirectory, errno: errno)
+        }
         for (name, commonName) in Self.authorities where !PrivateFile.exists("\(path)/\(name).key") {
             let authority = try CertificateAuthority.make(commonName: commonName)
             try PrivateFile.write(authority.certificatePEM, to: "\(stagingDirectory)/\(name).crt", mode: 0o644)
             try PrivateFile.write(authority.keyPEM, to: "\(stagingDirectory)/\(name).key")
         }
         if !PrivateFile.exists(KeyFile.path(path)) { try KeyFile.make(in: stagingDirectory) }
-        try PrivateFile.write(try ServiceAccountKey.make().pem, to: "\(stagingDirectory)/\(ClusterIdentity.completionMarkerFile)")
+        try PrivateFile.write(
+            try ServiceAccountKey.make().pem, to: "\(stagingDirectory)/\(ClusterIdentity.completionMarkerFile)")
     }
 
     /// Moves the staged files into place, each certificate before its key. A CA whose key already exists was supplied

@@ -140,7 +140,8 @@ struct CompiledRules: ValueRules {
         let valueSuffix = ["object", "array"].contains(type) ? "" : ": \(value.messageText)"
         func cause(_ reason: String, _ text: String) -> StatusCause {
             StatusCause(
-                reason: "FieldValue\(reason)", message: "\(text): \(detail)", field: fieldPath.isEmpty ? "<nil>" : fieldPath)
+                reason: "FieldValue\(reason)", message: "\(text): \(detail)",
+                field: fieldPath.isEmpty ? "<nil>" : fieldPath)
         }
         switch rule.json["reason"]?.string {
         case "FieldValueForbidden": return cause("Forbidden", "Forbidden")

@@ -30,7 +30,8 @@ package enum Definition {
             traits.webhook = webhook
             traits.isTerminating = hasCondition("Terminating", tree) || tree.isBeingDeleted
             readTraits(version, tree, &traits)
-            let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv) }
+            let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv)
+            }
             var resource = resource(version, tree, custom)
             resource.isServed = version["served"] == true
             return resource
@@ -97,7 +98,8 @@ package enum Definition {
 
     private static func printerColumns(_ version: JSON) -> [JSON] {
         let declared = version["additionalPrinterColumns"]?.elements ?? []
-        return declared.isEmpty ? [["name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"]] : declared
+        return declared.isEmpty
+            ? [["name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"]] : declared
     }
 
     private static func columns(_ version: JSON) -> [ColumnSchema] {

@@ -40,7 +40,9 @@ enum DefinitionOutline {
             {
                 let rareByteOffset = UnsafeRawPointer(match) - base
                 let markerStart = rareByteOffset - rareByteIndex
-                if markerStart + marker.count <= raw.count, memcmp(base + markerStart, marker, marker.count) == 0 { return markerStart }
+                if markerStart + marker.count <= raw.count, memcmp(base + markerStart, marker, marker.count) == 0 {
+                    return markerStart
+                }
                 position = rareByteOffset + 1
             }
             return nil

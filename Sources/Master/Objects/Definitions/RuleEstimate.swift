@@ -45,7 +45,8 @@ struct RuleEstimate {
         if let additionalProperties = json["additionalProperties"], case .object = additionalProperties {
             let countMax = json["maxProperties"]?.int.flatMap { UInt64(exactly: $0) }
             visit(
-                additionalProperties, "\(path).additionalProperties", cardinality: Self.product(cardinality, countMax), uncorrelatablePath: uncorrelatablePath)
+                additionalProperties, "\(path).additionalProperties", cardinality: Self.product(cardinality, countMax),
+                uncorrelatablePath: uncorrelatablePath)
         }
         if let items = json["items"], case .object = items {
             let countMax = json["maxItems"]?.int.flatMap { UInt64(exactly: $0) }
@@ -111,7 +112,8 @@ struct RuleEstimate {
             "FieldPath": json["fieldPath"] ?? "", "OptionalOldSelf": json["optionalOldSelf"] ?? .null
         ]
         causes.append(
-            StatusCause(reason: "FieldValueInvalid", message: "Invalid value: \(displayed.text): \(detail)", field: path))
+            StatusCause(
+                reason: "FieldValueInvalid", message: "Invalid value: \(displayed.text): \(detail)", field: path))
     }
 
     private mutating func recordCost(_ path: String, _ label: String, _ cost: UInt64) {

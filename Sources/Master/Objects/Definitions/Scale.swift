@@ -31,7 +31,8 @@ package enum Scale {
     private static func selector(_ object: JSON) -> String {
         guard let specSelector = object["spec", "selector"] else { return "" }
         if object.kind == "ReplicationController" {
-            return specSelector.stringMap.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
+            return specSelector.stringMap.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(
+                separator: ",")
         }
         do { return try LabelSelector(object: specSelector).text } catch { return "" }
     }

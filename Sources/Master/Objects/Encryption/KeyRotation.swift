@@ -41,7 +41,9 @@ package enum KeyRotation {
             for member in provider.object ?? [:] {
                 for key in member.value[list: "keys"] {
                     let name = key[text: "name"]
-                    if name.hasPrefix("key"), let number = Int(name.dropFirst("key".count)) { highest = max(highest, number) }
+                    if name.hasPrefix("key"), let number = Int(name.dropFirst("key".count)) {
+                        highest = max(highest, number)
+                    }
                 }
             }
         }

@@ -34,7 +34,9 @@ package struct PodReferences: Sendable, Hashable {
         insertName(volume["persistentVolumeClaim", "claimName"], \.claims)
         if volume["ephemeral"] != nil, let name = volume["name"]?.string { claims.insert("\(pod)-\(name)") }
         for driver in ["csi", "flexVolume", "rbd", "cephfs", "iscsi", "scaleIO", "storageos", "azureFile"] {
-            for member in ["nodePublishSecretRef", "secretRef"] { insertName(volume[driver]?[member]?["name"], \.secrets) }
+            for member in ["nodePublishSecretRef", "secretRef"] {
+                insertName(volume[driver]?[member]?["name"], \.secrets)
+            }
             if driver == "azureFile" { insertName(volume[driver]?["secretName"], \.secrets) }
         }
         for source in volume["projected", "sources"]?.elements ?? [] {

@@ -70,7 +70,8 @@ package final class TreeCache: Sendable {
         let apiVersion = resource.kind.apiVersion
         let edition = resource.custom?.traits.edition
         let cached = storage.withLock { $0.entries[record.key] }
-        if let cached, cached.revision == record.modRevision, cached.apiVersion == apiVersion, cached.edition == edition {
+        if let cached, cached.revision == record.modRevision, cached.apiVersion == apiVersion, cached.edition == edition
+        {
             return cached.tree
         }
         let decrypted = view.opened(record)

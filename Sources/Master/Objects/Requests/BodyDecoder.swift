@@ -64,7 +64,8 @@ package struct BodyDecoder: Sendable {
         case "application/json":
             do {
                 let tree = try JSON.parse(bytes, duplicates: &duplicates)
-                return Raw(tree: tree, duplicateKeys: DuplicateKeys(keys: duplicates, text: duplicates.isEmpty ? [] : bytes))
+                return Raw(
+                    tree: tree, duplicateKeys: DuplicateKeys(keys: duplicates, text: duplicates.isEmpty ? [] : bytes))
             } catch {
                 throw Status.unparsable(wanted: wanted, error, body: bytes)
             }
@@ -103,7 +104,8 @@ package struct BodyDecoder: Sendable {
 
     /// Checks a tree's kind and fields, and then applies the defaults.
     package func check(
-        _ input: JSON, as kind: GroupVersionKind, others: [GroupVersionKind] = [], duplicateKeys: DuplicateKeys = DuplicateKeys()
+        _ input: JSON, as kind: GroupVersionKind, others: [GroupVersionKind] = [],
+        duplicateKeys: DuplicateKeys = DuplicateKeys()
     ) throws(StatusError) -> Decoded {
         if let custom = schema.resource(kind: kind)?.custom { return try check(input, as: kind, custom, duplicateKeys) }
         var tree = input
@@ -181,7 +183,8 @@ package struct BodyDecoder: Sendable {
         if duplicateKeys.text.isEmpty {
             return [yamlHeading + duplicateKeys.keys.joined(separator: "\n  ")] + checked.unknownFields
         }
-        return JSONOutline.problems(duplicatePaths: duplicateKeys.keys, unknownPaths: checked.unknownPaths, in: duplicateKeys.text)
+        return JSONOutline.problems(
+            duplicatePaths: duplicateKeys.keys, unknownPaths: checked.unknownPaths, in: duplicateKeys.text)
     }
 
     /// Sorts the keys of free-form members (a ControllerRevision's data), as upstream does in objects that it has built

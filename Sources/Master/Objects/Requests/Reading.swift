@@ -24,7 +24,9 @@ extension JSON {
         .object(
             JSONObject(
                 uniqueMembers: fields.map { field in
-                    .init(key: Self.goName(field), value: printedField(field) ?? (stringFields.contains(field) ? "" : .null))
+                    .init(
+                        key: Self.goName(field),
+                        value: printedField(field) ?? (stringFields.contains(field) ? "" : .null))
                 }))
     }
 

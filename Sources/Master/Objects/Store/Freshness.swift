@@ -49,7 +49,9 @@ extension ReplicatedStore {
         }
     }
 
-    private func readLocally(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
+    private func readLocally(
+        _ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void
+    ) {
         switch freshness {
         case .linearizable: afterBarrier(done) { .success(ReadView(view: view(), isStale: false)) }
         case .any: readAny(done)

@@ -12,8 +12,12 @@ package enum EventConversion {
         ("source", "deprecatedSource")
     ]
 
-    static func fromCore(_ object: JSON) -> JSON { renamed(object) { key in fieldNames.first { $0.core == key }?.events } }
-    static func toCore(_ object: JSON) -> JSON { renamed(object) { key in fieldNames.first { $0.events == key }?.core } }
+    static func fromCore(_ object: JSON) -> JSON {
+        renamed(object) { key in fieldNames.first { $0.core == key }?.events }
+    }
+    static func toCore(_ object: JSON) -> JSON {
+        renamed(object) { key in fieldNames.first { $0.events == key }?.core }
+    }
 
     private static func renamed(_ object: JSON, _ name: (String) -> String?) -> JSON {
         let members = (object.object ?? [:]).map { JSONObject.Member(key: name($0.key) ?? $0.key, value: $0.value) }

@@ -40,7 +40,8 @@ extension StoredObject {
         let result = [UInt8](unsafeUninitializedCapacity: capacity) { out, count in
             _ = out[compressedHeaderBytes..<headerEnd].initialize(from: value[..<object.start])
             let size = value[object.start...].withUnsafeBufferPointer { text in
-                tern_compress(text.baseAddress, text.count, out.baseAddress.map { $0 + headerEnd }, capacity - headerEnd)
+                tern_compress(
+                    text.baseAddress, text.count, out.baseAddress.map { $0 + headerEnd }, capacity - headerEnd)
             }
             out[0] = compressedFormat
             for index in 0..<4 { out[1 + index] = UInt8(truncatingIfNeeded: object.textBytes >> (8 * index)) }
@@ -54,7 +55,8 @@ extension StoredObject {
     package static func areSame(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         if left == right { return true }
         guard left.first == compressedFormat || right.first == compressedFormat,
-            let leftObject = StoredObject(left, revision: .zero), let rightObject = StoredObject(right, revision: .zero),
+            let leftObject = StoredObject(left, revision: .zero),
+            let rightObject = StoredObject(right, revision: .zero),
             leftObject.textBytes == rightObject.textBytes, leftObject.version == rightObject.version
         else { return false }
         let (leftText, rightText) = (leftObject.text, rightObject.text)

@@ -36,7 +36,9 @@ extension StoredObject {
         var at = start
         while let value = nextValue(after: at, in: bytes) {
             // Between `at` and `value` are the separator and a quote, the name, and then a quote and a colon.
-            if value - at == nameBytes.count + 4, bytes[(at + 2)..<(value - 2)].elementsEqual(nameBytes) { return value }
+            if value - at == nameBytes.count + 4, bytes[(at + 2)..<(value - 2)].elementsEqual(nameBytes) {
+                return value
+            }
             at = end(ofValueAt: value, in: bytes)
         }
         return nil

@@ -56,7 +56,8 @@ package struct StoredObject: Sendable {
         resourceVersionOffset = Self.readUInt32(value, headerStart + Self.resourceVersionField)
         metadataEnd = Self.readUInt32(value, headerStart + Self.metadataEndField)
         textBytes = isCompressed ? Self.readUInt32(value, 1) : value.count - start
-        guard resourceVersionOffset >= Self.metadataStart, resourceVersionOffset <= metadataEnd, metadataEnd < textBytes,
+        guard resourceVersionOffset >= Self.metadataStart, resourceVersionOffset <= metadataEnd,
+            metadataEnd < textBytes,
             !isCompressed || textBytes <= Self.compressedTextBytesMax
         else { return nil }
         bytes = value
@@ -92,11 +93,13 @@ package struct StoredObject: Sendable {
     package func writeMetadata(into buffer: inout ByteBuffer, revision: Revision? = nil) {
         let (bytes, start) = text
         bytes.withUnsafeBytes { raw in
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + Self.metadataStart)..<(start + resourceVersionOffset)]))
+            _ = buffer.writeBytes(
+                UnsafeRawBufferPointer(rebasing: raw[(start + Self.metadataStart)..<(start + resourceVersionOffset)]))
             buffer.writeStaticString(",\"resourceVersion\":\"")
             buffer.writeDecimal((revision ?? self.revision).rawValue)
             buffer.writeStaticString("\"")
-            _ = buffer.writeBytes(UnsafeRawBufferPointer(rebasing: raw[(start + resourceVersionOffset)..<(start + metadataEnd)]))
+            _ = buffer.writeBytes(
+                UnsafeRawBufferPointer(rebasing: raw[(start + resourceVersionOffset)..<(start + metadataEnd)]))
         }
     }
 

@@ -79,7 +79,8 @@ struct AllocationResult {
             }
         }
         // A configuration may name a subrequest (`request/subrequest`) or its parent request.
-        let allocatedRequests = Set(choices.flatMap { [$0.subRequest.name, String($0.subRequest.name.prefix { $0 != "/" })] })
+        let allocatedRequests = Set(
+            choices.flatMap { [$0.subRequest.name, String($0.subRequest.name.prefix { $0 != "/" })] })
         let fromClaim = claim.configurations.compactMap { configuration -> JSON? in
             let requests = (configuration["requests"]?.elements ?? []).compactMap(\.string)
             guard requests.isEmpty || requests.contains(where: allocatedRequests.contains) else { return nil }

@@ -58,9 +58,11 @@ struct RemainingCounters: Sendable {
         }
     }
 
-    private static func unusedCounters(_ pool: DevicePool, _ inventory: DeviceInventory) -> [String: [String: Quantity]] {
+    private static func unusedCounters(_ pool: DevicePool, _ inventory: DeviceInventory) -> [String: [String: Quantity]]
+    {
         var free = pool.counters
-        for device in pool.slices.flatMap(\.devices) where !device.consumedCounters.isEmpty && inventory.isUsed(device.id) {
+        for device in pool.slices.flatMap(\.devices)
+        where !device.consumedCounters.isEmpty && inventory.isUsed(device.id) {
             for use in device.consumedCounters {
                 for (name, amount) in use.amounts {
                     if let available = free[use.set]?[name] { free[use.set]?[name] = available - amount }

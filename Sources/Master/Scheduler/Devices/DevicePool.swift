@@ -49,7 +49,8 @@ final class DevicePool: Sendable {
         hasBindingConditions = devices.contains { $0.bindingConditions != nil }
         isValid = isValid && Set(devices.map(\.id.device)).count == devices.count
         let consumedCounters = devices.flatMap(\.consumedCounters)
-        isValid = isValid && consumedCounters.allSatisfy { use in use.amounts.keys.allSatisfy { sets[use.set]?[$0] != nil } }
+        isValid =
+            isValid && consumedCounters.allSatisfy { use in use.amounts.keys.allSatisfy { sets[use.set]?[$0] != nil } }
         let isComplete = current.allSatisfy { $0.resourceSliceCount == Int64(current.count) }
         health = !isComplete ? .incomplete : (isValid ? .healthy : .invalid)
     }

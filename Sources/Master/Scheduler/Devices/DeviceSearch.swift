@@ -70,7 +70,9 @@ struct DeviceSearch {
         return nil
     }
 
-    private init(_ claims: [DeviceClaim], _ node: SchedulingNode, _ inventory: DeviceInventory, _ context: DeviceSearchContext) {
+    private init(
+        _ claims: [DeviceClaim], _ node: SchedulingNode, _ inventory: DeviceInventory, _ context: DeviceSearchContext
+    ) {
         self.claims = claims
         self.node = node
         self.inventory = inventory
@@ -144,7 +146,9 @@ struct DeviceSearch {
         var all: [(origin: String, selector: DeviceSelector)] = []
         for (i, text) in expressions.enumerated() {
             let origin = "\(owner): selector #\(i)"
-            do throws(CELDeviceSelector.CompileError) { all.append((origin, try inventory.selectors.selector(text))) } catch {
+            do throws(CELDeviceSelector.CompileError) {
+                all.append((origin, try inventory.selectors.selector(text)))
+            } catch {
                 throw DeviceSearchError(message: "\(origin): CEL compile error: \(error.message)")
             }
         }
@@ -236,7 +240,9 @@ extension DeviceSearch {
         var consumed: [String: Quantity] = [:]
         for (name, capacity) in device.capacity {
             guard let amount = capacity.consumedAmount(by: subRequest.amounts[name]) else { return nil }
-            let used = (inventory.consumedCapacity(of: device.id)[name] ?? .zero) + (consumedByDevice[device.id]?[name] ?? .zero)
+            let used =
+                (inventory.consumedCapacity(of: device.id)[name] ?? .zero)
+                + (consumedByDevice[device.id]?[name] ?? .zero)
             guard used + amount <= capacity.value else { return nil }
             consumed[name] = amount
         }
@@ -255,7 +261,9 @@ extension DeviceSearch {
         let isInUse = device.isShared && (inventory.isShared(device.id) || consumedByDevice[device.id] != nil)
         let usesCounters = !device.consumedCounters.isEmpty && !isInUse
         if usesCounters {
-            guard let pool = pools[device.id.poolID], counters.consume(device, of: pool, inventory) else { return false }
+            guard let pool = pools[device.id.poolID], counters.consume(device, of: pool, inventory) else {
+                return false
+            }
         }
         for i in constraintStates[claim].indices { constraintStates[claim][i].add(device, name) }
         if device.isShared {

@@ -69,7 +69,11 @@ final class SchedulingDevice: Sendable {
 
     init(_ json: JSON, _ driver: String, _ pool: String, _ nodeSelection: DeviceNodeSelection) {
         id = DeviceID(driver: driver, pool: pool, device: json["name"]?.string ?? "")
-        if case .perDevice = nodeSelection { self.nodeSelection = DeviceNodeSelection(json) } else { self.nodeSelection = nodeSelection }
+        if case .perDevice = nodeSelection {
+            self.nodeSelection = DeviceNodeSelection(json)
+        } else {
+            self.nodeSelection = nodeSelection
+        }
         isShared = json["allowMultipleAllocations"]?.bool ?? false
         attributes = json["attributes"]
         do throws(CELFailure) {
@@ -81,7 +85,8 @@ final class SchedulingDevice: Sendable {
         let amounts = (json["capacity"]?.object?.members ?? []).map { ($0.key, DeviceCapacity($0.value)) }
         capacity = Dictionary(amounts, uniquingKeysWith: { $1 })
         consumedCounters = (json["consumesCounters"]?.elements ?? []).map {
-            CounterConsumption(set: $0["counterSet"]?.string ?? "", amounts: CounterConsumption.counters($0["counters"]))
+            CounterConsumption(
+                set: $0["counterSet"]?.string ?? "", amounts: CounterConsumption.counters($0["counters"]))
         }
         // Keep only the taints that prevent allocation: NoSchedule and NoExecute.
         taints = (json["taints"]?.elements ?? []).map(Taint.init).filter {

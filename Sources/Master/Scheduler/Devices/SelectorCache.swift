@@ -16,7 +16,9 @@ final class SelectorCache: Sendable {
     func selector(_ text: String) throws(CELDeviceSelector.CompileError) -> DeviceSelector {
         if let cached = cache.withLock({ $0[text] }) { return try cached.get() }
         let compiled: Result<DeviceSelector, CELDeviceSelector.CompileError>
-        do throws(CELDeviceSelector.CompileError) { compiled = .success(DeviceSelector(try CELDeviceSelector(text))) } catch {
+        do throws(CELDeviceSelector.CompileError) {
+            compiled = .success(DeviceSelector(try CELDeviceSelector(text)))
+        } catch {
             compiled = .failure(error)
         }
         cache.withLock { cache in
@@ -33,7 +35,8 @@ final class SelectorResults: Sendable {
     private let cache = Mutex<[(selector: DeviceSelector, isMatch: Bool)]>([])
 
     /// Returns whether the selector matches, and the CEL cost of evaluating it. A cached result costs 0.
-    func evaluate(_ selector: DeviceSelector, on device: CELDevice) throws(CELFailure) -> (isMatch: Bool, cost: UInt64) {
+    func evaluate(_ selector: DeviceSelector, on device: CELDevice) throws(CELFailure) -> (isMatch: Bool, cost: UInt64)
+    {
         let cached = cache.withLock { $0.first { $0.selector === selector }?.isMatch }
         if let cached { return (cached, 0) }
         let answer = selector.compiled.matches(device)

@@ -35,7 +35,9 @@ package struct AffinityCounts: Sendable {
             }
         }
         guard !affinityTerms.isEmpty || !antiAffinityTerms.isEmpty else { return }
-        snapshot.groups.forEach(in: PodAffinityTerm.namespaces(of: affinityTerms + antiAffinityTerms)) { count($0, snapshot) }
+        snapshot.groups.forEach(in: PodAffinityTerm.namespaces(of: affinityTerms + antiAffinityTerms)) {
+            count($0, snapshot)
+        }
     }
 
     private mutating func count(_ group: PodGroup, _ snapshot: Snapshot) {
@@ -96,13 +98,18 @@ package struct AffinityCounts: Sendable {
     func isSatisfied(by node: SchedulingNode) -> Bool {
         guard !affinityTerms.isEmpty else { return true }
         guard affinityTerms.allSatisfy({ node.labels[$0.topologyKey] != nil }) else { return false }
-        if affinityTerms.indices.allSatisfy({ hasPodInDomain(affinityCounts[$0], affinityTerms[$0].topologyKey, node) }) { return true }
+        if affinityTerms.indices.allSatisfy({ hasPodInDomain(affinityCounts[$0], affinityTerms[$0].topologyKey, node) })
+        {
+            return true
+        }
         return matchesItself && affinityMatchTotal == 0
     }
 
     /// Whether the pod's own anti-affinity forbids the node.
     func isAntiAffinityViolated(by node: SchedulingNode) -> Bool {
-        antiAffinityTerms.indices.contains { hasPodInDomain(antiAffinityCounts[$0], antiAffinityTerms[$0].topologyKey, node) }
+        antiAffinityTerms.indices.contains {
+            hasPodInDomain(antiAffinityCounts[$0], antiAffinityTerms[$0].topologyKey, node)
+        }
     }
 
     /// Whether the anti-affinity of an existing pod forbids the node.

@@ -69,7 +69,8 @@ struct DeviceFilter: Sendable {
         } else if claim.allocation == nil {
             unallocatedClaims.append(claim)
             if inventory.isAssumed(key) { problem = "resource claim \(key) is in the process of being allocated" }
-            for subRequest in claim.requests.flatMap(\.alternatives) where inventory.classes[subRequest.className] == nil {
+            for subRequest in claim.requests.flatMap(\.alternatives)
+            where inventory.classes[subRequest.className] == nil {
                 problem = "request \(subRequest.name): device class \(subRequest.className) does not exist"
             }
         }
@@ -80,7 +81,9 @@ struct DeviceFilter: Sendable {
         guard claims.allSatisfy({ $0.allocation?.isReachable(from: node) ?? true }) else { return .devicesUnreachable }
         if unallocatedClaims.isEmpty || context.choices(on: node.name) != nil { return nil }
         do throws(DeviceSearchError) {
-            guard let choices = try DeviceSearch.run(unallocatedClaims, on: node, inventory, context) else { return .noDevices }
+            guard let choices = try DeviceSearch.run(unallocatedClaims, on: node, inventory, context) else {
+                return .noDevices
+            }
             context.remember(choices, on: node.name)
             return nil
         } catch {

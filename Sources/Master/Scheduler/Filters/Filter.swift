@@ -104,8 +104,10 @@ package struct SchedulingCycle: Sendable {
     }
 
     private func runFilters(_ node: NodeState) -> Refusal? {
-        checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node) ?? checkResources(node)
-            ?? volumes.refusal(of: node) ?? checkTopologySpread(node) ?? checkPodAffinity(node) ?? devices?.refusal(of: node.view)
+        checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node)
+            ?? checkResources(node)
+            ?? volumes.refusal(of: node) ?? checkTopologySpread(node) ?? checkPodAffinity(node)
+            ?? devices?.refusal(of: node.view)
     }
 
     /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.

@@ -59,7 +59,9 @@ struct VolumeFilter: Sendable {
     init(_ pod: SchedulingPod, _ inventory: StorageInventory) {
         for claim in pod.claims where problem.isEmpty { add(claim, pod, inventory) }
         let podVolumes = Set(pod.claims.compactMap { inventory.attachableVolume(of: $0.key) })
-        if !podVolumes.isEmpty && inventory.limits.values.contains(where: { !$0.counts.isEmpty }) { attachments = (podVolumes, inventory) }
+        if !podVolumes.isEmpty && inventory.limits.values.contains(where: { !$0.counts.isEmpty }) {
+            attachments = (podVolumes, inventory)
+        }
     }
 
     /// Classifies one of the pod's claims as bound or unbound, or records the problem that it has.
@@ -81,7 +83,9 @@ struct VolumeFilter: Sendable {
             problem = "PVC \(podClaim.key) was not created for pod \(pod.key) (pod is not owner)"
         } else if claim.isBound {
             if let volume = inventory.volumes[claim.volumeName] { boundVolumes.append(volume) }
-        } else if let storageClass = inventory.classes[claim.className], storageClass.waitsForFirstConsumer, claim.volumeName.isEmpty {
+        } else if let storageClass = inventory.classes[claim.className], storageClass.waitsForFirstConsumer,
+            claim.volumeName.isEmpty
+        {
             unboundClaimKeys.append(podClaim.key)
             unboundClaims.append(
                 UnboundClaim(
@@ -132,10 +136,15 @@ struct NodesWithCapacity: Sendable {
     /// Finds the nodes with enough storage capacity for a claim. Returns nil if the claim requests no storage or the
     /// driver does not report capacity.
     init?(_ claim: SchedulingClaim, _ storageClass: SchedulingStorageClass, _ inventory: StorageInventory) {
-        guard !claim.storage.isZero, inventory.driverReportsCapacity[storageClass.provisioner] == true else { return nil }
+        guard !claim.storage.isZero, inventory.driverReportsCapacity[storageClass.provisioner] == true else {
+            return nil
+        }
         for capacity in inventory.capacities.values where capacity.className == claim.className {
-            guard let maximumVolumeSize = capacity.maximumVolumeSize, maximumVolumeSize >= claim.storage, let nodes = capacity.nodes else { continue }
-            if let requirement = nodes.requirements?.first, nodes.requirements?.count == 1, requirement.operation == .in {
+            guard let maximumVolumeSize = capacity.maximumVolumeSize, maximumVolumeSize >= claim.storage,
+                let nodes = capacity.nodes
+            else { continue }
+            if let requirement = nodes.requirements?.first, nodes.requirements?.count == 1, requirement.operation == .in
+            {
                 byLabel[requirement.key, default: []].formUnion(requirement.values)
             } else {
                 otherSelectors.append(nodes)

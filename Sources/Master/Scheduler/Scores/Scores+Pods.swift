@@ -41,7 +41,8 @@ extension Scores {
 
     /// Scores nodes by the pods of the same controller, with a maximum skew of 3 for hosts and 5 for zones.
     private func defaultSpreadScores() -> [Int64]? {
-        guard !pod.controllerUID.isEmpty, let controllerPodCounts = snapshot.controllerPodCounts[pod.controllerUID] else { return nil }
+        guard !pod.controllerUID.isEmpty, let controllerPodCounts = snapshot.controllerPodCounts[pod.controllerUID]
+        else { return nil }
         var byZone: [Int: Int64] = [:]
         for (slot, count) in controllerPodCounts { byZone[snapshot.totals[slot].zone, default: 0] += count }
         let zones = Set(nodes.map { snapshot.totals[$0].zone }).count
@@ -104,7 +105,8 @@ extension Scores {
             guard let otherConstraints = group.sample.constraints else { return }
             addWeights(otherConstraints.preferredAffinity, about: pod, group, 1, into: &sums)
             addWeights(otherConstraints.preferredAntiAffinity, about: pod, group, -1, into: &sums)
-            addWeights(otherConstraints.affinity.map { Weighted(weight: 1, term: $0) }, about: pod, group, 1, into: &sums)
+            addWeights(
+                otherConstraints.affinity.map { Weighted(weight: 1, term: $0) }, about: pod, group, 1, into: &sums)
         }
         guard !sums.isEmpty else { return nil }
         let scores = nodes.map { slot in

@@ -71,7 +71,8 @@ struct Scores {
         guard nodeTotals.cpu > 0, nodeTotals.memory > 0 else { return 75 }
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
             let difference =
-                Self.usedFraction(nodeTotals.usedCPU &+ cpu, of: nodeTotals.cpu) - Self.usedFraction(nodeTotals.usedMemory &+ memory, of: nodeTotals.memory)
+                Self.usedFraction(nodeTotals.usedCPU &+ cpu, of: nodeTotals.cpu)
+                - Self.usedFraction(nodeTotals.usedMemory &+ memory, of: nodeTotals.memory)
             return Int64((1 - abs(difference) / 2) * 100)
         }
         return 50 + (50 + evenness(pod.requests.milliCPU, pod.requests.memory) - evenness(0, 0)) / 2

@@ -105,7 +105,8 @@ package struct SchedulingStorageClass: Sendable, Hashable {
     }
 
     func canProvision(on node: SchedulingNode) -> Bool {
-        hasProvisioner && (allowedTopologies.isEmpty || allowedTopologies.contains { $0.allSatisfy { $0.matches(node.labels) } })
+        hasProvisioner
+            && (allowedTopologies.isEmpty || allowedTopologies.contains { $0.allSatisfy { $0.matches(node.labels) } })
     }
 }
 

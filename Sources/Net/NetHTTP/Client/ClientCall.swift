@@ -26,7 +26,9 @@ package final class ClientCall: Sendable {
 
     static let attemptsMax = 3
 
-    package init(_ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, deadlineCoversBody: Bool) {
+    package init(
+        _ request: HTTPClientRequest, headers: [(String, String)], bufferBytesMax: Int, deadlineCoversBody: Bool
+    ) {
         self.request = request
         self.headers = headers
         self.deadlineCoversBody = deadlineCoversBody
@@ -75,7 +77,8 @@ package final class ClientCall: Sendable {
     func mayRetry(wasSent: Bool) -> Bool {
         let isIdempotent = request.method == "GET" || request.method == "HEAD"
         return state.withLock { state in
-            guard state.outcome == nil, !state.hasFailed, !state.hasUploadBegun, state.attempts < Self.attemptsMax else {
+            guard state.outcome == nil, !state.hasFailed, !state.hasUploadBegun, state.attempts < Self.attemptsMax
+            else {
                 return false
             }
             return !wasSent || isIdempotent

@@ -48,8 +48,11 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
         fields.add(name: ":path", value: request.target)
         for (name, value) in call.headers {
             let lowercaseName = name.lowercased()
-            if lowercaseName == "connection" || lowercaseName == "transfer-encoding" || lowercaseName == "upgrade" { continue }
-            fields.add(name: lowercaseName == "host" ? ":authority" : lowercaseName, value: replacingControlCharacters(value))
+            if lowercaseName == "connection" || lowercaseName == "transfer-encoding" || lowercaseName == "upgrade" {
+                continue
+            }
+            fields.add(
+                name: lowercaseName == "host" ? ":authority" : lowercaseName, value: replacingControlCharacters(value))
         }
         if let stream = request.bodyStream {
             context.writeAndFlush(

@@ -17,7 +17,9 @@ extension HTTPClient {
             ("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13"),
             ("sec-websocket-key", key)
         ]
-        if !protocols.isEmpty { handshakeRequest.headers.append(("sec-websocket-protocol", protocols.joined(separator: ", "))) }
+        if !protocols.isEmpty {
+            handshakeRequest.headers.append(("sec-websocket-protocol", protocols.joined(separator: ", ")))
+        }
         let response = try await upgrade(handshakeRequest)
         guard let raw = response.connection else {
             throw .refused(status: response.status, body: String(buffer: response.body))
@@ -149,7 +151,8 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
     private var isSent = false
 
     init(
-        _ request: HTTPClientRequest, headers: [(String, String)], bytesMax: Int, pendingResult: OneShotResult<HTTPUpgradeResponse>
+        _ request: HTTPClientRequest, headers: [(String, String)], bytesMax: Int,
+        pendingResult: OneShotResult<HTTPUpgradeResponse>
     ) {
         self.request = request
         self.headers = headers

@@ -41,7 +41,9 @@ package final class HTTPClient: Sendable {
         try await begin(request, deadlineCoversBody: false)
     }
 
-    private func begin(_ request: HTTPClientRequest, deadlineCoversBody: Bool) async throws(HTTPClientError) -> HTTPClientStream {
+    private func begin(
+        _ request: HTTPClientRequest, deadlineCoversBody: Bool
+    ) async throws(HTTPClientError) -> HTTPClientStream {
         let call = ClientCall(
             request, headers: try finalHeaders(request), bufferBytesMax: configuration.bodyBufferBytesMax,
             deadlineCoversBody: deadlineCoversBody)

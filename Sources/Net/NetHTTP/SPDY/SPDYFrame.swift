@@ -94,7 +94,8 @@ struct SPDYDecoder {
         case ControlKind.reset: return payload.readInteger().map { .reset(stream: stream, status: $0) }
         case ControlKind.ping: return .ping(id: id)
         case ControlKind.goAway: return .goAway(lastStream: stream)
-        case ControlKind.windowUpdate: return payload.readInteger().map { .windowUpdate(stream: stream, delta: $0 & FrameLayout.low31Bits) }
+        case ControlKind.windowUpdate:
+            return payload.readInteger().map { .windowUpdate(stream: stream, delta: $0 & FrameLayout.low31Bits) }
         default: return .other(kind: kind)
         }
     }

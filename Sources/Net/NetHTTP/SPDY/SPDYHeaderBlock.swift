@@ -78,7 +78,9 @@ final class SPDYHeaderCoder {
             plain.writeInteger(UInt32(value.utf8.count))
             plain.writeString(value)
         }
-        return try run(plain, sizeMax: plain.readableBytes + Self.compressionSlackBytes) { tern_deflate_block(deflater, $0, $1, $2, $3) }
+        return try run(plain, sizeMax: plain.readableBytes + Self.compressionSlackBytes) {
+            tern_deflate_block(deflater, $0, $1, $2, $3)
+        }
     }
 
     func decompress(_ block: ByteBuffer) throws(SPDYHeaderError) -> [(String, String)] {

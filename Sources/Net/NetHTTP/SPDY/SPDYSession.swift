@@ -145,7 +145,9 @@ package final class SPDYSession: Sendable {
     /// Opens a stream with these headers (`streamType`, ...). nil when the session is closed or has too many.
     package func open(_ headers: [(String, String)]) -> SPDYStream? {
         let stream = state.withLock { state -> SPDYStream? in
-            guard !state.isClosed, state.streams.count < Self.streamsMax, state.nextID < Self.streamIDMax else { return nil }
+            guard !state.isClosed, state.streams.count < Self.streamsMax, state.nextID < Self.streamIDMax else {
+                return nil
+            }
             let stream = SPDYStream(id: state.nextID, session: self)
             state.streams[stream.id] = stream
             state.nextID += 2

@@ -126,7 +126,9 @@ extension HTTP1ServerHandler: ResponseSink {
     private func allowsBody(_ status: Int) -> Bool { status >= 200 && status != 204 && status != 304 }
 
     /// Writes the head, then replaces the HTTP handlers by a `RawHandler`; it gets the bytes that follow the request.
-    private func switchToRawBytes(_ status: Int, _ headers: [(String, String)], _ handler: @Sendable (RawConnection) -> Void) {
+    private func switchToRawBytes(
+        _ status: Int, _ headers: [(String, String)], _ handler: @Sendable (RawConnection) -> Void
+    ) {
         guard let active, active.framing == nil, let context else { return }
         var bytes = ByteBuffer()
         bytes.writeResponseHead(status: status, headers: headers)

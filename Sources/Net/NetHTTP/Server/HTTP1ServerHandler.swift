@@ -356,7 +356,8 @@ extension HTTP1ServerHandler {
             let writer = HTTPResponseWriter(
                 eventLoop: context.eventLoop, sink: self, highWatermark: configuration.writeHighWatermarkBytes,
                 webSocketKey: webSocketKey(request))
-            active = ActiveResponse(writer: writer, keepAlive: keepAlive, isHTTP10: isHTTP10, isHeadRequest: request.method == "HEAD")
+            active = ActiveResponse(
+                writer: writer, keepAlive: keepAlive, isHTTP10: isHTTP10, isHeadRequest: request.method == "HEAD")
             if let response = body?.refusal {
                 return writer.send(response)
             }
@@ -369,7 +370,8 @@ extension HTTP1ServerHandler {
 
     /// The `Sec-WebSocket-Key` of a valid WebSocket handshake; nil for any other request.
     private func webSocketKey(_ request: HTTPRequest) -> String? {
-        guard request.upgradeProtocol == "websocket", request.method == "GET", request.header("sec-websocket-version") == "13"
+        guard request.upgradeProtocol == "websocket", request.method == "GET",
+            request.header("sec-websocket-version") == "13"
         else { return nil }
         return request.header("sec-websocket-key")
     }
@@ -398,7 +400,9 @@ extension HTTP1ServerHandler {
         guard phase != .closed else { return }
         // The service has responded before the streamed request body was complete.
         if incoming?.isServedEarly == true { return closeAfterResponse(context) }
-        guard finished.keepAlive && finished.framing != .untilClose && !finished.closesConnection else { return closeAfterResponse(context) }
+        guard finished.keepAlive && finished.framing != .untilClose && !finished.closesConnection else {
+            return closeAfterResponse(context)
+        }
         if queue.isEmpty {
             if incoming != nil { enter(.body) } else { enter(hasPartialRequest ? .head : .idle) }
         }

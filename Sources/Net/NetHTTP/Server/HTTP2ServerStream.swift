@@ -207,7 +207,9 @@ extension HTTP2ServerStream: ResponseSink {
             for (originalName, value) in headers {
                 let isLowercase = !originalName.utf8.contains { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
                 let name = isLowercase ? originalName : originalName.lowercased()
-                if HTTP2RequestHead.isConnectionSpecific(name) || (length != nil && name == "content-length") { continue }
+                if HTTP2RequestHead.isConnectionSpecific(name) || (length != nil && name == "content-length") {
+                    continue
+                }
                 hasDate = hasDate || name == "date"
                 fields.add(name, replacingControlCharacters(value))
             }

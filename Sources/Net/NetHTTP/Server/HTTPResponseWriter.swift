@@ -37,7 +37,9 @@ package final class HTTPResponseWriter: Sendable {
         send(HTTPServerResponse(status: status, headers: headers, body: body))
     }
 
-    package func send(_ response: HTTPServerResponse) { enqueue(.complete(response), bytes: response.body.readableBytes) }
+    package func send(_ response: HTTPServerResponse) {
+        enqueue(.complete(response), bytes: response.body.readableBytes)
+    }
 
     /// Begins a streamed response (chunked in HTTP/1.1).
     package func sendHead(status: Int, headers: [(String, String)]) {

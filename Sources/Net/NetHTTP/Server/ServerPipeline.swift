@@ -21,7 +21,8 @@ enum ServerPipeline {
         try pipeline.addHandler(TLSNegotiation(connection: connection, tls: tls, handler: handler, verdict: verdict))
     }
 
-    static func addHTTP1(_ pipeline: ChannelPipeline.SynchronousOperations, _ connection: ServerConnectionState) throws {
+    static func addHTTP1(_ pipeline: ChannelPipeline.SynchronousOperations, _ connection: ServerConnectionState) throws
+    {
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderFieldSize = connection.shared.configuration.headerBytesMax
         limits.maxHeaderListSize = connection.shared.configuration.headerBytesMax

@@ -130,7 +130,10 @@ package final class WebSocketConnection: Sendable {
                 defer { state.isClosing = true }
                 return !state.isClosing
             }
-            if needsReply { send(.close, ByteBuffer(integer: code == WebSocketCloseCode.noStatus ? WebSocketCloseCode.normal : code)) }
+            if needsReply {
+                send(
+                    .close, ByteBuffer(integer: code == WebSocketCloseCode.noStatus ? WebSocketCloseCode.normal : code))
+            }
             raw.close()
         }
     }

@@ -12,7 +12,9 @@ extension PodExecutor {
     // MARK: start
 
     /// Pulls the image, builds the configuration and starts the container. `attempt` is its restart count.
-    func startContainer(_ name: String, _ attempt: UInt32, _ sandboxID: String, _ context: PodContext) async -> PodOutcome {
+    func startContainer(
+        _ name: String, _ attempt: UInt32, _ sandboxID: String, _ context: PodContext
+    ) async -> PodOutcome {
         guard let spec = context.spec.containers.first(where: { $0.name == name }) else {
             return .startCancelled(name: name)
         }
@@ -89,7 +91,8 @@ extension PodExecutor {
                 targetID: targetID), node)
         topology.apply(to: &config.resources, context.spec.uid, spec.name)
         // Drop settings whose cgroup file does not exist, as without the memory controller. runc would fail on them.
-        for file in [SwapSettings.file, ContainerSettings.oomGroupFile] where !cgroups.hasFile(file, cgroup(of: context)) {
+        for file in [SwapSettings.file, ContainerSettings.oomGroupFile]
+        where !cgroups.hasFile(file, cgroup(of: context)) {
             config.resources.files[file] = nil
         }
         let usesHostUsers = context.pod["spec", "hostUsers"]?.bool != false
@@ -180,7 +183,8 @@ extension PodExecutor {
     ) async throws(ConfigurationError) -> ReadyVolume {
         do {
             var readyVolume = ReadyVolume(
-                path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true, isPodExclusive: false)
+                path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true,
+                isPodExclusive: false)
             readyVolume.isImmutable = true
             return readyVolume
         } catch {
@@ -332,7 +336,8 @@ extension PodExecutor {
     }
 
     /// Runs the container's preStop hook, if it has one, for at most the grace period.
-    func runPreStopHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome {
+    func runPreStopHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome
+    {
         guard graceSeconds > 0, let spec = context.spec.containers.first(where: { $0.name == name }),
             let hook = spec.json["lifecycle", "preStop"].flatMap(ProbeAction.init)
         else { return .hookEnded(name: name) }
@@ -379,7 +384,9 @@ extension PodExecutor {
     // MARK: hooks and probes
 
     /// Runs a lifecycle hook. Returns its error message, or nil if it succeeded.
-    private func runHook(_ hook: ProbeAction, _ spec: ContainerSpec, _ id: String, _ context: PodContext) async -> String? {
+    private func runHook(
+        _ hook: ProbeAction, _ spec: ContainerSpec, _ id: String, _ context: PodContext
+    ) async -> String? {
         let ip = context.ips.first ?? configuration.nodeIPs.first ?? "127.0.0.1"
         let result = await prober.run(hook, container: spec.json, id: id, ip: ip, timeoutSeconds: 0)
         return [.success, .warning].contains(result.verdict) ? nil : result.message
@@ -398,7 +405,8 @@ extension PodExecutor {
             return .probeErrored(name: name, id: id, kind: kind, message: result.message)
         }
         if result.verdict == .warning {
-            recordEvent(context, name, isWarning: true, "ProbeWarning", "\(kind.rawValue) probe warning: \(result.message)")
+            recordEvent(
+                context, name, isWarning: true, "ProbeWarning", "\(kind.rawValue) probe warning: \(result.message)")
         }
         return .probed(
             name: name, id: id, kind: kind, isSuccess: result.verdict != .failure, message: result.message)

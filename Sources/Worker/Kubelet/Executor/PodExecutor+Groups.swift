@@ -11,7 +11,8 @@ import System
 extension PodExecutor {
     /// Returns the cgroup layout for a pod: that of `sandbox`, or the current one if the pod has no sandbox yet.
     func cgroupPaths(of sandbox: Sandbox?) -> PodCgroupPaths {
-        sandbox.map(cgroupDriver.paths) ?? cgroupDriver.known ?? PodCgroupPaths(root: configuration.cgroupRoot, driver: .cgroupfs)
+        sandbox.map(cgroupDriver.paths) ?? cgroupDriver.known
+            ?? PodCgroupPaths(root: configuration.cgroupRoot, driver: .cgroupfs)
     }
 
     func cgroup(of context: PodContext) -> String { cgroupPaths(of: context.sandbox).path(of: context.pod) }
@@ -69,7 +70,9 @@ extension PodExecutor {
             let problems = try await cgroups.runBlocking(paths.top) { [qosCgroups] _ in
                 try qosCgroups.applyShares(burstable: milliCPU, paths)
             }
-            for problem in problems { logger.debug("failed to configure a QoS cgroup", metadata: ["error": "\(problem)"]) }
+            for problem in problems {
+                logger.debug("failed to configure a QoS cgroup", metadata: ["error": "\(problem)"])
+            }
         } catch {
             logger.warning("failed to set the CPU shares of the QoS classes", metadata: ["error": "\(error)"])
         }
@@ -78,7 +81,9 @@ extension PodExecutor {
     /// Logs errors from writing cgroup files. They are not fatal, because the kernel may lack a controller.
     func logCgroupErrors(_ problems: [FileError], _ context: PodContext) {
         for problem in problems {
-            logger.debug("failed to configure a pod's cgroup", metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
+            logger.debug(
+                "failed to configure a pod's cgroup",
+                metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem)"])
         }
     }
 }

@@ -31,7 +31,9 @@ extension PodExecutor {
         await updateSandbox(context)
         var seen: [ObservedContainer] = []
         for update in updates {
-            if let container = await self.observeContainer(update.id, context.sandbox?.id ?? "") { seen.append(container) }
+            if let container = await self.observeContainer(update.id, context.sandbox?.id ?? "") {
+                seen.append(container)
+            }
         }
         return .resized(seen)
     }

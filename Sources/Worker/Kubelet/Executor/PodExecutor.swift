@@ -70,7 +70,8 @@ package final class PodExecutor: Sendable {
         steps = StepLog(nodeName: configuration.nodeName, tracer: configuration.tracer, metrics: operationMetrics)
         let cgroups = Cgroups(mount: configuration.cgroupMount, units: configuration.systemd)
         self.cgroups = cgroups
-        cgroupDriver = CgroupDriverTracker(root: configuration.cgroupRoot, configuration.driverDetection, runtime: runtime)
+        cgroupDriver = CgroupDriverTracker(
+            root: configuration.cgroupRoot, configuration.driverDetection, runtime: runtime)
         node = Self.settings(configuration, machine, hasVersion2: cgroups.isVersion2)
         messages = TerminationMessages(rootDirectory: configuration.rootDirectory)
         observer = RuntimeObserver(runtime: runtime, nodeName: configuration.nodeName, messages: messages)
@@ -87,7 +88,8 @@ package final class PodExecutor: Sendable {
         let sysfsDirectory = configuration.topology.systemDirectory
         let cpus = configuration.reservedProcessors.map { reserved in
             ExclusiveCPUs(
-                CPULedger(.read(sysfsDirectory), reserved: reserved.numbers), rootDirectory: configuration.rootDirectory,
+                CPULedger(.read(sysfsDirectory), reserved: reserved.numbers),
+                rootDirectory: configuration.rootDirectory,
                 runtime: runtime, nodeName: configuration.nodeName, logger: logger)
         }
         users = UserNamespaces(rootDirectory: configuration.rootDirectory, ids: configuration.userIDs, logger: logger)
@@ -118,7 +120,8 @@ package final class PodExecutor: Sendable {
         qosCgroups = QoSCgroups(cgroups: cgroups, machine: machine)
         for problem in cgroups.evacuateRootCgroup() {
             logger.warning(
-                "failed to move processes out of the root cgroup; pods get no resource limits", metadata: ["error": "\(problem)"])
+                "failed to move processes out of the root cgroup; pods get no resource limits",
+                metadata: ["error": "\(problem)"])
         }
     }
 
@@ -148,7 +151,8 @@ package final class PodExecutor: Sendable {
         do throws(FileError) {
             let primary = DNSSettings(resolvConf: try Files.text(configuration.resolvConf))
             let path = configuration.resolvedConf
-            let upstream = primary.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : primary
+            let upstream =
+                primary.isLocalStub && Files.exists(path) ? DNSSettings(resolvConf: try Files.text(path)) : primary
             node.hostDNS = upstream.servers.isEmpty ? primary : upstream
         } catch {
             logger.warning("failed to read the host's resolver configuration", metadata: ["error": "\(error)"])
@@ -204,7 +208,8 @@ package final class PodExecutor: Sendable {
     }
 
     /// Records an event about a pod or one of its containers.
-    func recordEvent(_ context: PodContext, _ container: String?, isWarning: Bool, _ reason: String, _ message: String) {
+    func recordEvent(_ context: PodContext, _ container: String?, isWarning: Bool, _ reason: String, _ message: String)
+    {
         // Skip a pod that did not come from the API, because there is no object for the event to refer to.
         guard context.pod["status"] != nil || !context.pod.resourceVersion.isEmpty else { return }
         var path = ""

@@ -67,7 +67,9 @@ package struct ProbeExecutor: Sendable {
         switch action {
         case .exec(let command): return await probeExec(command, id, timeoutSeconds)
         case .sleep(let time):
-            do { try await Task.sleep(for: .seconds(min(max(0, time), Self.sleepSecondsMax))) } catch { return .success }
+            do { try await Task.sleep(for: .seconds(min(max(0, time), Self.sleepSecondsMax))) } catch {
+                return .success
+            }
             return .success
         case .tcp(let host, let port):
             guard let number = port.resolve(in: container) else { return Self.badPort(port) }

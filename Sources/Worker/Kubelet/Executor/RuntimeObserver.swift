@@ -63,7 +63,9 @@ final class RuntimeObserver: Sendable {
     }
 
     private func cachedStatus(_ entry: ContainerEntry) async throws(RuntimeError) -> ObservedContainer? {
-        if let cached = cache.withLock({ $0.containers[entry.id] }), cached.status.state == entry.state { return cached }
+        if let cached = cache.withLock({ $0.containers[entry.id] }), cached.status.state == entry.state {
+            return cached
+        }
         do throws(RuntimeError) {
             let seen = try await status(entry.id, sandboxID: entry.sandboxID)
             cache.withLock { $0.containers[entry.id] = seen }

@@ -53,11 +53,15 @@ package final class StepLog: Sendable {
     package func recordArrival(_ pod: JSON) {
         guard state.withLock({ $0.steps[pod.uid] == nil }) else { return }
         let isNew = ["", "Pending"].contains(pod["status", "phase"]?.string ?? "")
-        record("kubelet", isNew ? "\(nodeName) received the pod" : "\(nodeName) found the pod running", pod, StepStartTime())
+        record(
+            "kubelet", isNew ? "\(nodeName) received the pod" : "\(nodeName) found the pod running", pod,
+            StepStartTime())
     }
 
     /// Records a step that began at `startTime` and ends now.
-    package func record(_ kind: String, _ text: String, _ pod: JSON, _ startTime: StepStartTime, isFailure: Bool = false) {
+    package func record(
+        _ kind: String, _ text: String, _ pod: JSON, _ startTime: StepStartTime, isFailure: Bool = false
+    ) {
         let step = Step(
             kind: kind, text: String(text.prefix(Self.textMax)), startedAt: startTime.wall,
             duration: max(0, Clock.steady() - startTime.steady), isFailure: isFailure)

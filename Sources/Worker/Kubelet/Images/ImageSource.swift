@@ -132,7 +132,8 @@ package final class ImageSource: Sendable {
             throw ImageError(reason: reason, message: message, image: name)
         case .success(let result):
             guard let image = try await inspect(result.reference, recordEvent) else {
-                throw ImageError(reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull", image: name)
+                throw ImageError(
+                    reason: "ErrImagePull", message: "image \"\(name)\" is gone after its pull", image: name)
             }
             let totalTime = Self.formatDuration(Clock.steady() &- startedAt)
             recordEvent(
@@ -188,7 +189,9 @@ package final class ImageSource: Sendable {
     /// Converts a pull error to the reason and message for `state.waiting`.
     private static func describe(_ error: RuntimeError, _ name: String) -> (reason: String, message: String) {
         for (cause, explanation) in namedErrors where error.message.hasPrefix(cause) {
-            return (cause, "image pull failed for \(name) because \(explanation)\(error.message.dropFirst(cause.count))")
+            return (
+                cause, "image pull failed for \(name) because \(explanation)\(error.message.dropFirst(cause.count))"
+            )
         }
         return ("ErrImagePull", error.rpcDescription)
     }

@@ -89,8 +89,7 @@ package final class KubeletLoop: Sendable {
     package var isShuttingDown: Bool { shutdownFlag.load(ordering: .relaxed) }
 
     /// Runs `body` on the loop's state between two messages. Returns nil if the loop has ended.
-    package func query<Value: Sendable>(_ body: @escaping @Sendable (borrowing NodePods) -> Value) async -> Value?
-    {
+    package func query<Value: Sendable>(_ body: @escaping @Sendable (borrowing NodePods) -> Value) async -> Value? {
         await mutate { body($0) }
     }
 
@@ -280,9 +279,13 @@ package final class KubeletLoop: Sendable {
         reportNetworkedPods(&state)
         updateCPUShares(&state)
         // Free the resources of ended pods, but only once all pods are known.
-        if state.pods.isSynced && executor.devices.hasAllocations { executor.devices.releaseAll(except: state.pods.active) }
+        if state.pods.isSynced && executor.devices.hasAllocations {
+            executor.devices.releaseAll(except: state.pods.active)
+        }
         if state.pods.isSynced { executor.topology.releaseAll(except: state.pods.active) }
-        if state.pods.isSynced && executor.claims.hasClaims { executor.claims.releaseAll(except: state.pods.claimHolders) }
+        if state.pods.isSynced && executor.claims.hasClaims {
+            executor.claims.releaseAll(except: state.pods.claimHolders)
+        }
         if let wakeAt = decision.wakeAt, wakeAt < state.timerAt { setTimer(wakeAt, now, &state) }
     }
 

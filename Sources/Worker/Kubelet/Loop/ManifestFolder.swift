@@ -45,7 +45,9 @@ package struct ManifestFolder: Sendable {
     }
 
     /// Processes one scan, and reports the pods if their UIDs differ from `reportedUIDs`. Returns their UIDs.
-    private func processScan(_ files: [ManifestFile], _ cache: inout ManifestTracker, _ reportedUIDs: [String]?) -> [String]? {
+    private func processScan(
+        _ files: [ManifestFile], _ cache: inout ManifestTracker, _ reportedUIDs: [String]?
+    ) -> [String]? {
         // Build the schema table only if a file is new or has changed.
         var schema: SchemaTable?
         let now = Clock.now()

@@ -91,7 +91,8 @@ package final class NodeAgent: Sendable {
             let problem = await notReadyReason()
             let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
             let (pressures, devices) = (pressures(), devices())
-            let hasChanged = reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
+            let hasChanged =
+                reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
             if hasChanged || now >= nextUpdateAt || !hasCIDR {
                 let outcome = await updateStatus(problem, pressures, now)
                 retry.record(outcome)
@@ -111,7 +112,9 @@ package final class NodeAgent: Sendable {
         do throws(RuntimeError) {
             let conditions = try await runtime.conditions()
             await refreshCgroupDriver()
-            state.withLock { $0.health.recordConditions(conditions, groupProblem: cgroupDriver.problem, now: Clock.steady()) }
+            state.withLock {
+                $0.health.recordConditions(conditions, groupProblem: cgroupDriver.problem, now: Clock.steady())
+            }
         } catch {
             cgroupDriver.recordUnreachable()
             logger.debug("the runtime does not answer", metadata: ["error": "\(error)"])

@@ -89,7 +89,9 @@ package enum NodeObject {
     )
         -> JSON
     {
-        let foreignConditions = (old["conditions"]?.elements ?? []).filter { !ownConditions.contains($0["type"]?.string ?? "") }
+        let foreignConditions = (old["conditions"]?.elements ?? []).filter {
+            !ownConditions.contains($0["type"]?.string ?? "")
+        }
         var status: JSON = [
             "capacity": resourceList(report, configuration, old, isAllocatable: false),
             "allocatable": resourceList(report, configuration, old, isAllocatable: true),
@@ -151,7 +153,8 @@ package enum NodeObject {
             "hugepages-2Mi": "0", "memory": .string("\(memory / 1024)Ki"),
             "pods": .string(String(configuration.limits.podsMax))
         ]
-        for (resource, bytes) in (isAllocatable ? available.hugePages : facts.hugePages).sorted(by: { $0.key < $1.key }) {
+        for (resource, bytes) in (isAllocatable ? available.hugePages : facts.hugePages).sorted(by: { $0.key < $1.key })
+        {
             amounts[resource] = .string(Quantity(bytes, format: .binary).text)
         }
         for (resource, count) in report.devices.sorted(by: { $0.key < $1.key }) {
@@ -239,7 +242,9 @@ package enum NodeObject {
     }
 
     /// Whether two statuses differ in more than their heartbeats.
-    package static func differs(_ left: JSON, _ right: JSON) -> Bool { withoutHeartbeats(left) != withoutHeartbeats(right) }
+    package static func differs(_ left: JSON, _ right: JSON) -> Bool {
+        withoutHeartbeats(left) != withoutHeartbeats(right)
+    }
 
     /// Returns the status without its heartbeat times.
     private static func withoutHeartbeats(_ status: JSON) -> JSON {

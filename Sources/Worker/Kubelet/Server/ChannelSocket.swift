@@ -12,7 +12,8 @@ struct ChannelSocket: Sendable {
 
     func send(_ bytes: ByteBuffer, on channel: UInt8) {
         if isText {
-            return socket.send(text: String(UnicodeScalar(Self.firstChannelDigit &+ channel)) + Base64.encode(bytes.readableBytesView))
+            return socket.send(
+                text: String(UnicodeScalar(Self.firstChannelDigit &+ channel)) + Base64.encode(bytes.readableBytesView))
         }
         var message = ByteBuffer()
         message.reserveCapacity(bytes.readableBytes + 1)

@@ -86,8 +86,12 @@ final class KubeletAuth: Sendable {
             GroupVersionResource("authorization.k8s.io", "v1", "subjectaccessreviews"), namespace: nil, body)
         let isAllowed = answer["status", "allowed"]?.bool == true
         cache.withLock { cache in
-            if cache.permissions.count >= Self.entriesMax { cache.permissions = cache.permissions.filter { $0.value.until > now } }
-            if cache.permissions.count < Self.entriesMax { cache.permissions[permission] = (isAllowed, now &+ Self.cacheTTL) }
+            if cache.permissions.count >= Self.entriesMax {
+                cache.permissions = cache.permissions.filter { $0.value.until > now }
+            }
+            if cache.permissions.count < Self.entriesMax {
+                cache.permissions[permission] = (isAllowed, now &+ Self.cacheTTL)
+            }
         }
         return isAllowed
     }

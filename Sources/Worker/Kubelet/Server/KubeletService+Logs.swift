@@ -13,7 +13,8 @@ extension KubeletService {
     func serveLogs(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
-        if let componentLogs = executor.configuration.ownLogs, let component = componentLogs.component(of: request.path) {
+        if let componentLogs = executor.configuration.ownLogs, let component = componentLogs.component(of: request.path)
+        {
             return await componentLogs.serve(component, request, response)
         }
         guard let life = await podState(namespace, pod) else {

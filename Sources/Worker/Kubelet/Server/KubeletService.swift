@@ -119,7 +119,8 @@ package final class KubeletService: HTTPService {
             response.plain(404, "pod does not exist")
             return nil
         }
-        guard let containerState = life.containers.first(where: { $0.spec.name == container }), containerState.isRunning,
+        guard let containerState = life.containers.first(where: { $0.spec.name == container }),
+            containerState.isRunning,
             let id = containerState.current?.status.id
         else {
             response.plain(404, "container not found (\"\(container)\")")

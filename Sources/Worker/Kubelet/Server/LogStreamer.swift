@@ -102,7 +102,9 @@ package struct LogStreamer: Sendable {
         guard options.follow else { return nil }
         do throws(FileError) {
             let fileAtPath = try LogFile.open(path, of: container)
-            guard let status = fileAtPath.status, status.size > 0, status.inode != file.status?.inode else { return nil }
+            guard let status = fileAtPath.status, status.size > 0, status.inode != file.status?.inode else {
+                return nil
+            }
             return fileAtPath
         } catch {
             guard error.code == ENOENT else { throw error }

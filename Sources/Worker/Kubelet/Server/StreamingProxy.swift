@@ -39,13 +39,18 @@ struct StreamingProxy: Sendable {
     /// Pipes a SPDY client's connection to the runtime without translation.
     private func passThrough(_ request: HTTPRequest, _ response: HTTPResponseWriter, url: String) async {
         let versions = request.headers["X-Stream-Protocol-Version"].map { ("X-Stream-Protocol-Version", $0) }
-        guard let runtimeResponse = await dialRuntime(response, url: url, headers: versions), let runtime = runtimeResponse.connection else {
+        guard let runtimeResponse = await dialRuntime(response, url: url, headers: versions),
+            let runtime = runtimeResponse.connection
+        else {
             return
         }
-        let versionHeaders = runtimeResponse.headers.filter { $0.name.lowercased() == "x-stream-protocol-version" }.map {
+        let versionHeaders = runtimeResponse.headers.filter { $0.name.lowercased() == "x-stream-protocol-version" }.map
+        {
             ($0.name, $0.value)
         }
-        response.upgradeToRaw(status: 101, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + versionHeaders) {
+        response.upgradeToRaw(
+            status: 101, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + versionHeaders
+        ) {
             $0.pipe(to: runtime)
         }
     }
@@ -62,7 +67,9 @@ struct StreamingProxy: Sendable {
                 method: "POST", url: url, headers: [("Upgrade", "SPDY/3.1"), ("Connection", "Upgrade")] + headers)
             let runtimeResponse = try await client.upgrade(request)
             guard runtimeResponse.connection != nil else {
-                response.send(status: runtimeResponse.status, headers: [("content-type", "text/plain")], body: runtimeResponse.body)
+                response.send(
+                    status: runtimeResponse.status, headers: [("content-type", "text/plain")],
+                    body: runtimeResponse.body)
                 return nil
             }
             return runtimeResponse

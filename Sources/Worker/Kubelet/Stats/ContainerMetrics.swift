@@ -49,7 +49,8 @@ package enum ContainerMetrics {
         for pod in stats.pods {
             let podName = (pod.spec.namespace, pod.spec.name)
             if let usage = pod.group {
-                rows.append(Row(labels: labels(id: pod.cgroupPath, pod: podName), usage: usage, startedAt: pod.startedAt))
+                rows.append(
+                    Row(labels: labels(id: pod.cgroupPath, pod: podName), usage: usage, startedAt: pod.startedAt))
             }
             if let sandbox = pod.sandbox {
                 var row = row(sandbox, pod, podName, label: "")
@@ -154,7 +155,9 @@ package enum ContainerMetrics {
             "container_spec_cpu_shares", .gauge, "CPU shares.", limited.map { .init($0.labels, $0.limits.cpuShares) })
         text.add(
             "container_spec_cpu_period", .gauge, "CPU period in microseconds.",
-            limited.map { .init($0.labels, $0.limits.cpuPeriod > 0 ? $0.limits.cpuPeriod : Resources.cpuPeriodMicroseconds) })
+            limited.map {
+                .init($0.labels, $0.limits.cpuPeriod > 0 ? $0.limits.cpuPeriod : Resources.cpuPeriodMicroseconds)
+            })
         text.add(
             "container_spec_cpu_quota", .gauge, "CPU time a period in microseconds.",
             limited.filter { $0.limits.cpuQuota > 0 }.map { .init($0.labels, $0.limits.cpuQuota) })
@@ -195,7 +198,9 @@ package enum ContainerMetrics {
             ("io", "a disk", \.diskPressure)
         ]
         for (name, resourceName, pressure) in resources {
-            let measured = rows.compactMap { row in pressure(row.usage).map { (labels: MetricsText.labels(row.labels), pressure: $0) } }
+            let measured = rows.compactMap { row in
+                pressure(row.usage).map { (labels: MetricsText.labels(row.labels), pressure: $0) }
+            }
             text.add(
                 "container_pressure_\(name)_waiting_seconds_total", .counter,
                 "Time in which a process lacked \(resourceName).",

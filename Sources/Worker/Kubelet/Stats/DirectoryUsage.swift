@@ -26,7 +26,9 @@ package struct DirectoryUsage: Sendable, Equatable {
             let status = entry.status
             guard status.device == root.device else { return false }
             // Skip a hard-linked file that was already counted under another name.
-            if !status.isDirectory, status.links > 1, hardLinkedInodes.count < hardLinkedInodesMax, !hardLinkedInodes.insert(status.inode).inserted {
+            if !status.isDirectory, status.links > 1, hardLinkedInodes.count < hardLinkedInodesMax,
+                !hardLinkedInodes.insert(status.inode).inserted
+            {
                 return false
             }
             usage.add(status)

@@ -114,7 +114,8 @@ package final class StatsCollector: Sendable {
         var pods = read("pods", top)
         let capacity = executor.machine.memoryBytes
         pods?.limits.memoryLimitBytes = min(cgroups.memoryLimit(top) ?? capacity, capacity)
-        return [read("kubelet", cgroups.group(listedIn: Self.readOrEmpty("/proc/self/cgroup"))), pods].compactMap(\.self)
+        return [read("kubelet", cgroups.group(listedIn: Self.readOrEmpty("/proc/self/cgroup"))), pods].compactMap(
+            \.self)
     }
 
     private static func readOrEmpty(_ path: String) -> String {
@@ -246,7 +247,8 @@ package final class StatsCollector: Sendable {
             state.withLock { $0.volumes[uid] = (usage, now) }
             return usage
         } catch {
-            logger.debug("failed to measure a pod's volumes", metadata: ["pod": "\(life.spec.fullName)", "error": "\(error)"])
+            logger.debug(
+                "failed to measure a pod's volumes", metadata: ["pod": "\(life.spec.fullName)", "error": "\(error)"])
             return []
         }
     }

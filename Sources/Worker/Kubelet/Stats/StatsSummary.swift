@@ -134,7 +134,8 @@ package enum StatsSummary {
 
     private static func fileSystem(_ time: JSON, _ usage: FileSystemUsage) -> JSON {
         diskUsage(
-            time, usage, usage.usedBytes ?? (usage.disk.totalBytes - usage.disk.freeBytes), usage.inodes - usage.freeInodes)
+            time, usage, usage.usedBytes ?? (usage.disk.totalBytes - usage.disk.freeBytes),
+            usage.inodes - usage.freeInodes)
     }
 
     /// Formats an `FsStats` object: the file system's capacity, and the bytes and inodes that one consumer uses.

@@ -43,7 +43,9 @@ package final class Housekeeping: Sendable {
 
     /// Updates the CPU shares of the QoS cgroups. It retries after a failure, and costs nothing if they are up to date.
     private func updateCPUShares() async {
-        guard let burstable = await loop.query({ $0.areRunningPodsKnown ? $0.burstableMilliCPU : nil }) ?? nil else { return }
+        guard let burstable = await loop.query({ $0.areRunningPodsKnown ? $0.burstableMilliCPU : nil }) ?? nil else {
+            return
+        }
         await executor.updateCPUShares(burstable: burstable)
     }
 

@@ -101,7 +101,8 @@ package struct AddressGroup: Sendable {
     /// The time at which `advance` next has work; nil if it has none until something changes.
     package var due: Int64? {
         let expiry = peers.values.map { $0.lastHeard + Self.peerTimeoutMilliseconds }.min()
-        return [offer.addresses.isEmpty && advertisedFamilies.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }.min()
+        return [offer.addresses.isEmpty && advertisedFamilies.isEmpty ? nil : nextBeacon, expiry].compactMap { $0 }
+            .min()
     }
 
     /// Expires silent peers, repeats the election if needed, and returns the frames to send. Pass all received beacons

@@ -67,12 +67,16 @@ package struct Beacon: Hashable, Sendable {
             let upper = IPAddress(bytes: payload[6 + addressSize..<6 + 2 * addressSize])
         else { return nil }
         let count = Int(payload[headerSize - 2]) << 8 | Int(payload[headerSize - 1])
-        guard lower <= upper, count <= Self.entriesMax, payload.count >= headerSize + count * (addressSize + 1) else { return nil }
+        guard lower <= upper, count <= Self.entriesMax, payload.count >= headerSize + count * (addressSize + 1) else {
+            return nil
+        }
         isPreferred = payload[5] == 1
         range = lower...upper
         entries = (0..<count).compactMap { index in
             let offset = headerSize + index * (addressSize + 1)
-            return IPAddress(bytes: payload[offset..<offset + addressSize]).map { Entry($0, isHeld: payload[offset + addressSize] == 1) }
+            return IPAddress(bytes: payload[offset..<offset + addressSize]).map {
+                Entry($0, isHeld: payload[offset + addressSize] == 1)
+            }
         }
         guard entries.allSatisfy({ lower <= $0.address && $0.address <= upper }) else { return nil }
     }

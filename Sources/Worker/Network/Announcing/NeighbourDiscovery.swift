@@ -110,7 +110,8 @@ extension NeighbourPacket {
         // Duplicate address detection solicits from the unspecified address, so the reply must go to all nodes.
         let hasTargetAddress = targetAddress != IPFamily.v6.zero
         return NeighbourDiscovery.Message(
-            isReply: true, source: senderAddress, destination: hasTargetAddress ? targetAddress : NeighbourDiscovery.allNodes,
+            isReply: true, source: senderAddress,
+            destination: hasTargetAddress ? targetAddress : NeighbourDiscovery.allNodes,
             targetIP: senderAddress
         ).frame(from: sender, to: destination)
     }

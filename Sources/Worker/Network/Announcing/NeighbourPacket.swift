@@ -75,7 +75,8 @@ extension NeighbourPacket {
 
     fileprivate func arpFrame(to destination: LinkAddress) -> [UInt8] {
         let packet =
-            ARP.fixedPrefix + [operation.rawValue] + sender.bytes + senderAddress.bytes + target.bytes + targetAddress.bytes
+            ARP.fixedPrefix + [operation.rawValue] + sender.bytes + senderAddress.bytes + target.bytes
+            + targetAddress.bytes
         return LinkHeader(to: destination, from: sender, type: ARP.etherType).frame(packet)
     }
 }

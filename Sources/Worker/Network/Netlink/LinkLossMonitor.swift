@@ -57,7 +57,8 @@ package final class LinkLossMonitor {
             let header = bytes[offset...].withUnsafeBytes { $0.loadUnaligned(as: nlmsghdr.self) }
             let length = Int(header.nlmsg_len)
             guard length >= headerBytes, offset + length <= bytes.endIndex else { break }
-            let reply = NetlinkReply(type: header.nlmsg_type, payload: Array(bytes[offset + headerBytes..<offset + length]))
+            let reply = NetlinkReply(
+                type: header.nlmsg_type, payload: Array(bytes[offset + headerBytes..<offset + length]))
             if let device = affectedDevice(reply) { devices.append(device) }
             // Messages are aligned to 4 bytes.
             offset += (length + 3) & ~3

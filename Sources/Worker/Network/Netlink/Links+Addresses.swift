@@ -43,7 +43,9 @@ extension Links {
 
     /// The device that carries an address, and its MTU.
     func device(carrying address: IPAddress) throws(NetlinkError) -> (index: UInt32, mtu: UInt32)? {
-        guard let entry = try interfaceAddresses(address.family).first(where: { $0.address == address }) else { return nil }
+        guard let entry = try interfaceAddresses(address.family).first(where: { $0.address == address }) else {
+            return nil
+        }
         return (entry.device, try mtu(of: entry.device))
     }
 
@@ -80,7 +82,8 @@ extension Links {
 
     func removeAddress(_ address: IPAddress, from index: UInt32) throws(NetlinkError) {
         try socket.execute(
-            Self.addressRequest(Int(RTM_DELADDR), flags: 0, address, index), "remove address", ignoring: [EADDRNOTAVAIL])
+            Self.addressRequest(Int(RTM_DELADDR), flags: 0, address, index), "remove address", ignoring: [EADDRNOTAVAIL]
+        )
     }
 
     private static func addressRequest(

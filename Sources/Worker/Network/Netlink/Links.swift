@@ -49,7 +49,8 @@ struct Links {
                 })
             else { continue }
             return VXLANDevice(
-                id: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_ID)]), uplink: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_LINK)]),
+                id: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_ID)]),
+                uplink: Self.parseUInt32(vxlanInfo[UInt16(IFLA_VXLAN_LINK)]),
                 local: local, port: Self.port(vxlanInfo), mac: link[UInt16(IFLA_ADDRESS)] ?? [],
                 mtu: Self.parseUInt32(link[UInt16(IFLA_MTU)]))
         }

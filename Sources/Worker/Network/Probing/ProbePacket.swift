@@ -44,7 +44,8 @@ package struct ProbePacket: Hashable, Sendable {
         let (beforeChecksum, afterChecksum): ([UInt8], [UInt8]) =
             isTCP
             ? (ports + [0, 0, 0, 1, 0, 0, 0, 0, 0x50, 2, 4, 0], [0, 0]) : (ports + [0, 8], [])
-        let sum = InternetChecksum.of(beforeChecksum + [0, 0] + afterChecksum, from: source, to: destination, protocol: protocolNumber)
+        let sum = InternetChecksum.of(
+            beforeChecksum + [0, 0] + afterChecksum, from: source, to: destination, protocol: protocolNumber)
         // Send a checksum of 0 as 0xffff, because in UDP 0 means that there is no checksum.
         return beforeChecksum + Self.bytes(sum == 0 && !isTCP ? .max : sum) + afterChecksum
     }

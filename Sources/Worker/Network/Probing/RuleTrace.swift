@@ -101,7 +101,9 @@ package final class RuleTrace {
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         let deadline = ContinuousClock.now + Self.traceTimeout
         while true {
-            guard ContinuousClock.now < deadline else { throw NetlinkError(request: "trace a packet", errno: ETIMEDOUT) }
+            guard ContinuousClock.now < deadline else {
+                throw NetlinkError(request: "trace a packet", errno: ETIMEDOUT)
+            }
             var wait = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             let ready = poll(&wait, 1, Self.waitMilliseconds)
             if ready < 0 && errno == EINTR { continue }

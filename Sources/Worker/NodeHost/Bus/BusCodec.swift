@@ -56,7 +56,9 @@ struct BusReader {
     mutating func align(_ size: Int) { offset = (offset + size - 1) / size * size }
 
     private mutating func take(_ count: Int) throws(BusError) -> ArraySlice<UInt8> {
-        guard count >= 0, offset <= bytes.count, bytes.count - offset >= count else { throw BusError("a message is cut off") }
+        guard count >= 0, offset <= bytes.count, bytes.count - offset >= count else {
+            throw BusError("a message is cut off")
+        }
         defer { offset += count }
         return bytes[offset..<(offset + count)]
     }

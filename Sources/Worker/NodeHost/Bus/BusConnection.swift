@@ -28,7 +28,9 @@ final class BusConnection {
         try send([0] + Array("AUTH EXTERNAL \(user)\r\n".utf8))
         guard try readLine().hasPrefix("OK ") else { throw BusError("the bus at \(path) refuses this user") }
         try send(Array("NEGOTIATE_UNIX_FD\r\n".utf8))
-        guard try readLine() == "AGREE_UNIX_FD" else { throw BusError("the bus at \(path) does not support passing file descriptors") }
+        guard try readLine() == "AGREE_UNIX_FD" else {
+            throw BusError("the bus at \(path) does not support passing file descriptors")
+        }
         try send(Array("BEGIN\r\n".utf8))
         if isBus { _ = try callBus("Hello") }
     }

@@ -65,7 +65,9 @@ package struct BusMessage: Sendable, Equatable {
     /// The size of the message at the start of `bytes`; nil until its fixed header has arrived.
     package static func size(of bytes: [UInt8]) throws(BusError) -> Int? {
         guard bytes.count >= fixedBytes else { return nil }
-        guard bytes[0] == littleEndian, bytes[3] == protocolVersion else { throw BusError("not a little-endian D-Bus version 1 message") }
+        guard bytes[0] == littleEndian, bytes[3] == protocolVersion else {
+            throw BusError("not a little-endian D-Bus version 1 message")
+        }
         var reader = BusReader(bytes, offset: 4)
         let bodyLength = Int(try reader.uint32())
         _ = try reader.uint32()  // The serial number.

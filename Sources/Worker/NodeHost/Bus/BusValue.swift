@@ -52,7 +52,9 @@ package indirect enum BusType: Sendable, Equatable {
     }
 
     private static func parseType(_ rest: inout ArraySlice<UInt8>, depth: Int) throws(BusError) -> BusType {
-        guard depth <= depthMax, let code = rest.popFirst() else { throw BusError("a signature is truncated or nested too deeply") }
+        guard depth <= depthMax, let code = rest.popFirst() else {
+            throw BusError("a signature is truncated or nested too deeply")
+        }
         if let known = basicTypes.first(where: { $0.code == code }) { return known.type }
         switch code {
         case UInt8(ascii: "a"): return .array(try parseType(&rest, depth: depth + 1))

@@ -37,7 +37,9 @@ package struct Cgroups: Sendable {
     package var isVersion2: Bool { layout is CgroupV2 }
 
     /// Whether a cgroup has this cgroup v2 file. Some files depend on the kernel's build and boot options.
-    package func hasFile(_ file: String, _ group: String) -> Bool { isVersion2 && Files.exists("\(mount)\(group)/\(file)") }
+    package func hasFile(_ file: String, _ group: String) -> Bool {
+        isVersion2 && Files.exists("\(mount)\(group)/\(file)")
+    }
 
     /// Creates the cgroup with its parents and sets the limits. Returns the kernel's errors; throws if systemd does not
     /// create the cgroup.
@@ -45,7 +47,9 @@ package struct Cgroups: Sendable {
         try startSlices(group, resources)
         var problems: [FileError] = []
         for hierarchy in layout.hierarchies {
-            do throws(FileError) { try makeDirectories(group, in: hierarchy, &problems) } catch { problems.append(error) }
+            do throws(FileError) { try makeDirectories(group, in: hierarchy, &problems) } catch {
+                problems.append(error)
+            }
         }
         return problems + write(layout.limitWrites(group, resources))
     }
@@ -74,7 +78,8 @@ package struct Cgroups: Sendable {
 
     package func exists(_ group: String) -> Bool { Files.isDirectory(layout.processDirectory(group)) }
 
-    private func makeDirectories(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError) {
+    private func makeDirectories(_ group: String, in hierarchy: String, _ problems: inout [FileError]) throws(FileError)
+    {
         var path = hierarchy
         for part in group.split(separator: "/") {
             // Collect errors and continue, because a missing controller only means that its limits cannot be set.

@@ -23,7 +23,8 @@ package enum LogFile {
         guard !container.isEmpty, target.hasPrefix("/"), target.hasSuffix("/\(container)/\(container)-json.log") else {
             throw FileError("open", path, ELOOP)
         }
-        return try TenantDirectory(Files.parent(of: target)).open("\(container)-json.log", links: .refused).openForReading()
+        return try TenantDirectory(Files.parent(of: target)).open("\(container)-json.log", links: .refused)
+            .openForReading()
     }
 
     /// The offset at which the last `count` lines begin.

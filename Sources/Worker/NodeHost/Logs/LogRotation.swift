@@ -51,7 +51,8 @@ package struct LogRotation: Sendable {
     /// continues.
     private func compressOld(_ name: String, in folder: TenantDirectory) async {
         do {
-            for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.compressedSuffix) {
+            for old in try folder.names() where old.hasPrefix(name + ".") && !old.hasSuffix(LogArchive.compressedSuffix)
+            {
                 if old.hasSuffix(LogArchive.temporarySuffix) {
                     try folder.remove(old)
                 } else {

@@ -6,7 +6,9 @@ import System
 
 package final class OperationMetrics: Sendable {
     private static let defaultBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
-    private static let podStartBuckets = [0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600]
+    private static let podStartBuckets = [
+        0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600
+    ]
 
     package let registry = MetricsRegistry()
     private let pollDurations: MetricFamily
@@ -37,7 +39,8 @@ package final class OperationMetrics: Sendable {
             "kubelet_evictions", help: "Evicted pods by the signal that caused it.", labels: ["eviction_signal"])
         mountDurations = registry.histogram(
             "storage_operation_duration_seconds", help: "Seconds that making a volume ready takes.",
-            labels: ["operation_name", "status", "volume_plugin"], buckets: Self.defaultBuckets + [15, 25, 50, 120, 300, 600])
+            labels: ["operation_name", "status", "volume_plugin"],
+            buckets: Self.defaultBuckets + [15, 25, 50, 120, 300, 600])
         failedMounts = registry.counter(
             "storage_operation_errors_total", help: "Volumes that could not be made ready.",
             labels: ["operation_name", "volume_plugin"])
@@ -63,7 +66,8 @@ package final class OperationMetrics: Sendable {
         switch action {
         case .prepare, .runSandbox, .startContainer: type = "create"
         case .refreshVolumes, .resize: type = "update"
-        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .cleanUp, .removeLeftoverSandboxes, .deleteFromAPI:
+        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .cleanUp, .removeLeftoverSandboxes,
+            .deleteFromAPI:
             type = "terminate"
         case .callHook, .probe, .event, .cancelStart: return
         }

@@ -52,7 +52,8 @@ package final class ClaimDrivers: Sendable {
         }
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
         state.withLock { state in
-            state.drivers[info.name, default: []].append(Driver(channel: channel, apiVersion: apiVersion, socket: socket))
+            state.drivers[info.name, default: []].append(
+                Driver(channel: channel, apiVersion: apiVersion, socket: socket))
             state.sliceDeletionTimes[info.name] = nil
         }
     }
@@ -94,13 +95,18 @@ package final class ClaimDrivers: Sendable {
             let driverSelector = name.isEmpty ? "" : ",spec.driver=\(name)"
             do throws(StatusError) {
                 try await client.deleteCollection(
-                    .resourceSlices, namespace: nil, ListOptions(fieldSelector: "spec.nodeName=\(nodeName)\(driverSelector)"),
+                    .resourceSlices, namespace: nil,
+                    ListOptions(fieldSelector: "spec.nodeName=\(nodeName)\(driverSelector)"),
                     DeleteOptions())
                 // Keep a deletion that was scheduled anew during the call.
-                state.withLock { if $0.sliceDeletionTimes[name].map({ $0 <= now }) == true { $0.sliceDeletionTimes[name] = nil } }
+                state.withLock {
+                    if $0.sliceDeletionTimes[name].map({ $0 <= now }) == true { $0.sliceDeletionTimes[name] = nil }
+                }
             } catch {
                 logger.debug("failed to delete the ResourceSlices of absent drivers", metadata: ["error": "\(error)"])
-                state.withLock { if $0.sliceDeletionTimes[name] != nil { $0.sliceDeletionTimes[name] = now &+ .seconds(2) } }
+                state.withLock {
+                    if $0.sliceDeletionTimes[name] != nil { $0.sliceDeletionTimes[name] = now &+ .seconds(2) }
+                }
             }
         }
     }

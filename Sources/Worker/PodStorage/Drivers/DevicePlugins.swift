@@ -152,11 +152,15 @@ package final class DevicePlugins: Sendable {
                 let healthByID = Dictionary(list.map { ($0.id, $0.isHealthy) }, uniquingKeysWith: { $1 })
                 let nodesByID = Dictionary(list.map { ($0.id, $0.nodes) }, uniquingKeysWith: { $1 })
                 state.withLock {
-                    if $0.plugins[resource]?.channel === channel { $0.ledger.set(resource, healthByID, near: nodesByID) }
+                    if $0.plugins[resource]?.channel === channel {
+                        $0.ledger.set(resource, healthByID, near: nodesByID)
+                    }
                 }
             }
         } catch {
-            logger.debug("the ListAndWatch stream of a device plugin failed", metadata: ["resource": "\(resource)", "error": "\(error)"])
+            logger.debug(
+                "the ListAndWatch stream of a device plugin failed",
+                metadata: ["resource": "\(resource)", "error": "\(error)"])
         }
         guard !Task.isCancelled, let plugin = removeLostPlugin(resource, channel) else { return }
         logger.warning("a device plugin disconnected", metadata: ["resource": "\(resource)"])
@@ -245,7 +249,8 @@ package final class DevicePlugins: Sendable {
         }
         let candidates = byLocality.near + byLocality.far
         guard candidates.count >= deviceRequest.count, let plugin else {
-            throw DeviceShortage(resource: deviceRequest.resource, wanted: deviceRequest.count, available: candidates.count)
+            throw DeviceShortage(
+                resource: deviceRequest.resource, wanted: deviceRequest.count, available: candidates.count)
         }
         // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
         let available = byLocality.near.count >= deviceRequest.count ? byLocality.near : candidates
@@ -273,7 +278,8 @@ package final class DevicePlugins: Sendable {
             $0.strings(2, mustInclude)
             $0.int(3, count)
         }
-        let response = try await channel.unary(DevicePluginAPI.preferredAllocation, request.bytes, timeout: Self.callTimeout)
+        let response = try await channel.unary(
+            DevicePluginAPI.preferredAllocation, request.bytes, timeout: Self.callTimeout)
         return try RepeatedMessage<RepeatedString>(proto: response).values.first?.values ?? []
     }
 

@@ -42,7 +42,8 @@ struct DriverClient: Sendable {
         case unknownVolume
     }
 
-    private func release(_ method: String, _ handle: String, _ path: String) async throws(VolumeError) -> ReleaseResult {
+    private func release(_ method: String, _ handle: String, _ path: String) async throws(VolumeError) -> ReleaseResult
+    {
         var request = ProtobufWriter()
         request.string(1, handle)
         request.string(2, path)

@@ -247,7 +247,9 @@ extension DriverRegistry {
         do {
             for name in departedDrivers.sorted() { try await withdraw(name) }
             for driver in drivers { try await announce(driver) }
-            if drivers.isEmpty { try await turns.withLock("") { _ = try await self.ensureCSINode(of: try await self.node()) } }
+            if drivers.isEmpty {
+                try await turns.withLock("") { _ = try await self.ensureCSINode(of: try await self.node()) }
+            }
             state.withLock { $0.announceAt = $0.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0 }
         } catch {
             logger.debug("failed to publish the CSI drivers to the API", metadata: ["error": "\(error)"])
@@ -287,7 +289,8 @@ extension DriverRegistry {
                     }
                     return
                 } catch let error as StatusError where error.isConflict && attempt < 4 {
-                    self.logger.debug("conflict while publishing a CSI driver; retrying", metadata: ["error": "\(error)"])
+                    self.logger.debug(
+                        "conflict while publishing a CSI driver; retrying", metadata: ["error": "\(error)"])
                 }
             }
         }

@@ -29,12 +29,15 @@ extension DriverVolumes {
             let directory = paths.published(volume, to: pod.uid)
             try await publish(volume, in: directory, for: pod, driver, policy, context, group)
         }
-        if let claim = mountedVolume.claim, driver.capabilities.contains(.expansion) { try await expandIfResized(volume, claim, pod, driver) }
+        if let claim = mountedVolume.claim, driver.capabilities.contains(.expansion) {
+            try await expandIfResized(volume, claim, pod, driver)
+        }
     }
 
     /// Expands the file system if the PersistentVolume is larger than the claim's status says, then updates that
     /// status.
-    func expandIfResized(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws {
+    func expandIfResized(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws
+    {
         let claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
         guard let size = persistentVolume["spec", "capacity", "storage"], let bytes = Amount.units(size),

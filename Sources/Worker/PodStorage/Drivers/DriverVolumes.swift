@@ -84,7 +84,9 @@ package final class DriverVolumes: Sendable {
     package func mount(
         _ volume: DriverVolume, claim: String? = nil, for pod: JSON, group: gid_t?
     ) async throws -> ReadyVolume {
-        guard DriverPaths.isSafePathComponent(volume.driver), DriverPaths.isSafePathComponent(volume.name), !volume.handle.isEmpty else {
+        guard DriverPaths.isSafePathComponent(volume.driver), DriverPaths.isSafePathComponent(volume.name),
+            !volume.handle.isEmpty
+        else {
             throw VolumeError("volume \(volume.name) has an invalid name, driver name or volume handle")
         }
         return try await turns.withLock(volume.key) {

@@ -107,7 +107,9 @@ package final class PodCertificates: Sendable {
             if entries[projection] == nil && entries.count < Self.certificatesMax { entries[projection] = Entry() }
             return entries[projection]
         }
-        guard let entry else { throw VolumeError("this node has reached its limit of \(Self.certificatesMax) pod certificates") }
+        guard let entry else {
+            throw VolumeError("this node has reached its limit of \(Self.certificatesMax) pod certificates")
+        }
         return entry
     }
 
@@ -160,7 +162,9 @@ package final class PodCertificates: Sendable {
                 applyResult(condition, request, pending, pod, &entry)
                 return entry
             }
-            if request == nil && Clock.steady() &- pending.createdAt > Self.missingRequestTimeout { entry.pending = nil }
+            if request == nil && Clock.steady() &- pending.createdAt > Self.missingRequestTimeout {
+                entry.pending = nil
+            }
             guard ContinuousClock.now < deadline else { return entry }
             do { try await Task.sleep(for: .milliseconds(50)) } catch { return entry }
         }
@@ -174,7 +178,8 @@ package final class PodCertificates: Sendable {
     }
 
     /// Stores the issued certificate in the entry, or else the denial or failure.
-    private func applyResult(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry) {
+    private func applyResult(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry)
+    {
         let type = condition["type"]?.string ?? ""
         guard type != "Issued" else {
             let blocks = PEMBlock.all(in: request["status", "certificateChain"]?.string ?? "")
@@ -192,7 +197,8 @@ package final class PodCertificates: Sendable {
         }
         let (reason, message) = (condition["reason"]?.string ?? "", condition["message"]?.string ?? "")
         let verb = type == "Denied" ? "denied" : "failed"
-        entry.permanentError = "PodCertificateRequest was permanently \(verb): reason=\"\(reason)\" message=\"\(message)\""
+        entry.permanentError =
+            "PodCertificateRequest was permanently \(verb): reason=\"\(reason)\" message=\"\(message)\""
         recordWarning(
             pod, type,
             "PodCertificateRequest \(pod.namespace)/\(pending.name) \(type == "Denied" ? "was denied" : "failed"), "

@@ -59,7 +59,9 @@ package final class TrustBundles: Sendable {
             guard ContinuousClock.now < deadline else {
                 throw VolumeError("ClusterTrustBundle informer has not yet synced")
             }
-            do { try await Task.sleep(for: .milliseconds(20)) } catch { throw VolumeError("cancelled while waiting for ClusterTrustBundles") }
+            do { try await Task.sleep(for: .milliseconds(20)) } catch {
+                throw VolumeError("cancelled while waiting for ClusterTrustBundles")
+            }
         }
     }
 

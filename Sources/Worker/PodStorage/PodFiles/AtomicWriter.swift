@@ -37,7 +37,11 @@ package enum AtomicWriter {
         try volume.link(version, at: "..data")
         try linkTopLevelNames(files.keys, volume)
         // The pod may have changed the link, so remove its target only if that is the name of an older version.
-        if let oldVersion, oldVersion.hasPrefix(".."), oldVersion != "..", !oldVersion.contains("/"), oldVersion != version { try volume.remove(oldVersion) }
+        if let oldVersion, oldVersion.hasPrefix(".."), oldVersion != "..", !oldVersion.contains("/"),
+            oldVersion != version
+        {
+            try volume.remove(oldVersion)
+        }
         return true
     }
 
@@ -64,11 +68,15 @@ package enum AtomicWriter {
         for topLevelName in topLevelNames.sorted() where volume.readLink(topLevelName) != "..data/" + topLevelName {
             try volume.link("..data/" + topLevelName, at: topLevelName)
         }
-        for name in try volume.names() where !name.hasPrefix("..") && !topLevelNames.contains(name) { try volume.remove(name) }
+        for name in try volume.names() where !name.hasPrefix("..") && !topLevelNames.contains(name) {
+            try volume.remove(name)
+        }
     }
 
     /// Whether the directory `version` contains exactly `files`. An unreadable file counts as a difference.
-    private static func hasSameContent(_ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String) -> Bool {
+    private static func hasSameContent(
+        _ files: [String: ProjectedFile], _ volume: TenantDirectory, _ version: String
+    ) -> Bool {
         do throws(FileError) {
             let versionDirectory = try volume.directory(version, links: .refused)
             var count = 0

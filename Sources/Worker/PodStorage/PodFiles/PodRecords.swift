@@ -45,7 +45,9 @@ package struct PodRecords: Sendable {
     package func uids() throws(FileError) -> [String] {
         guard Files.isDirectory(podsDirectory) else { return [] }
         var ownUIDs: [String] = []
-        for uid in try Files.list(podsDirectory) where readRecord(uid)?["node"]?.string == nodeName { ownUIDs.append(uid) }
+        for uid in try Files.list(podsDirectory) where readRecord(uid)?["node"]?.string == nodeName {
+            ownUIDs.append(uid)
+        }
         return ownUIDs
     }
 

@@ -64,7 +64,9 @@ package struct ClaimedVolumes {
             ready.isReadOnly = ready.isReadOnly || isReadOnly
             return ready
         }
-        if persistentVolume["spec", "volumeMode"] == "Block" { return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly) }
+        if persistentVolume["spec", "volumeMode"] == "Block" {
+            return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly)
+        }
         let path = try await prepareDirectory(of: persistentVolume, for: pod.uid, group, isReadOnly: isReadOnly)
         if persistentVolume["spec", "local"] != nil && !isProvisioned(persistentVolume) {
             try await recordUseAndSetGroup(path, persistentVolume.name, pod, isReadOnly ? nil : group)
@@ -90,7 +92,9 @@ package struct ClaimedVolumes {
     }
 
     /// Returns the directory of a provisioned, hostPath or local volume, after creating or mounting it if necessary.
-    private func prepareDirectory(of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool) async throws -> String {
+    private func prepareDirectory(
+        of volume: JSON, for uid: String, _ group: gid_t?, isReadOnly: Bool
+    ) async throws -> String {
         if isProvisioned(volume) {
             let path = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
             // Record the use first, so that the directory is not deleted before the pod's containers have stopped.

@@ -72,14 +72,20 @@ package struct ImageFiles: Sendable, Equatable {
         let keptOptions = snapshot.options.filter { !["ro", "rw", "bind", "rbind"].contains($0) }
         options = keptOptions.joined(separator: ",")
         guard let layersOption = keptOptions.first(where: { $0.hasPrefix(Self.layersPrefix) }) else { return }
-        let paths = layersOption.dropFirst(Self.layersPrefix.count).split(separator: ":").map { $0.split(separator: "/") }
+        let paths = layersOption.dropFirst(Self.layersPrefix.count).split(separator: ":").map {
+            $0.split(separator: "/")
+        }
         guard var commonPrefix = paths.first?.dropLast(), !paths.isEmpty else { return }
         for path in paths {
-            while !path.starts(with: commonPrefix) || path.count == commonPrefix.count { commonPrefix = commonPrefix.dropLast() }
+            while !path.starts(with: commonPrefix) || path.count == commonPrefix.count {
+                commonPrefix = commonPrefix.dropLast()
+            }
         }
         base = "/" + commonPrefix.joined(separator: "/")
-        let relativeLayers = paths.map { $0.dropFirst(commonPrefix.count).joined(separator: "/") }.joined(separator: ":")
-        options = ([Self.layersPrefix + relativeLayers] + keptOptions.filter { $0 != layersOption }).joined(separator: ",")
+        let relativeLayers = paths.map { $0.dropFirst(commonPrefix.count).joined(separator: "/") }.joined(
+            separator: ":")
+        options = ([Self.layersPrefix + relativeLayers] + keptOptions.filter { $0 != layersOption }).joined(
+            separator: ",")
     }
 
     /// Mounts the image read-only. Changes the calling thread's working directory.

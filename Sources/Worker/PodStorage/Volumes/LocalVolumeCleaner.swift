@@ -46,7 +46,8 @@ package final class LocalVolumeCleaner: Sendable {
     /// Runs until the task is cancelled.
     package func run() async {
         if let error = Self.restrictParentDirectory(below: configuration.rootDirectory) {
-            logger.warning("failed to restrict access to the directory of local volumes", metadata: ["error": "\(error)"])
+            logger.warning(
+                "failed to restrict access to the directory of local volumes", metadata: ["error": "\(error)"])
         }
         let scope = InformerScope(.nodes, fieldSelector: "metadata.name=\(configuration.nodeName)")
         let (triggers, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -78,7 +79,8 @@ package final class LocalVolumeCleaner: Sendable {
             let annotationValue: JSON = remaining.isEmpty ? .null : .string(remaining.joined(separator: ","))
             let patch: JSON = [
                 "metadata": [
-                    "resourceVersion": .string(node.resourceVersion), "annotations": [LocalStorage.removalList: annotationValue]
+                    "resourceVersion": .string(node.resourceVersion),
+                    "annotations": [LocalStorage.removalList: annotationValue]
                 ]
             ]
             _ = try await client.patch(
@@ -96,7 +98,8 @@ package final class LocalVolumeCleaner: Sendable {
             let path = try Self.path(name, below: configuration.rootDirectory)
             let users = try usage.users(of: name)
             guard users.isEmpty else {
-                logger.debug("not removing a volume that pods still use", metadata: ["volume": "\(name)", "pods": "\(users)"])
+                logger.debug(
+                    "not removing a volume that pods still use", metadata: ["volume": "\(name)", "pods": "\(users)"])
                 return false
             }
             try await TimedFileOperation.run("rm", path, seconds: Self.removalSecondsMax) { try Files.removeTree(path) }

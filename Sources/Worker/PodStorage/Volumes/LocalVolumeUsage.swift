@@ -21,7 +21,9 @@ struct LocalVolumeUsage: Sendable {
         return try Files.list(podsDirectory).filter { Files.isDirectory(markerPath(volume, $0)) }
     }
 
-    func addUser(_ volume: String, by uid: String) throws(FileError) { try Files.makeDirectory(markerPath(volume, uid)) }
+    func addUser(_ volume: String, by uid: String) throws(FileError) {
+        try Files.makeDirectory(markerPath(volume, uid))
+    }
 
     /// Records that the pod uses the volume. Returns whether it must set the files' group: if it is the first user, or
     /// if a previous kubelet process ended before that was done.

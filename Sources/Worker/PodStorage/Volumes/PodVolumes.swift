@@ -70,7 +70,9 @@ package struct PodVolumes: Sendable {
         if let emptyDir = volume["emptyDir"] {
             return ReadyVolume(path: try prepareEmptyDir(emptyDir, name, pod, facts, group))
         }
-        if let host = volume["hostPath"] { return ReadyVolume(path: try await Self.validatedHostPath(host), isPodExclusive: false) }
+        if let host = volume["hostPath"] {
+            return ReadyVolume(path: try await Self.validatedHostPath(host), isPodExclusive: false)
+        }
         if let share = volume["nfs"] { return try await mountNFS(share, name, pod.uid) }
         if let drivers, volume["csi"] != nil {
             return try await drivers.mount(DriverVolume(inline: volume, of: pod), for: pod, group: group)
@@ -146,7 +148,8 @@ package struct PodVolumes: Sendable {
             if !Files.isMountPoint(path) {
                 // Set the sticky bit, as Kubernetes does, so that the pod's users cannot remove each other's files.
                 let mode = mode | 0o1000
-                try Files.mountTmpfs(at: path, sizeBytes: Self.memoryBytes(emptyDir, pod, facts), mode: mode, group: group)
+                try Files.mountTmpfs(
+                    at: path, sizeBytes: Self.memoryBytes(emptyDir, pod, facts), mode: mode, group: group)
             }
             return path
         }
@@ -174,11 +177,16 @@ package struct PodVolumes: Sendable {
     static func hugePageBytes(_ medium: String, _ pod: JSON) throws(VolumeError) -> Int64 {
         let requestedSizes = Set(PodRequests(pod).hugePages.keys.compactMap(HugePages.pageBytes))
         guard medium != "HugePages" else {
-            guard requestedSizes.count < 2 else { throw VolumeError("medium \(medium) has pages of several sizes: name one") }
-            guard let page = requestedSizes.first else { throw VolumeError("no container of the pod asks for huge pages") }
+            guard requestedSizes.count < 2 else {
+                throw VolumeError("medium \(medium) has pages of several sizes: name one")
+            }
+            guard let page = requestedSizes.first else {
+                throw VolumeError("no container of the pod asks for huge pages")
+            }
             return page
         }
-        guard let page = HugePages.pageBytes("hugepages-" + medium.dropFirst("HugePages-".count)), requestedSizes.contains(page)
+        guard let page = HugePages.pageBytes("hugepages-" + medium.dropFirst("HugePages-".count)),
+            requestedSizes.contains(page)
         else { throw VolumeError("no container of the pod asks for huge pages of the medium \(medium)") }
         return page
     }
@@ -228,7 +236,9 @@ package struct PodVolumes: Sendable {
         let remotePath = (server.contains(":") ? "[\(server)]" : server) + ":" + (share["path"]?.string ?? "")
         let mountOptions = options + (isReadOnly ? ["ro"] : [])
         let call = ProgramRunner.Call(
-            ["mount", "-t", "nfs"] + (mountOptions.isEmpty ? [] : ["-o", mountOptions.joined(separator: ",")]) + ["--", remotePath, path],
+            ["mount", "-t", "nfs"] + (mountOptions.isEmpty ? [] : ["-o", mountOptions.joined(separator: ",")]) + [
+                "--", remotePath, path
+            ],
             seconds: 110)
         let outcome = try await programs.run(call)
         guard outcome.status == 0 else {

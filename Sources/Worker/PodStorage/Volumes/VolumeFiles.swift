@@ -28,12 +28,16 @@ package struct VolumeFiles: Sendable {
 
     package func content(of volume: JSON, _ pod: JSON, _ facts: PodFacts) async throws -> [String: ProjectedFile] {
         if let source = volume["configMap"] {
-            return try await objectFiles(.configMap, source["name"]?.string ?? "", source, Self.defaultMode(source), pod)
+            return try await objectFiles(
+                .configMap, source["name"]?.string ?? "", source, Self.defaultMode(source), pod)
         }
         if let source = volume["secret"] {
-            return try await objectFiles(.secret, source["secretName"]?.string ?? "", source, Self.defaultMode(source), pod)
+            return try await objectFiles(
+                .secret, source["secretName"]?.string ?? "", source, Self.defaultMode(source), pod)
         }
-        if let source = volume["downwardAPI"] { return try downwardAPIFiles(source, Self.defaultMode(source), pod, facts) }
+        if let source = volume["downwardAPI"] {
+            return try downwardAPIFiles(source, Self.defaultMode(source), pod, facts)
+        }
         var files: [String: ProjectedFile] = [:]
         let projected = volume["projected"] ?? .null
         for (i, source) in (projected["sources"]?.elements ?? []).enumerated() {
@@ -42,7 +46,8 @@ package struct VolumeFiles: Sendable {
                     certificateFiles(
                         certificate,
                         try await certificates.credentials(
-                            certificate, at: i, of: volume["name"]?.string ?? "", for: pod), Self.defaultMode(projected), pod)
+                            certificate, at: i, of: volume["name"]?.string ?? "", for: pod),
+                        Self.defaultMode(projected), pod)
                 } else { try await projectedFiles(source, Self.defaultMode(projected), pod, facts) }
             files.merge(sourceFiles) { $1 }
         }

@@ -51,9 +51,12 @@ struct FirewallAgent {
     private func runCheck(_ check: FirewallCheck, _ state: CheckState) throws -> CheckState {
         let fingerprint = try check.fingerprint()
         if fingerprint == state.fingerprint, state.checksSinceProbe > 0, state.checksSinceProbe < Self.checksPerProbe {
-            return CheckState(fingerprint: fingerprint, checksSinceProbe: state.checksSinceProbe + 1, lastLogged: state.lastLogged)
+            return CheckState(
+                fingerprint: fingerprint, checksSinceProbe: state.checksSinceProbe + 1, lastLogged: state.lastLogged)
         }
-        guard let blockage = try check.findBlockage() else { return CheckState(fingerprint: fingerprint, checksSinceProbe: 1) }
+        guard let blockage = try check.findBlockage() else {
+            return CheckState(fingerprint: fingerprint, checksSinceProbe: 1)
+        }
         if opensFirewall {
             try check.open(blockage) { logger.notice("firewall: \($0)") }
             return CheckState(fingerprint: try check.fingerprint(), checksSinceProbe: 1)

@@ -66,7 +66,8 @@ package struct FirewallCheck: Sendable {
     package func findBlockage() throws -> Blockage? {
         let state = try RuleState(range.family)
         guard state.hasFirewall else { return nil }
-        let drops = try FirewallProbe(range, services: services).run(state.baseChains, hasLegacyRules: state.hasLegacyRules)
+        let drops = try FirewallProbe(range, services: services).run(
+            state.baseChains, hasLegacyRules: state.hasLegacyRules)
         guard !drops.isEmpty else { return nil }
         let remedy = FirewallRemedy(
             chains: state.chains, legacyRules: state.legacyRules, legacyProgram: state.legacyProgram,

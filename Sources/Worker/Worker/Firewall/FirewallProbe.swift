@@ -21,7 +21,9 @@ package struct FirewallDrop: Hashable, Sendable {
     package var direction: PodTrafficDirection
     package var place: ChainID?
 
-    package init(_ direction: PodTrafficDirection, _ place: ChainID?) { (self.direction, self.place) = (direction, place) }
+    package init(_ direction: PodTrafficDirection, _ place: ChainID?) {
+        (self.direction, self.place) = (direction, place)
+    }
 }
 
 struct FirewallProbe {
@@ -137,7 +139,8 @@ struct FirewallProbe {
 
     /// Finds the firewall chain that dropped a traced packet. Returns nil if every firewall accepted it.
     static func findDrop(
-        _ direction: PodTrafficDirection, _ steps: [TraceStep], _ baseChains: [NetfilterSocket.BaseChain], hasLegacyRules: Bool
+        _ direction: PodTrafficDirection, _ steps: [TraceStep], _ baseChains: [NetfilterSocket.BaseChain],
+        hasLegacyRules: Bool
     ) throws(WorkerError) -> FirewallDrop? {
         guard !steps.isEmpty else { throw WorkerError("the kernel does not tell the way of packets") }
         guard let last = steps.last, last.isDrop else {

@@ -64,7 +64,9 @@ package struct FirewallRemedy: Hashable, Sendable {
         case .iptables, .iptablesLegacy:
             let program = manager == .iptablesLegacy ? legacyProgram : "\(range.isV4 ? "iptables" : "ip6tables")-nft"
             let chain = drop.place?.chain ?? (drop.direction == .toNode ? "INPUT" : "FORWARD")
-            let rule = [chain, matchesSource ? "-s" : "-d", pods, "-m", "comment", "--comment", Self.ruleComment, "-j", "ACCEPT"]
+            let rule = [
+                chain, matchesSource ? "-s" : "-d", pods, "-m", "comment", "--comment", Self.ruleComment, "-j", "ACCEPT"
+            ]
             // If the rule already exists, something other than this table is dropping the packets.
             if legacyRules.contains("-A " + rule.joined(separator: " ")) { return [] }
             return [[program, "-w", "-I"] + rule]

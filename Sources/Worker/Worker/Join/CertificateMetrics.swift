@@ -35,5 +35,7 @@ struct CertificateMetrics: Sendable {
         } catch { family.remove() }
     }
 
-    func recordFailure(_ purpose: SigningRequest.Purpose) { (purpose == .serving ? servingFailures : clientFailures).add() }
+    func recordFailure(_ purpose: SigningRequest.Purpose) {
+        (purpose == .serving ? servingFailures : clientFailures).add()
+    }
 }

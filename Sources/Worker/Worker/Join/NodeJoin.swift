@@ -161,7 +161,8 @@ package struct NodeJoin: Sendable {
         while true {
             do {
                 return try await request.run(
-                    through: client, resumed: resumed, save: { if isClientCertificate { try files.save($0, of: node) } },
+                    through: client, resumed: resumed,
+                    save: { if isClientCertificate { try files.save($0, of: node) } },
                     onTimeout: { try handleSigningTimeout($0, logger) })
             } catch is SigningDenial where resumed != nil {
                 // The saved request was denied or deleted, so post a new one.

@@ -70,7 +70,9 @@ package struct ProcessTable: Sendable {
         let byParent = Dictionary(grouping: entries, by: \.parent)
         var (descendants, unvisited) = (Set<pid_t>(), parents)
         while let parent = unvisited.popLast() {
-            for child in byParent[parent] ?? [] where descendants.insert(child.pid).inserted { unvisited.append(child.pid) }
+            for child in byParent[parent] ?? [] where descendants.insert(child.pid).inserted {
+                unvisited.append(child.pid)
+            }
         }
         return descendants.sorted()
     }

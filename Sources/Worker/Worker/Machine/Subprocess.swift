@@ -183,7 +183,9 @@ package enum Subprocess {
         }
         posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
         posix_spawn_file_actions_adddup2(&actions, errors ?? output, STDERR_FILENO)
-        for (copy, number) in zip(copies, firstInheritedDescriptor...) { posix_spawn_file_actions_adddup2(&actions, copy, number) }
+        for (copy, number) in zip(copies, firstInheritedDescriptor...) {
+            posix_spawn_file_actions_adddup2(&actions, copy, number)
+        }
         // Close all other descriptors in the child. An inherited socket would keep the next worker from listening on
         // its port.
         guard !copies.contains(-1), tern_spawn_close_from(&actions, firstUnusedDescriptor) == 0 else {

@@ -26,7 +26,9 @@ package struct ContainerdDropIns: Sendable {
         do throws(TOMLError) {
             var tables = try TOMLTables(text)
             for name in names.prefix(Self.filesMax) {
-                do { tables.merge(try read("\(folder)/\(name)")) } catch { problems.append("\(folder)/\(name): \(error)") }
+                do { tables.merge(try read("\(folder)/\(name)")) } catch {
+                    problems.append("\(folder)/\(name): \(error)")
+                }
             }
             if names.count > Self.filesMax { problems.append("\(folder): only \(Self.filesMax) files are read") }
             return (tables.text, problems)

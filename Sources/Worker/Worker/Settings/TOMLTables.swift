@@ -126,8 +126,12 @@ private struct TOMLReader {
         let start = position
         if let quote = currentByte, quote == UInt8(ascii: "\"") || quote == UInt8(ascii: "'") {
             position += 1
-            while let byte = currentByte, byte != quote, byte >= UInt8(ascii: " "), byte != UInt8(ascii: "\\") { position += 1 }
-            guard currentByte == quote else { throw error("a name in quotes has letters, digits and signs only, and an end") }
+            while let byte = currentByte, byte != quote, byte >= UInt8(ascii: " "), byte != UInt8(ascii: "\\") {
+                position += 1
+            }
+            guard currentByte == quote else {
+                throw error("a name in quotes has letters, digits and signs only, and an end")
+            }
             position += 1
             return String(decoding: bytes[(start + 1)..<(position - 1)], as: UTF8.self)
         }

@@ -99,7 +99,8 @@ extension ClaimRules {
                 throw TokenRejection(text: "oidc: parse \(fieldName) claims \(Go.quote(claim)): claim not present")
             }
             guard let text = value.string else {
-                throw TokenRejection(text: "oidc: parse \(fieldName) claims \(Go.quote(claim)): the claim is not a string")
+                throw TokenRejection(
+                    text: "oidc: parse \(fieldName) claims \(Go.quote(claim)): the claim is not a string")
             }
             return prefix + text
         case .expression(let expression):
@@ -124,7 +125,8 @@ extension ClaimRules {
                     text: "oidc: parse \(member) claim \(Go.quote(claim)): the claim is not a list of strings")
             }
             return elements.compactMap(\.string).map { prefix + $0 }
-        case .expression(let expression): return try Self.stringList(try evaluate(expression, claims, fieldName), fieldName)
+        case .expression(let expression):
+            return try Self.stringList(try evaluate(expression, claims, fieldName), fieldName)
         }
     }
 
@@ -142,7 +144,8 @@ extension ClaimRules {
         }
     }
 
-    private func evaluate(_ expression: Expression, _ claims: JSON, _ fieldName: String) throws(TokenRejection) -> JSON {
+    private func evaluate(_ expression: Expression, _ claims: JSON, _ fieldName: String) throws(TokenRejection) -> JSON
+    {
         do throws(CELFailure) {
             switch expression.program.evaluate(["claims": .data(claims, Self.claimsSchema)]).result {
             case .success(let value): return try value.json()

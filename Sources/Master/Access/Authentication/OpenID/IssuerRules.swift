@@ -33,9 +33,14 @@ package struct IssuerRules: Sendable {
         audiences = issuer[list: "audiences"].compactMap(\.string)
         self.algorithms = algorithms
         source = json
-        if url.isEmpty { issues.required(fieldPath["url"]) } else { Self.validateURL(url, at: fieldPath["url"], &issues) }
+        if url.isEmpty {
+            issues.required(fieldPath["url"])
+        } else {
+            Self.validateURL(url, at: fieldPath["url"], &issues)
+        }
         if disallowed.contains(url) {
-            issues.invalid(fieldPath["url"], .string(url), "URL must not overlap with disallowed issuers: \(disallowed)")
+            issues.invalid(
+                fieldPath["url"], .string(url), "URL must not overlap with disallowed issuers: \(disallowed)")
         }
         if !discoveryURL.isEmpty { Self.validateURL(discoveryURL, at: fieldPath["discoveryURL"], &issues) }
         if !discoveryURL.isEmpty && Self.withoutTrailingSlashes(url) == Self.withoutTrailingSlashes(discoveryURL) {
@@ -50,7 +55,9 @@ package struct IssuerRules: Sendable {
         if issuer.has("egressSelectorType") {
             issues.forbidden(fieldPath["egressSelectorType"], "this server has no egress selectors")
         }
-        guard let claims = ClaimRules(json, at: path, &issues), issues.list.count == issueCountBefore else { return nil }
+        guard let claims = ClaimRules(json, at: path, &issues), issues.list.count == issueCountBefore else {
+            return nil
+        }
         self.claims = claims
     }
 
@@ -109,7 +116,8 @@ extension ClaimRules {
         self.username = username
         groups = Self.parseSource(
             mappings["groups"] ?? [:], at: fieldPath["groups"], isRequired: false, requiresPrefix: true, &issues)
-        uid = Self.parseSource(mappings["uid"] ?? [:], at: fieldPath["uid"], isRequired: false, requiresPrefix: false, &issues)
+        uid = Self.parseSource(
+            mappings["uid"] ?? [:], at: fieldPath["uid"], isRequired: false, requiresPrefix: false, &issues)
         readExtra(mappings[list: "extra"], at: fieldPath["extra"], &issues)
         readClaimValidationRules(json[list: "claimValidationRules"], at: path["claimValidationRules"], &issues)
         for (index, rule) in json[list: "userValidationRules"].enumerated() {
@@ -118,7 +126,8 @@ extension ClaimRules {
                 issues.required(fieldPath)
                 continue
             }
-            let expression = Self.compile(rule[text: "expression"], Self.userEnvironment, [.bool], at: fieldPath, &issues)
+            let expression = Self.compile(
+                rule[text: "expression"], Self.userEnvironment, [.bool], at: fieldPath, &issues)
             if let expression { userChecks.append(Check(expression: expression, message: rule[text: "message"])) }
         }
         validateEmailVerified(at: fieldPath["username"]["expression"], &issues)
@@ -167,7 +176,8 @@ extension ClaimRules {
             let fieldPath = path[index]
             let domain = key.contains("/") ? String(key.prefix { $0 != "/" }) : ""
             if domain.isEmpty || !Names.dnsSubdomain(domain).isEmpty || key.hasSuffix("/") {
-                issues.invalid(fieldPath["key"], .string(key), "must be a domain-prefixed path (such as \"acme.io/foo\")")
+                issues.invalid(
+                    fieldPath["key"], .string(key), "must be a domain-prefixed path (such as \"acme.io/foo\")")
             }
             if key != key.lowercased() { issues.invalid(fieldPath["key"], .string(key), "must be lowercase") }
             if ["k8s.io", "kubernetes.io"].contains(where: { domain == $0 || domain.hasSuffix(".\($0)") }) {
@@ -178,7 +188,9 @@ extension ClaimRules {
             if extra.contains(where: { $0.key == key }) { issues.duplicate(fieldPath["key"], .string(key)) }
             let text = mapping[text: "valueExpression"]
             if text.isEmpty { issues.required(fieldPath["valueExpression"]) }
-            guard !text.isEmpty, let value = Self.compile(text, at: fieldPath["valueExpression"], &issues) else { continue }
+            guard !text.isEmpty, let value = Self.compile(text, at: fieldPath["valueExpression"], &issues) else {
+                continue
+            }
             extra.append((key, value))
         }
     }
@@ -194,12 +206,15 @@ extension ClaimRules {
                 if !message.isEmpty {
                     issues.invalid(fieldPath["message"], .string(message), "may not be specified when claim is set")
                 }
-                if requiredClaims.contains(where: { $0.claim == claim }) { issues.duplicate(fieldPath["claim"], .string(claim)) }
+                if requiredClaims.contains(where: { $0.claim == claim }) {
+                    issues.duplicate(fieldPath["claim"], .string(claim))
+                }
                 requiredClaims.append((claim, rule[text: "requiredValue"]))
             case (true, false):
                 if !rule[text: "requiredValue"].isEmpty {
                     issues.invalid(
-                        fieldPath["requiredValue"], rule["requiredValue"], "may not be specified when expression is set")
+                        fieldPath["requiredValue"], rule["requiredValue"], "may not be specified when expression is set"
+                    )
                 }
                 let compiled = Self.compile(text, Self.claimsEnvironment, [.bool], at: fieldPath["expression"], &issues)
                 if let compiled { claimChecks.append(Check(expression: compiled, message: message)) }

@@ -33,7 +33,8 @@ struct PolicyDenials {
     }
 
     mutating func add(
-        _ result: ValidatingPolicy.Result, _ policy: PolicyCommon, _ binding: PolicyBinding, _ notes: inout AdmissionNotes
+        _ result: ValidatingPolicy.Result, _ policy: PolicyCommon, _ binding: PolicyBinding,
+        _ notes: inout AdmissionNotes
     ) {
         for denial in result.denials {
             for action in binding.actions {

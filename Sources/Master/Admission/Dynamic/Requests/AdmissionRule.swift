@@ -63,7 +63,9 @@ package struct AdmissionRule: Sendable {
 
     func matchesName(_ name: String) -> Bool { names.isEmpty || names.contains(name) }
 
-    private static func includes(_ list: Set<String>, _ value: String) -> Bool { list.contains("*") || list.contains(value) }
+    private static func includes(_ list: Set<String>, _ value: String) -> Bool {
+        list.contains("*") || list.contains(value)
+    }
 }
 
 /// `matchConstraints` and `matchResources` of policies, and the equivalent members of webhooks.
@@ -116,7 +118,9 @@ package struct MatchCriteria: Sendable {
         guard matchesEquivalent, !rules.isEmpty else { return nil }
         let equivalentResources = schema.equivalents(of: request.resource)
         for rule in rules {
-            if let other = equivalentResources.first(where: { ruleMatches(rule, $0) }) { return Self.kind(of: other, request, schema) }
+            if let other = equivalentResources.first(where: { ruleMatches(rule, $0) }) {
+                return Self.kind(of: other, request, schema)
+            }
         }
         return nil
     }

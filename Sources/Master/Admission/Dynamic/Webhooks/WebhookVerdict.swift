@@ -43,10 +43,14 @@ package struct WebhookVerdict: Sendable, Hashable {
         guard case .object = response else { throw wrongType(response, "response", "AdmissionResponse") }
         if version == "v1" {
             let responseUID = try text(response, "uid")
-            if responseUID != uid { throw invalid("expected response.uid=\(Go.quote(uid)), got \(Go.quote(responseUID))") }
+            if responseUID != uid {
+                throw invalid("expected response.uid=\(Go.quote(uid)), got \(Go.quote(responseUID))")
+            }
             let kind = GroupVersionKind(apiVersion: review.apiVersion, kind: review.kind)
             let expected = GroupVersionKind("admission.k8s.io", "v1", "AdmissionReview")
-            if kind != expected { throw invalid("expected webhook response of \(describe(expected)), got \(describe(kind))") }
+            if kind != expected {
+                throw invalid("expected webhook response of \(describe(expected)), got \(describe(kind))")
+            }
         }
         var verdict = WebhookVerdict()
         if let allowed = response["allowed"], !allowed.isNull {
@@ -70,7 +74,9 @@ package struct WebhookVerdict: Sendable, Hashable {
         return verdict
     }
 
-    private static func describe(_ kind: GroupVersionKind) -> String { "\(kind.group)/\(kind.version), Kind=\(kind.kind)" }
+    private static func describe(_ kind: GroupVersionKind) -> String {
+        "\(kind.group)/\(kind.version), Kind=\(kind.kind)"
+    }
 
     private static func wrongType(_ value: JSON, _ field: String, _ type: String) -> WebhookFailure {
         WebhookFailure(

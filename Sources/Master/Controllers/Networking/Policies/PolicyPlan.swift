@@ -37,7 +37,9 @@ package struct PolicyPlan {
     private mutating func addIngress(_ ingressRules: [JSON], _ pods: [PolicyPod], _ namespace: String) {
         // Resolve the peers once, because they are the same for all selected pods. Resolve the ports for each pod,
         // because a named port can have different numbers.
-        let resolvedRules = ingressRules.map { (ports: $0["ports"]?.elements ?? [], peers: resolvePeers($0["from"], namespace)) }
+        let resolvedRules = ingressRules.map {
+            (ports: $0["ports"]?.elements ?? [], peers: resolvePeers($0["from"], namespace))
+        }
         for pod in pods {
             var allowed: [Int] = []
             for (ports, peers) in resolvedRules {
@@ -156,10 +158,13 @@ extension PolicyPlan {
         let ports = portSpecs.isEmpty ? nil : portSpecs.filter { $0["port"]?.string == nil }.map(Self.numericPorts)
         var resolvedRules: [PodFirewall.Rule] = []
         if ports?.isEmpty != true {
-            resolvedRules = resolvePeers(rule["to"], namespace).map { .init(peers: $0.peers, except: $0.except, ports: ports) }
+            resolvedRules = resolvePeers(rule["to"], namespace).map {
+                .init(peers: $0.peers, except: $0.except, ports: ports)
+            }
         }
         let allowsAllPeers = (rule["to"]?.elements ?? []).isEmpty
-        let destinations = allowsAllPeers ? peers.pods.values.joined().filter { !$0.address.isEmpty } : pods(rule, namespace)
+        let destinations =
+            allowsAllPeers ? peers.pods.values.joined().filter { !$0.address.isEmpty } : pods(rule, namespace)
         for port in namedPorts {
             let (name, transport) = (port["port"]?.string ?? "", port["protocol"]?.string ?? "TCP")
             let podsByPort = Dictionary(grouping: destinations) { $0.portNumber(name, transport) }

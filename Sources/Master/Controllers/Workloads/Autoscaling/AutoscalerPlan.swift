@@ -60,14 +60,17 @@ package struct AutoscalerPlan: Sendable {
 
     /// Whether the metrics must be read. They are not needed if the target has zero replicas or is outside the replica
     /// limits.
-    package func needsMetrics(_ target: ScaleTarget) -> Bool { replicaRange.contains(target.replicas) && target.replicas > 0 }
+    package func needsMetrics(_ target: ScaleTarget) -> Bool {
+        replicaRange.contains(target.replicas) && target.replicas > 0
+    }
 
     /// The new replica count; nil leaves it unchanged. `metrics` has one entry per metric of the spec, or none if they
     /// are not needed.
     package mutating func decide(
         _ target: ScaleTarget, _ metrics: Result<[MetricOutcome], SelectorError>, _ history: inout ScalingHistory
     ) -> Rescale? {
-        setCondition("AbleToScale", true, "SucceededGetScale", "the HPA controller was able to get the target's current scale")
+        setCondition(
+            "AbleToScale", true, "SucceededGetScale", "the HPA controller was able to get the target's current scale")
         history.begin(target.replicas, now: now)
         self.target = target
         let size = target.replicas

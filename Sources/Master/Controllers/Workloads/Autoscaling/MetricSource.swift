@@ -46,7 +46,9 @@ package struct MetricSource: Sendable {
 
     /// The metric's target; nil if the entry has no target that is valid for its type.
     package var target: Target? {
-        func amount(_ fieldName: String) -> Int64? { Quantity(source["target", fieldName]).map { max(1, $0.milliValue) } }
+        func amount(_ fieldName: String) -> Int64? {
+            Quantity(source["target", fieldName]).map { max(1, $0.milliValue) }
+        }
         let average = amount("averageValue").map(Target.average)
         let value = amount("value").map(Target.value)
         switch kind {

@@ -75,7 +75,9 @@ package struct ReplicaCalculator: Sendable {
             let used = Self.sum(withRequest.values)
             let requested = Self.sum(withRequest.keys.map { requests[$0] ?? 0 })
             let percent = requested > 0 ? Int64(Int32(clamping: used * 100 / requested)) : 0
-            return (Double(percent) / Double(target), percent, Int64(clamping: used / Int128(max(1, withRequest.count))))
+            return (
+                Double(percent) / Double(target), percent, Int64(clamping: used / Int128(max(1, withRequest.count)))
+            )
         }
         let measuredUsage = ratio(groups.measured)
         if groups.measured.keys.allSatisfy({ (requests[$0] ?? 0) == 0 }) {
@@ -200,7 +202,9 @@ package struct ReplicaCalculator: Sendable {
     }
 
     private func request(of pod: JSON, _ resource: String, _ container: String) throws(Failure) -> Int64 {
-        if container.isEmpty, let podRequests = pod["spec", "resources", "requests"], podRequests.object?.isEmpty == false {
+        if container.isEmpty, let podRequests = pod["spec", "resources", "requests"],
+            podRequests.object?.isEmpty == false
+        {
             guard let amount = Quantity(podRequests[resource]) else {
                 throw Failure(message: "missing pod-level request for \(resource) in Pod \(pod.name)")
             }

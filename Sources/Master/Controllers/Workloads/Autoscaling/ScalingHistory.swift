@@ -53,7 +53,9 @@ package struct ScalingHistory: Sendable {
         let upWindow = behavior?["scaleUp"]?["stabilizationWindowSeconds"]?.int ?? 0
         let downWindow = behavior?["scaleDown"]?["stabilizationWindowSeconds"]?.int ?? Self.downWindowSeconds
         let recent = recommendations
-        func recommendationsWithin(_ seconds: Int64) -> [Int64] { recent.filter { $0.time > now - seconds * 1000 }.map(\.amount) }
+        func recommendationsWithin(_ seconds: Int64) -> [Int64] {
+            recent.filter { $0.time > now - seconds * 1000 }.map(\.amount)
+        }
         let lowest = min(wanted, recommendationsWithin(upWindow).min() ?? wanted)
         let highest = max(wanted, recommendationsWithin(downWindow).max() ?? wanted)
         recommendations.append(TimedCount(time: now, amount: wanted))
@@ -113,7 +115,9 @@ package struct ScalingHistory: Sendable {
             let periodStartReplicas = current - sum(added) + sum(removed)
             // A `behavior` from an annotation of autoscaling/v1 is not limited to 32 bits.
             let value = Int64(Int32(clamping: policy.number("value")))
-            guard policy["type"] == "Percent" else { return isUp ? periodStartReplicas + value : periodStartReplicas - value }
+            guard policy["type"] == "Percent" else {
+                return isUp ? periodStartReplicas + value : periodStartReplicas - value
+            }
             let factor = 1 + (isUp ? 1 : -1) * Double(value) / 100
             let limit = (Double(periodStartReplicas) * factor).rounded(isUp ? .up : .towardZero)
             return Int64(min(max(limit, Double(Int32.min)), Double(Int32.max)))

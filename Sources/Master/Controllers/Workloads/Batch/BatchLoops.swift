@@ -169,7 +169,10 @@ package enum FinishedJobPlan {
         // Delete only the cached version, because the user may have extended the TTL since.
         let options = DeleteOptions(
             propagationPolicy: "Foreground", uid: job.uid, resourceVersion: job.resourceVersion)
-        return [.delete(.jobs, Target(job), options), .measure(.jobDeletionSeconds, [], Double(-remainingMilliseconds) / 1000)]
+        return [
+            .delete(.jobs, Target(job), options),
+            .measure(.jobDeletionSeconds, [], Double(-remainingMilliseconds) / 1000)
+        ]
     }
 }
 

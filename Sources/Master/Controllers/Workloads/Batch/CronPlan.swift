@@ -144,7 +144,8 @@ extension CronPlan {
         let nowSeconds = now / 1000
         let lastStart = (Timestamp.milliseconds(lastScheduled?.string ?? "") ?? cron.createdAt) / 1000
         // Scheduled times before the starting deadline are skipped.
-        let earliest = max(lastStart, cron["spec", "startingDeadlineSeconds"]?.int.map { nowSeconds &- $0 - 1 } ?? lastStart)
+        let earliest = max(
+            lastStart, cron["spec", "startingDeadlineSeconds"]?.int.map { nowSeconds &- $0 - 1 } ?? lastStart)
         guard let first = schedule.next(after: earliest) else {
             let problem = "time difference between two schedules is less than 1 second"
             return warn("InvalidSchedule", "invalid schedule: \(text) : \(problem)")

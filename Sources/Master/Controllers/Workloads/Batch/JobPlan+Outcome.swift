@@ -56,7 +56,9 @@ extension JobPlan {
             let start = Timestamp.milliseconds(status.startTime?.string ?? "")
         else { return }
         let remainingMilliseconds = start &+ min(seconds, Self.deadlineSecondsMax) &* 1000 &- now
-        if remainingMilliseconds <= 0 { return fail("DeadlineExceeded", "Job was active longer than specified deadline") }
+        if remainingMilliseconds <= 0 {
+            return fail("DeadlineExceeded", "Job was active longer than specified deadline")
+        }
         requeues.append(.requeue(milliseconds: remainingMilliseconds))
     }
 

@@ -159,7 +159,9 @@ extension JobPlan {
             (failures, ignored) = (jobPod.failures + (counts ? 1 : 0), jobPod.ignoredFailures + (counts ? 0 : 1))
         }
         pod["metadata", "annotations", JobPodView.failureCountAnnotation] = .string(String(failures))
-        if ignored > 0 { pod["metadata", "annotations", JobPodView.ignoredFailureCountAnnotation] = .string(String(ignored)) }
+        if ignored > 0 {
+            pod["metadata", "annotations", JobPodView.ignoredFailureCountAnnotation] = .string(String(ignored))
+        }
         return pod
     }
 }

@@ -19,9 +19,12 @@ extension JobPlan {
         if isIndexed { setIndexes(finished.indexes) }
         announceOutcome()
         var tracking = Tracking()
-        tracking.confirmations = finished.newlyListed.isEmpty ? [] : [.inParallel(finished.newlyListed.map(Self.requireFinalizer))]
+        tracking.confirmations =
+            finished.newlyListed.isEmpty ? [] : [.inParallel(finished.newlyListed.map(Self.requireFinalizer))]
         if status.isChanged { tracking.changes.append(.updateStatus(.jobs, jobWithStatus())) }
-        if !finished.released.isEmpty { tracking.changes.append(.inParallel(finished.released.map(Self.removeTrackingFinalizer))) }
+        if !finished.released.isEmpty {
+            tracking.changes.append(.inParallel(finished.released.map(Self.removeTrackingFinalizer)))
+        }
         let statusAfterListing = status.json
         tracked.subtract(finished.released.map(\.uid))
         status.count(unless: tracked, isIndexed: isIndexed)
@@ -137,7 +140,9 @@ extension JobPlan {
         guard isIndexed else { return }
         let limit = backoffLimitPerIndex == nil ? "global" : "perIndex"
         let old = IndexIntervals(job["status", "failedIndexes"]?.string ?? "", below: completions ?? 0).count
-        let indexCounts = [("succeeded", status.succeeded - before.succeeded), ("failed", (indexes.failed?.count ?? 0) - old)]
+        let indexCounts = [
+            ("succeeded", status.succeeded - before.succeeded), ("failed", (indexes.failed?.count ?? 0) - old)
+        ]
         for (result, count) in indexCounts where count > 0 {
             events.append(.measure(.jobIndexesFinished, [result, limit], Double(count)))
         }

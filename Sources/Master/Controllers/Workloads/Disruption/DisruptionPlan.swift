@@ -107,7 +107,9 @@ package struct DisruptionPlan: Sendable {
     private mutating func requiredCounts(_ scale: Scale) -> Result<(expected: Int64, healthy: Int64), Failure> {
         let spec = budget["spec"]
         if let maxUnavailable = spec?["maxUnavailable"], !maxUnavailable.isNull {
-            return expectedPodCount(scale).map { ($0, max(0, $0 - IntOrPercent.resolve(maxUnavailable, of: $0, roundUp: true))) }
+            return expectedPodCount(scale).map {
+                ($0, max(0, $0 - IntOrPercent.resolve(maxUnavailable, of: $0, roundUp: true)))
+            }
         }
         guard let minAvailable = spec?["minAvailable"], !minAvailable.isNull else { return .success((0, 0)) }
         if let number = minAvailable.int { return .success((Int64(pods.count), number)) }

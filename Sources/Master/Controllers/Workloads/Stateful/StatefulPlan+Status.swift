@@ -34,6 +34,8 @@ extension StatefulPlan {
         var object = set
         object["status"] = status
         let isChanged = status.withoutEmptyFields != (set["status"] ?? .null).withoutEmptyFields
-        return (requeues.map { [.requeue(milliseconds: $0)] } ?? [], isChanged ? [.updateStatus(.statefulSets, object)] : [])
+        return (
+            requeues.map { [.requeue(milliseconds: $0)] } ?? [], isChanged ? [.updateStatus(.statefulSets, object)] : []
+        )
     }
 }

@@ -61,7 +61,9 @@ package struct StatefulPlan: Sendable {
         let history = StatefulHistory(set, revisions)
         let revisionChanges = set.isBeingDeleted ? [] : history.changes()
         // Settle ownership and revisions first, and leave the pods to the next round.
-        guard ownershipChanges.isEmpty && revisionChanges.isEmpty, let update = history.update, let current = history.current else {
+        guard ownershipChanges.isEmpty && revisionChanges.isEmpty, let update = history.update,
+            let current = history.current
+        else {
             return ownershipChanges + revisionChanges
         }
         var plan = StatefulPlan(set, members.filter(ownership.ownsOrAdopts), history, StatefulClaims(set, claim), now)
@@ -191,7 +193,9 @@ package struct StatefulPlan: Sendable {
     }
 
     private mutating func delete(_ member: StatefulPod) {
-        changes += [.delete(.pods, Target(member.pod), DeleteOptions(uid: member.pod.uid)), event("Delete", member.pod.name)]
+        changes += [
+            .delete(.pods, Target(member.pod), DeleteOptions(uid: member.pod.uid)), event("Delete", member.pod.name)
+        ]
     }
 
     // Deletes the surplus pods, the highest ordinal first. Returns false if an ordered StatefulSet still has any, so
