@@ -327,7 +327,7 @@ extension EtcdWatchStream {
             service.header(revision)
         }
         guard request.wantsFragments, bytes.count > fragmentBytesMax else {
-            return whileOpen(handle) { call.send(bytes, field: ResponseField.watchID, handle.id) }
+            return whileOpen(handle) { call.send(bytes, field: Int(ResponseField.watchID), handle.id) }
         }
         let header = service.header(revision)
         var start = 0

@@ -11,7 +11,7 @@ extension ReplicaLoop {
     func runFoundingCheck(_ directory: UInt64) async {
         let foundingCheck = FoundingCheck(
             configuration, directoryID: directory, MultiThreadedEventLoopGroup.singleton,
-            isOver: { [self] in isMailboxClosed })
+            isStopped: { [self] in isMailboxClosed })
         guard let outcome = await foundingCheck.decide() else { return }
         post(
             .run { loop in

@@ -133,7 +133,10 @@ extension CellContext {
     private func otherCells(_ kind: String) -> [JSON]? {
         switch kind {
         case "ResourceQuota":
-            [name, .string(quota { !$0.hasPrefix("limits.") }), .string(quota { $0.hasPrefix("limits.") }), age]
+            [
+                name, .string(quotaUsageText { !$0.hasPrefix("limits.") }),
+                .string(quotaUsageText { $0.hasPrefix("limits.") }), age
+            ]
         case "RuntimeClass": [name, text("handler"), age]
         case "FlowSchema": flowSchemaCells
         case "PriorityLevelConfiguration": priorityLevelCells
