@@ -113,7 +113,8 @@ final class RequestObserver: Sendable {
         let metrics = metrics
         metrics.longRunning.add(1, labels)
         answered(exchange, status: status ?? 200, bytes: 0)
-        exchange.audit?.began(exchange.audited, status ?? (exchange.request.upgradeProtocol == nil ? 200 : 101))
+        exchange.audit?.recordResponseStart(
+            exchange.audited, status ?? (exchange.request.upgradeProtocol == nil ? 200 : 101))
         return {
             metrics.longRunning.add(-1, labels)
             exchange.audit?.end()

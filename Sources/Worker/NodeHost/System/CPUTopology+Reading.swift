@@ -13,13 +13,15 @@ extension CPUTopology {
                 nodes[cpu] = node
             }
         }
-        let places = online.map { cpu -> (Int, Place) in
+        let locations = online.map { cpu -> (Int, Location) in
             let folder = "\(system)/cpu/cpu\(cpu)/topology"
             // Number each core by its lowest hardware thread, which is unique across sockets.
             let siblings = CPUSet(MachineFacts.firstLine("\(folder)/thread_siblings_list"))?.numbers
             let core = siblings?.min() ?? cpu
-            return (cpu, Place(core: core, socket: number("\(folder)/physical_package_id") ?? 0, node: nodes[cpu] ?? 0))
+            return (
+                cpu, Location(core: core, socket: number("\(folder)/physical_package_id") ?? 0, node: nodes[cpu] ?? 0)
+            )
         }
-        return CPUTopology(Dictionary(places, uniquingKeysWith: { first, _ in first }))
+        return CPUTopology(Dictionary(locations, uniquingKeysWith: { first, _ in first }))
     }
 }
