@@ -167,7 +167,7 @@ struct WorkerCommand: AsyncParsableCommand {
         configuration.rotatesCertificates = rotateCertificates
         configuration.tracing = try tracing.settings()
         configuration.tlsRules = try tls.rules()
-        let logger = try log.logger("tern.worker", book: configuration.log)
+        let logger = try log.logger("tern.worker", buffer: configuration.log)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         try await join(configuration, addresses, group, logger)
         if joinOnly { Glibc.exit(0) }
