@@ -279,7 +279,7 @@ extension ServiceAllocation {
             let offset = isDynamic ? staticBandSize + (start &+ step) % dynamicBandSize : step - dynamicBandSize
             let port = network.nodePorts.lowerBound + Int64(offset)
             let key = Self.portKey(port, portProtocol)
-            if isFree(key) {
+            if isFree(key), port != service["spec", "healthCheckNodePort"]?.int {
                 reserve(key)
                 return port
             }
@@ -290,12 +290,22 @@ extension ServiceAllocation {
     private mutating func allocateHealthCheckPort(_ heldKeys: Set<Key>) throws(StatusError) {
         if let requested = service["spec", "healthCheckNodePort"]?.int, requested > 0 {
             let path: FieldPath = "spec.healthCheckNodePort"
-            // One of the Service's own node ports has taken it.
-            if reservedKeys.contains(Self.portKey(requested, "TCP")) {
+            // Earlier versions stored such Services, and those can still be updated.
+            if Self.sharesHealthCheckPort(service), !(old.map(Self.sharesHealthCheckPort) ?? false) {
                 throw invalidError(path, .int(requested), "provided port is already allocated")
             }
             return try reserveRequestedPort(requested, "TCP", heldKeys, path)
         }
         service["spec", "healthCheckNodePort"] = .int(try allocatePort("TCP", preferred: nil, salt: 0))
+    }
+
+    /// Whether the health check port is also one of the Service's TCP node ports.
+    private static func sharesHealthCheckPort(_ service: JSON) -> Bool {
+        guard let healthCheckPort = service["spec", "healthCheckNodePort"]?.int, healthCheckPort > 0 else {
+            return false
+        }
+        return (service["spec", "ports"]?.elements ?? []).contains { port in
+            port["nodePort"]?.int == healthCheckPort && (port["protocol"]?.string ?? "TCP") == "TCP"
+        }
     }
 }
