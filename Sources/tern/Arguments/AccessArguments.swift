@@ -29,11 +29,11 @@ struct AccessArguments: ParsableArguments {
     var oidcGroupsPrefix = ""
     @Option(help: "A claim that tokens must have, as key=value; may be repeated.")
     var oidcRequiredClaim: [String] = []
-    @Option(help: "The authorities of the issuer's certificate. [default: the machine's]")
+    @Option(help: "CA file for verifying the issuer's certificate. [default: the machine's]")
     var oidcCaFile: String?
     @Option(help: "Signature algorithms of the issuer's tokens, comma-separated.")
     var oidcSigningAlgs = "RS256"
-    @Option(help: "The authorities of front proxies' certificates. [default: the cluster's front-proxy-ca]")
+    @Option(help: "CA file for verifying front proxy certificates. [default: the cluster's front-proxy-ca]")
     var requestheaderClientCaFile: String?
     @Option(help: "Common names of front proxies' certificates; empty: all.")
     var requestheaderAllowedNames = "front-proxy-client"
@@ -46,10 +46,10 @@ struct AccessArguments: ParsableArguments {
     @Option(help: "Prefixes of the headers in which a front proxy sends extra attributes of the user.")
     var requestheaderExtraHeadersPrefix = "X-Remote-Extra-"
     @OptionGroup var audit: AuditArguments
-    @Option(help: "Whether FlowSchemas and PriorityLevelConfigurations decide which request comes next.")
+    @Option(help: "Whether FlowSchemas and PriorityLevelConfigurations control request queuing.")
     var enablePriorityAndFairness = true
     @Option(
-        help: "The limit of concurrent reads. With priority and fairness, both limits add up to the total of seats.")
+        help: "The limit of concurrent reads. With priority and fairness, the two limits are summed into one total.")
     var maxRequestsInflight = 4000
     @Option(help: "The limit of concurrent writes.")
     var maxMutatingRequestsInflight = 2000

@@ -11,45 +11,45 @@ struct AuditArguments: ParsableArguments {
     var auditLogPath: String?
     @Option(help: "Days after which rotated audit logs are deleted; 0: never.")
     var auditLogMaxage = 366
-    @Option(help: "Rotated audit logs that are kept; 0: all.")
+    @Option(help: "Maximum number of rotated audit logs to keep; 0: all.")
     var auditLogMaxbackup = 100
-    @Option(help: "Megabytes of an audit log before it is rotated.")
+    @Option(help: "Maximum size in megabytes of an audit log before it is rotated.")
     var auditLogMaxsize = 100
     @Option(
         help:
             """
-            blocking: answers wait until their events are written. blocking-strict: a request whose event is not \
+            blocking: responses wait until their events are written. blocking-strict: a request whose event is not \
             written fails. batch: events are written later, and dropped when the buffer is full.
             """)
     var auditLogMode = "blocking"
-    @Option(help: "Mode batch: events that wait for the file, at most.") var auditLogBatchBufferSize = 10_000
-    @Option(help: "Mode batch: events that are written together, at most.") var auditLogBatchMaxSize = 1
-    @Option(help: "Mode batch: how long a smaller batch waits.") var auditLogBatchMaxWait = "0s"
-    @Option(help: "Mode batch: whether batches are limited by rate.") var auditLogBatchThrottleEnable = false
-    @Option(help: "Mode batch: batches per second.") var auditLogBatchThrottleQps = 0.0
-    @Option(help: "Mode batch: batches at once after a pause.") var auditLogBatchThrottleBurst = 0
+    @Option(help: "Batch mode: maximum number of buffered events.") var auditLogBatchBufferSize = 10_000
+    @Option(help: "Batch mode: maximum number of events per write.") var auditLogBatchMaxSize = 1
+    @Option(help: "Batch mode: maximum wait for a batch to fill.") var auditLogBatchMaxWait = "0s"
+    @Option(help: "Batch mode: whether batches are limited by rate.") var auditLogBatchThrottleEnable = false
+    @Option(help: "Batch mode: batches per second.") var auditLogBatchThrottleQps = 0.0
+    @Option(help: "Batch mode: maximum burst of batches.") var auditLogBatchThrottleBurst = 0
     @Option(help: "Whether request and response bodies are removed from oversized events.")
     var auditLogTruncateEnabled = false
     @Option(help: "The size in bytes above which an event is truncated.") var auditLogTruncateMaxEventSize = 100 << 10
-    @Option(help: "Bytes of events that are written together.") var auditLogTruncateMaxBatchSize = 10 << 20
+    @Option(help: "Maximum size of a batch in bytes.") var auditLogTruncateMaxBatchSize = 10 << 20
     @Option(help: "The format of the file; only json.") var auditLogFormat = "json"
     @Option(help: "The version of the events; only audit.k8s.io/v1.") var auditLogVersion = "audit.k8s.io/v1"
     @Option(help: "A kubeconfig that names the server to which audit events are sent.")
     var auditWebhookConfigFile: String?
     @Option(help: "As --audit-log-mode, for the webhook.") var auditWebhookMode = "batch"
-    @Option(help: "Mode batch: events that wait for the webhook, at most.") var auditWebhookBatchBufferSize = 10_000
-    @Option(help: "Mode batch: events in one request, at most.") var auditWebhookBatchMaxSize = 400
-    @Option(help: "Mode batch: how long a smaller batch waits.") var auditWebhookBatchMaxWait = "30s"
-    @Option(help: "Mode batch: whether requests are limited by rate.") var auditWebhookBatchThrottleEnable = true
-    @Option(help: "Mode batch: requests per second.") var auditWebhookBatchThrottleQps = 10.0
-    @Option(help: "Mode batch: requests at once after a pause.") var auditWebhookBatchThrottleBurst = 15
+    @Option(help: "Batch mode: maximum number of buffered events.") var auditWebhookBatchBufferSize = 10_000
+    @Option(help: "Batch mode: maximum number of events per request.") var auditWebhookBatchMaxSize = 400
+    @Option(help: "Batch mode: maximum wait for a batch to fill.") var auditWebhookBatchMaxWait = "30s"
+    @Option(help: "Batch mode: whether requests are limited by rate.") var auditWebhookBatchThrottleEnable = true
+    @Option(help: "Batch mode: requests per second.") var auditWebhookBatchThrottleQps = 10.0
+    @Option(help: "Batch mode: maximum burst of requests.") var auditWebhookBatchThrottleBurst = 15
     @Option(help: "The pause before a failed request is sent again; each later pause is 1.5 times as long.")
     var auditWebhookInitialBackoff = "10s"
     @Option(help: "Whether request and response bodies are removed from oversized events.")
     var auditWebhookTruncateEnabled = false
     @Option(help: "The size in bytes above which an event is truncated.") var auditWebhookTruncateMaxEventSize =
         100 << 10
-    @Option(help: "Bytes of one request, about.") var auditWebhookTruncateMaxBatchSize = 10 << 20
+    @Option(help: "Approximate maximum request size in bytes.") var auditWebhookTruncateMaxBatchSize = 10 << 20
     @Option(help: "The version of the events; only audit.k8s.io/v1.") var auditWebhookVersion = "audit.k8s.io/v1"
 
     func validate() throws {

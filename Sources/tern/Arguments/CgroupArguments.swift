@@ -11,8 +11,8 @@ struct CgroupArguments: ParsableArguments {
         inversion: .prefixedNo, exclusivity: .chooseLast,
         help:
             """
-            When a container has used up its memory, end one of its processes instead of all; with cgroup version 1 it \
-            is always one.
+            When a container runs out of memory, kill one of its processes instead of all; with cgroup version 1 it is \
+            always one.
             """
     )
     var singleProcessOomKill = false

@@ -4,7 +4,7 @@ import ArgumentParser
 import Worker
 
 struct NodeArguments: ParsableArguments {
-    @Option(help: "Labels that the node gets at the worker's start, where it lacks them: key=value,...")
+    @Option(help: "Labels to add to the node when the worker starts, if missing: key=value,...")
     var nodeLabels: [String] = []
     @Option(
         help: """
@@ -14,20 +14,20 @@ struct NodeArguments: ParsableArguments {
     var cloudProvider = ""
     @Option(help: "The node's name with its cloud provider, as the cloud controller expects it.")
     var providerId = ""
-    @Option(help: "Pods that the node may have.")
+    @Option(help: "Maximum number of pods on the node.")
     var maxPods = 110
     @Option(
         help: "Resources reserved for the machine's own programs: cpu=500m,memory=1Gi,ephemeral-storage=1Gi,pid=1000.")
     var systemReserved = ""
     @Option(help: "Resources reserved for the worker and its container runtime, as in --system-reserved.")
     var kubeReserved = ""
-    @Option(help: "Percent of the images' disk in use above which unused images are removed; 100: never.")
+    @Option(help: "Image disk usage in percent above which unused images are removed; 100: never.")
     var imageGcHighThreshold = 85
-    @Option(help: "Percent of the images' disk in use at which the removal of images stops.")
+    @Option(help: "Image disk usage in percent at which the removal of images stops.")
     var imageGcLowThreshold = 80
     @Option(help: "The size at which a container's log is rotated.")
     var containerLogMaxSize = "10Mi"
-    @Option(help: "Log files that are kept for each container.")
+    @Option(help: "Maximum number of log files per container.")
     var containerLogMaxFiles = 5
     @Option(help: "The file with the machine's DNS servers, for pods that use them.")
     var resolvConf = "/etc/resolv.conf"

@@ -13,6 +13,6 @@ struct PodLimitArguments: ParsableArguments {
     var seccompDefault = false
     @Option(
         parsing: .unconditional,
-        help: "Processes and threads that one pod may have; -1: any number. Workers that join get the masters' value.")
+        help: "Maximum processes and threads per pod; -1: unlimited. Workers that join get the masters' value.")
     var podMaxPids: Int64 = -1
 }

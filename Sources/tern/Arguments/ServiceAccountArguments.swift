@@ -9,14 +9,14 @@ import Worker
 struct ServiceAccountArguments: ParsableArguments {
     @Option(
         help: """
-            The issuer of service-account tokens; may be repeated. The first one issues new tokens, those of all and \
-            of the default one are accepted. The same on every master. \
-            [default: https://kubernetes.default.svc.<cluster-domain>]
+            The issuer of service-account tokens; may be repeated. The first issues new tokens; tokens from any listed \
+            issuer or the default issuer are accepted. Must be the same on every master. [default: \
+            https://kubernetes.default.svc.<cluster-domain>]
             """)
     var serviceAccountIssuer: [String] = []
     @Option(help: "The audiences of the API, comma-separated. [default: the issuers]")
     var apiAudiences = ""
-    @Option(help: "Where others find the public keys, if not below the issuer: an https URL.")
+    @Option(help: "The https URL of the public keys (JWKS), if they are not served under the issuer URL.")
     var serviceAccountJwksUri: String?
     @Option(
         help: "Whether tokens of pods are valid for a year, for clients that read the file only once: true or false.")

@@ -3,7 +3,7 @@ import ArgumentParser
 import NetPKI
 
 struct TLSArguments: ParsableArguments {
-    @Option(help: "VersionTLS12 or VersionTLS13: older versions are refused. [default: VersionTLS12]")
+    @Option(help: "Minimum TLS version: VersionTLS12 or VersionTLS13. [default: VersionTLS12]")
     var tlsMinVersion: String?
     @Option(
         help: """

@@ -7,20 +7,20 @@ struct TopologyArguments: ParsableArguments {
     @Option(
         help:
             """
-            How processors, memory and devices of a pod come from the same NUMA nodes: none, best-effort, restricted \
-            or single-numa-node.
+            Policy for aligning a pod's CPUs, memory and devices on NUMA nodes: none, best-effort, restricted or \
+            single-numa-node.
             """
     )
     var topologyManagerPolicy = "none"
-    @Option(help: "What gets the same NUMA nodes: each container, or the pod.")
+    @Option(help: "Scope of NUMA alignment: container or pod.")
     var topologyManagerScope = "container"
     @Option(help: "None, or Static: containers of Guaranteed pods get memory from specific NUMA nodes.")
     var memoryManagerPolicy = "None"
     @Option(
         help:
             """
-            Memory of a NUMA node that no pod gets, for example 0:memory=1Gi,hugepages-2Mi=64Mi; needed for the \
-            policy Static.
+            Memory per NUMA node that is withheld from pods, for example 0:memory=1Gi,hugepages-2Mi=64Mi; needed for \
+            the policy Static.
             """
     )
     var reservedMemory: [String] = []

@@ -17,7 +17,7 @@ struct BackupCommand: AsyncParsableCommand {
             """)
     @Argument(help: "The directory for the file.") var directory: String
     @Option(help: "Keep only this many backups in the directory. [default: all]") var keep: Int?
-    @Option(help: "A master's address for clients of the store. [default: this master's]") var endpoint: String?
+    @Option(help: "The client URL of a master's store. [default: this master's]") var endpoint: String?
     @OptionGroup var machine: MachineServices
 
     func validate() throws {

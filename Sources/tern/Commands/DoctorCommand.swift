@@ -16,8 +16,8 @@ struct DoctorCommand: AsyncParsableCommand {
         commandName: "doctor",
         abstract: "Say what is wrong with this machine and its cluster, and which command fixes it.",
         discussion: """
-            Exits with 1 when something is wrong. On a master it looks at the whole cluster, on a worker at this \
-            machine, and where 'tern up' was run at the development cluster.
+            Exits with 1 when something is wrong. Checks the whole cluster on a master, this machine on a worker, and \
+            the development cluster in a directory where 'tern up' was run.
             """)
     @Option(help: "A cluster's identity directory. [default: this master's]") var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?

@@ -20,7 +20,7 @@ struct EncryptionCommand: ParsableCommand {
     struct ClusterOptions: ParsableArguments {
         @Option(help: "The cluster's identity directory. [default: this master's, or the development cluster's]")
         var pkiDir: String?
-        @Option(help: "A master's address for clients of the store. [default: this master's]") var endpoint: String?
+        @Option(help: "The client URL of a master's store. [default: this master's]") var endpoint: String?
         @OptionGroup var machine: MachineServices
 
         /// The directory with the cluster's CAs and keys.

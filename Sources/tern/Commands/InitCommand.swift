@@ -15,14 +15,14 @@ struct InitCommand: AsyncParsableCommand {
         commandName: "init",
         abstract: "Make this machine the first master of a cluster, and print how others join.",
         discussion: """
-            Repeat it on a master for new commands: those of masters are valid for 2 hours, those of workers for 24. \
-            Flags of 'tern master' may follow after '--', as '-- --cluster-cidr 10.32.0.0/16'; other machines are \
-            given those that they must share.
+            Run it again on a master to print new join commands, valid for 2 hours for masters and 24 hours for \
+            workers. Flags of 'tern master' may follow after '--', for example '-- --cluster-cidr 10.32.0.0/16'; flags \
+            that must match across the cluster are passed to joining machines.
             """)
     @Option(help: "This master's name. [default: the machine's]") var name: String?
     @Option(help: "The address by which the other machines reach this one. [default: the machine's]")
     var advertiseAddress: String?
-    @Option(help: "Addresses of further masters, 10.0.0.2,10.0.0.3: each gets a command of its own.")
+    @Option(help: "Addresses of further masters, 10.0.0.2,10.0.0.3: each gets its own join command.")
     var masters: String?
     @Flag(help: "Also run a worker on this machine, for pods that tolerate masters.") var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")

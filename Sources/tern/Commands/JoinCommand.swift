@@ -22,7 +22,7 @@ struct JoinCommand: AsyncParsableCommand {
             --token-file and --identity-key-file read it from a file, or from standard input.
             """)
     @Argument(help: "The masters: host:port,host:port,...") var servers: String
-    @Option(help: "The token of the command.") var token: String?
+    @Option(help: "The bootstrap token.") var token: String?
     @Option(help: "A file with the token; -: standard input.") var tokenFile: String?
     @Option(
         name: [.customLong("ca-hash"), .customLong("ca-cert-hash")],

@@ -20,15 +20,16 @@ struct KVCommand: AsyncParsableCommand {
         commandName: "kv",
         abstract: "Run one member of the replicated store, with etcd's flags and etcd's v3 interface.",
         discussion: """
-            A witness is a member that votes and keeps no keys, for a small third machine beside two with data: either \
-            of these can then fail and the other goes on. Name it with --initial-witness, the same on every member of \
-            a new cluster; add one to a running cluster with 'tern member add --witness'. It never leads, and its \
-            client port answers /health, /version, /metrics and endpoint status only. While a member with data is \
-            away, new writes are on one disk with data: tern_raft_witness_counts in the leader's /metrics says so.
+            A witness is a member that votes but stores no keys. Run it on a small third machine so that a cluster \
+            with two data members stays available if either one fails. Set --initial-witness to the same name on every \
+            member of a new cluster; add one to a running cluster with 'tern member add --witness'. It never becomes \
+            the leader, and its client port serves /health, /version, /metrics and endpoint status only. While one \
+            data member is down, only the other one stores new writes; tern_raft_witness_counts in the leader's \
+            /metrics reports this state.
             """)
     @Option(help: "This member's name.") var name = "default"
     @Option(help: "The data directory. [default: <name>.tern]") var dataDir: String?
-    @Option(help: "The addresses for clients, comma-separated; http on loopback, or with --insecure-clients.")
+    @Option(help: "Comma-separated URLs to listen on for clients. Non-loopback http requires --insecure-clients.")
     var listenClientUrls = "http://localhost:2379"
     @Flag(
         help: """
@@ -36,69 +37,69 @@ struct KVCommand: AsyncParsableCommand {
             keys.
             """)
     var insecureClients = false
-    @Flag(inversion: .prefixedNo, help: "Serve etcd's JSON interface below /v3/ on the addresses for clients.")
+    @Flag(inversion: .prefixedNo, help: "Serve etcd's JSON API under /v3/ on the client URLs.")
     var enableGrpcGateway = true
     @Option(help: "Addresses that serve probes and metrics and nothing else.") var listenMetricsUrls: String?
-    @Option(help: "The address for clients that the list of members shows.") var advertiseClientUrls: String?
-    @Option(help: "The address for members; http only on loopback.") var listenPeerUrls = "http://localhost:2380"
+    @Option(help: "Client URLs to advertise in the member list.") var advertiseClientUrls: String?
+    @Option(help: "The URL to listen on for peers; http only on loopback.") var listenPeerUrls = "http://localhost:2380"
     @Option(help: "The address at which other members reach this one.") var initialAdvertisePeerUrls: String?
-    @Option(help: "The members of a new cluster: a=http://10.0.0.1:2380,b=...") var initialCluster: String?
+    @Option(help: "Members for bootstrapping: a=http://10.0.0.1:2380,b=...") var initialCluster: String?
     @Option(
         help: "The member of --initial-cluster that votes and keeps no keys; the same on every member. [default: none]")
     var initialWitness: String?
     @Option(help: "new or existing.") var initialClusterState = "new"
     @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "etcd-cluster"
-    @Option(help: "The server certificate that clients see.") var certFile: String?
+    @Option(help: "Path to the TLS certificate served to clients.") var certFile: String?
     @Option(help: "The key of --cert-file.") var keyFile: String?
-    @Option(help: "Authority of clients' certificates; with it they must show one.") var trustedCaFile: String?
-    @Flag(help: "Clients must show a certificate.") var clientCertAuth = false
-    @Option(help: "Seconds after which a user's token ends if it is not used.") var authTokenTtl: UInt32 = 300
-    @Option(help: "The certificate that other members see.") var peerCertFile: String?
+    @Option(help: "CA file for client certificates; if set, they are required.") var trustedCaFile: String?
+    @Flag(help: "Require a client certificate.") var clientCertAuth = false
+    @Option(help: "Seconds after which an unused auth token expires.") var authTokenTtl: UInt32 = 300
+    @Option(help: "Path to the peer TLS certificate.") var peerCertFile: String?
     @Option(help: "The key of --peer-cert-file.") var peerKeyFile: String?
-    @Option(help: "Authority of members' certificates.") var peerTrustedCaFile: String?
-    @Flag(help: "Members must show a certificate; they always do with TLS.") var peerClientCertAuth = false
-    @Option(help: "Common names, comma-separated: members' certificates must have one of them. [default: any]")
+    @Option(help: "CA file for verifying peer certificates.") var peerTrustedCaFile: String?
+    @Flag(help: "Require peer certificates; always on with TLS.") var peerClientCertAuth = false
+    @Option(help: "Comma-separated common names; a peer certificate must have one of them. [default: any]")
     var peerCertAllowedCn: String?
-    @Option(help: "Hosts, comma-separated: members' certificates are valid for one of them. [default: any]")
+    @Option(help: "Comma-separated hosts; a peer certificate must be valid for one of them. [default: any]")
     var peerCertAllowedHostname: String?
-    @Option(help: "Writes are refused above so many bytes of current state. 0: 2 GiB; below 0: never.")
+    @Option(help: "Reject writes when the current state exceeds this many bytes. 0: 2 GiB; negative: no limit.")
     var quotaBackendBytes: Int64 = 0
     @Option(
         help: """
-            Writes are refused when the data's disk has fewer bytes free. 0: 5% of the disk, at most 256 MiB; below 0: \
-            never.
+            Reject writes when the data disk has fewer than this many bytes free. 0: 5% of the disk, at most 256 MiB; \
+            below 0: never.
             """
     )
     var diskFreeBytesMin = 0
     @Option(
         help: "How much history automatic compaction keeps: a duration (1h30m), hours (8) or revisions; 0 keeps all.")
     var autoCompactionRetention = "0"
-    @Option(help: "The unit of the retention: periodic (time) or revision (a number of them).")
+    @Option(help: "How the retention is interpreted: periodic (a duration) or revision (a number of revisions).")
     var autoCompactionMode = "periodic"
     @Option(help: "Milliseconds between a leader's heartbeats; the same on every member. [default: 50]")
     var heartbeatInterval: Int?
     @Option(
         help: """
-            Milliseconds without a heartbeat after which members elect another leader, up to twice as many; the same on \
-            every member. [default: 150]
+            Milliseconds without a heartbeat before members elect a new leader (randomized up to twice this value); \
+            the same on every member. [default: 150]
             """)
     var electionTimeout: Int?
-    @Option(help: "basic, or extensive, which adds the durations of calls.") var metrics = "basic"
-    @Option(help: "Operations of a transaction, at most.") var maxTxnOps = EtcdConfiguration.operationsMax
-    @Option(help: "Bytes of a request that writes, at most.") var maxRequestBytes = EtcdConfiguration.requestBytesMax
-    @Option(help: "Calls of one connection at a time, at most.")
+    @Option(help: "Metrics detail: basic, or extensive to add call durations.") var metrics = "basic"
+    @Option(help: "Maximum operations per transaction.") var maxTxnOps = EtcdConfiguration.operationsMax
+    @Option(help: "Maximum write request size in bytes.") var maxRequestBytes = EtcdConfiguration.requestBytesMax
+    @Option(help: "Maximum concurrent streams per connection.")
     var maxConcurrentStreams = UInt32(EtcdConfiguration.streamsMax)
-    @Option(help: "TLS1.2 or TLS1.3: older is refused, to clients and members. [default: TLS1.2]")
+    @Option(help: "Minimum TLS version for clients and peers: TLS1.2 or TLS1.3. [default: TLS1.2]")
     var tlsMinVersion: String?
-    @Option(help: "TLS1.2 or TLS1.3: newer is not offered. [default: TLS1.3]") var tlsMaxVersion: String?
-    @Option(help: "The suites of TLS 1.2, comma-separated. [default: all with forward secrecy]")
+    @Option(help: "Maximum TLS version: TLS1.2 or TLS1.3. [default: TLS1.3]") var tlsMaxVersion: String?
+    @Option(help: "Comma-separated TLS 1.2 cipher suites. [default: all with forward secrecy]")
     var cipherSuites: String?
     @Flag(
         help: """
-            The leader answers linearizable reads alone while it holds a lease. Set it on every member or on none. \
-            Reads are correct only if no member's clock stops or runs 25% faster than another's. Failover takes 0.15 s \
-            or more instead of 0.02 s.
+            The leader answers linearizable reads without contacting a quorum while it holds a lease. Set it on every \
+            member or on none. Reads are correct only if no member's clock stops or runs 25% faster than another's. \
+            Failover takes 0.15 s or more instead of 0.02 s.
             """)
     var leaseReads = false
     @OptionGroup var log: LogArguments
@@ -156,7 +157,7 @@ struct KVCommand: AsyncParsableCommand {
     func compaction() throws -> CompactionPolicy {
         guard let policy = CompactionPolicy(mode: autoCompactionMode, retention: autoCompactionRetention) else {
             throw ValidationError(
-                "--auto-compaction-retention \(autoCompactionRetention) means nothing in mode \(autoCompactionMode)")
+                "--auto-compaction-retention \(autoCompactionRetention) is not valid in mode \(autoCompactionMode)")
         }
         return policy
     }
@@ -268,7 +269,7 @@ struct KVCommand: AsyncParsableCommand {
     func peerTLS(isSecure: Bool) throws -> PeerTLS? {
         let names = try AllowedNames(commonNames: peerCertAllowedCn, hosts: peerCertAllowedHostname)
         guard isSecure else {
-            guard names.isEmpty else { throw ValidationError("--peer-cert-allowed-*: members show no certificates") }
+            guard names.isEmpty else { throw ValidationError("--peer-cert-allowed-*: requires https peer URLs") }
             return nil
         }
         guard let peerCertFile, let peerKeyFile, let peerTrustedCaFile else {

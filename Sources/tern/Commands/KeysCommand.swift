@@ -12,14 +12,14 @@ extension ClusterKey: ExpressibleByArgument {}
 
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "keys", abstract: "Replace the cluster's authorities and keys while it serves.",
+        commandName: "keys", abstract: "Replace the cluster's CAs and keys without downtime.",
         discussion: """
             Run it on a master. 'replace' brings a new key to every master, one after the other, and to every node; \
-            'finish' ends the trust in the old one. Each may be interrupted and repeated.
+            'finish' stops trusting the old one. Each may be interrupted and repeated.
 
-            cluster           the authority of the API, of nodes and of kubeconfigs
-            store             the authority of the replicated store
-            front-proxy       the authority by which servers behind APIServices know the masters
+            cluster           the CA of the API, of nodes and of kubeconfigs
+            store             the CA of the replicated store
+            front-proxy       the CA that aggregated API servers use to authenticate the masters
             service-accounts  the key that signs service-account tokens
             """,
         subcommands: [Status.self, Replace.self, Finish.self], defaultSubcommand: Status.self)

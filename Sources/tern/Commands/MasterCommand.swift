@@ -48,16 +48,16 @@ struct MasterCommand: AsyncParsableCommand {
     @Option(
         help:
             """
-            The cluster's identity: certificate authorities and the service-account key. Made when it is empty. \
-            [default: <data-dir>/pki]
+            The cluster's identity: certificate authorities and the service-account key. Generated if the directory is \
+            empty. [default: <data-dir>/pki]
             """
     )
     var pkiDir: String?
     @Option(help: "The address by which others reach this master.")
     var advertiseAddress: String
-    @Option(help: "The members of a new cluster: m1=https://10.0.0.1:2380,m2=...")
+    @Option(help: "Members for bootstrapping: m1=https://10.0.0.1:2380,m2=...")
     var initialCluster: String
-    @Option(help: "new, or existing: this master joins, and never founds a cluster.")
+    @Option(help: "new, or existing: this master joins, and never bootstraps a cluster.")
     var initialClusterState = "new"
     @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "tern"
@@ -65,15 +65,14 @@ struct MasterCommand: AsyncParsableCommand {
     var bindAddress: String?
     @Option(help: "The API's port.")
     var securePort = 6443
-    @Option(help: "The port on which monitoring finds the controllers' metrics; 0: none.")
+    @Option(help: "The port that serves the controllers' metrics; 0: none.")
     var controllerManagerPort = 10257
-    @Option(help: "The port on which monitoring finds the scheduler's metrics; 0: none.")
+    @Option(help: "The port that serves the scheduler's metrics; 0: none.")
     var schedulerPort = 10259
     @Option(
         help:
             """
-            The range that Services get their addresses from, the same on every master; for IPv4 and IPv6 one each, \
-            A,B.
+            The CIDR range for Service IPs, the same on every master; for dual-stack, one per family: A,B.
             """
     )
     var serviceClusterIpRange = "10.96.0.0/16"
@@ -83,13 +82,13 @@ struct MasterCommand: AsyncParsableCommand {
     var clusterDns: String?
     @Option(help: "The cluster's DNS domain.")
     var clusterDomain = "cluster.local"
-    @Option(help: "The range of pod addresses; for IPv4 and IPv6 one each, A,B.")
+    @Option(help: "The CIDR range for pod IPs; for dual-stack, one per family: A,B.")
     var clusterCidr = "10.244.0.0/16"
-    @Option(help: "Bits of a node's pod range, in clusters of one address family. [default: 24, for IPv6 64]")
+    @Option(help: "Mask size of a node's pod CIDR in single-stack clusters. [default: 24, for IPv6 64]")
     var nodeCidrMaskSize: Int?
-    @Option(name: .customLong("node-cidr-mask-size-ipv4"), help: "Bits of a node's IPv4 pod range. [default: 24]")
+    @Option(name: .customLong("node-cidr-mask-size-ipv4"), help: "Node IPv4 CIDR mask size. [default: 24]")
     var nodeCidrMaskSizeV4: Int?
-    @Option(name: .customLong("node-cidr-mask-size-ipv6"), help: "Bits of a node's IPv6 pod range. [default: 64]")
+    @Option(name: .customLong("node-cidr-mask-size-ipv6"), help: "Node IPv6 CIDR mask size. [default: 64]")
     var nodeCidrMaskSizeV6: Int?
     @OptionGroup var podNetwork: NetworkArguments
     @OptionGroup var podLimits: PodLimitArguments

@@ -122,10 +122,10 @@ struct MemberCommand: ParsableCommand {
     struct Certificate: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "certificate",
-            abstract: "Write a certificate with which clients of a master's store are accepted, as etcdctl.",
+            abstract: "Write a client certificate for a master's store, for tools such as etcdctl.",
             discussion: "Makes ca.crt, client.crt and client.key: for --cacert, --cert and --key.")
         @Option(help: "The cluster's identity directory. [default: this master's]") var pkiDir: String?
-        @Option(help: "Where the files go; those that are there are replaced.") var output = "."
+        @Option(help: "The output directory; existing files are overwritten.") var output = "."
         @Option(help: "The client's name, as logs show it.") var name = "tern-admin"
 
         func run() throws {

@@ -16,16 +16,17 @@ extension MemberCommand {
             abstract: "Make a new cluster from one stopped member, when the majority is permanently lost.",
             discussion: """
                 Everything in this member's data is kept. Writes that this member had not received are lost. The new \
-                cluster has another ID and refuses members of the old one: empty their data and add them again, a \
-                witness too. An old member stops as soon as it reaches this one. A majority of old members that cannot \
-                reach it would serve clients as a second cluster, so stop them and keep them stopped. The command \
-                refuses to run while one of their addresses answers. The old data stays beside the new.
+                cluster has a different ID and rejects members of the old one: delete their data and add them again, \
+                including any witness. An old member stops as soon as it reaches this one. A majority of old members \
+                that cannot reach it would serve clients as a second cluster, so stop them and keep them stopped. The \
+                command refuses to run while one of their addresses answers. The old data is kept next to the new \
+                data.
                 """)
         @Option(help: "The member's data directory. On a master, give the subdirectory 'store'.") var dataDir: String
         @Option(help: "This member's name.") var name = "default"
         @Option(help: "The member's cluster token. Needed only if two members have the same name.")
         var initialClusterToken = "etcd-cluster"
-        @Option(help: "How far the new revision is above the old one.") var bumpRevision: Int64 = 1_000_000_000
+        @Option(help: "Amount by which to increase the revision.") var bumpRevision: Int64 = 1_000_000_000
         @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")
         var thoughOthersAnswer = false
         @Flag(help: "Recover. Without this flag the command only prints what would happen.") var acceptDataLoss = false

@@ -11,7 +11,7 @@ struct RestartCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restart",
         abstract: "Stop the program of a host gracefully and start it again; returns when the host is ready.",
-        discussion: "Containers keep running. A program that was replaced since then starts in its new version.")
+        discussion: "Containers keep running. If the binary was replaced, the new version starts.")
     @OptionGroup var host: HostArgument
     @Option(help: "How long to wait until the host is ready: 2m, or seconds.")
     var timeout = DurationArgument(seconds: 60)

@@ -19,7 +19,7 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore", abstract: "Make this machine a master again, with the data of a backup.",
         discussion: """
             Stop the masters on all machines first. Afterwards 'tern init' on this one prints the command with which \
-            the others join, with --replace. The data that were here stay beside the new ones.
+            the others join, with --replace. Existing data on this machine is kept next to the restored data.
             """)
     @Argument(help: "A file of 'tern backup'.") var file: String
     @Option(help: "The cluster as it was at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?

@@ -44,7 +44,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             commandName: "restore",
             abstract: "Make the data directory of a member of a new cluster.",
             discussion: """
-                Every member of the new cluster is restored from the same file with the same flags but for its own \
+                Every member of the new cluster is restored from the same file with the same flags, except for its \
                 name and directory. Members of the old cluster cannot talk to the new one. Its revision is far above \
                 the old one's, and everything before it is compacted, so that watchers list again.
                 """)
@@ -132,7 +132,7 @@ extension SnapshotTarget {
         case (nil, nil): self = .latest
         case (nil, let revision?): self = .revision(Revision(revision))
         case (let at?, nil):
-            guard let time = UnixTime.milliseconds(at) else { throw ValidationError("--at: no such time: \(at)") }
+            guard let time = UnixTime.milliseconds(at) else { throw ValidationError("--at: invalid time: \(at)") }
             self = .time(time)
         default: throw ValidationError("--revision and --at exclude each other")
         }
@@ -144,11 +144,11 @@ struct NewClusterArguments: ParsableArguments {
     @Option(help: "This member's name.") var name = "default"
     @Option(help: "The members of the new cluster: a=http://10.0.0.1:2380,b=... [default: this one alone]")
     var initialCluster: String?
-    @Option(help: "The member of these that is a witness, if one is: it gets no keys. The same for every member.")
+    @Option(help: "The witness in --initial-cluster, if any; it stores no keys. The same for every member.")
     var initialWitness: String?
     @Option(help: "The token that the members will be started with ('tern' for masters).")
     var initialClusterToken = "etcd-cluster"
-    @Option(help: "How far the new revision is above the old one.") var bumpRevision: Int64 = 1_000_000_000
+    @Option(help: "Amount by which to increase the revision.") var bumpRevision: Int64 = 1_000_000_000
 
     struct Cluster {
         var members: [Member]

@@ -9,9 +9,9 @@ struct StopCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop", abstract: "Stop Tern's services and containers on this machine.",
         discussion: """
-            Data and settings stay: a start of the machine, or 'systemctl start tern-master tern-worker', starts \
-            everything again. 'systemctl stop tern-worker' alone leaves the containers running. Containers of a \
-            runtime that --container-runtime-endpoint names keep running: stop them there.
+            Data and settings are kept: a reboot, or 'systemctl start tern-master tern-worker', starts everything \
+            again. 'systemctl stop tern-worker' alone leaves the containers running. Containers of a runtime that \
+            --container-runtime-endpoint names keep running: stop them there.
             """)
     @Option(help: "How long containers have between SIGTERM and SIGKILL: 30s, or seconds.")
     var grace = DurationArgument(seconds: 10)

@@ -18,22 +18,23 @@ struct UndeleteCommand: AsyncParsableCommand {
             tern undelete namespace/shop --ago 5m --dry-run
             tern undelete deployment/web service/web -n shop --at 2026-01-31T13:00:00Z
 
-            Objects that exist are left as they are. Those that a controller makes, as the pods of a Deployment, come \
-            back through it. A master keeps history for five to ten minutes; --from FILE reaches further back.
+            Objects that exist are left as they are. Objects owned by a controller, such as a Deployment's pods, are \
+            recreated by that controller. A master keeps history for five to ten minutes; --from FILE reaches further \
+            back.
             """)
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, yaml }
-    @Argument(help: "namespace/NAME with all in it, or TYPE/NAME ..., TYPE NAME ..., TYPE.") var objects: [String]
+    @Argument(help: "namespace/NAME with its contents, or TYPE/NAME ..., TYPE NAME ..., TYPE.") var objects: [String]
     @Option(name: .shortAndLong, help: "The namespace of the objects.") var namespace = "default"
-    @Option(help: "As they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
-    @Option(help: "As they were this long ago: 90s, 5m, 2h.") var ago: String?
-    @Option(help: "As they were at this revision.") var revision: Int64?
+    @Option(help: "Restore the state at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
+    @Option(help: "Restore the state from this long ago: 90s, 5m, 2h.") var ago: String?
+    @Option(help: "Restore the state at this revision.") var revision: Int64?
     @Option(help: "A file of 'tern backup' or 'tern snapshot save' in place of the running store.") var from: String?
     @Flag(help: "Show what would come back, and change nothing.") var dryRun = false
     @Option(name: .shortAndLong, help: "With --dry-run: text or yaml.") var output = Format.text
     @Option(help: "The cluster's identity directory. [default: this master's, or the development cluster's]")
     var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?
-    @Option(help: "A master's address for clients of the store. [default: the first master's]") var endpoint: String?
+    @Option(help: "The client URL of a master's store. [default: the first master's]") var endpoint: String?
     @OptionGroup var machine: MachineServices
 
     func validate() throws {

@@ -20,7 +20,7 @@ struct UpCommand: AsyncParsableCommand {
     var ipFamilies: String?
     @Flag(
         inversion: .prefixedNo,
-        help: "Masters are nodes too, with the taint of masters. [default: as before, at first no]")
+        help: "Also register masters as nodes, with the master taint. [default: as before, initially false]")
     var masterWorkers: Bool?
     @Option(
         parsing: .unconditional, help: "Flags of 'tern worker' for the workers, space-separated. [default: as before]")

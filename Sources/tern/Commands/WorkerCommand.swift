@@ -14,7 +14,7 @@ struct WorkerCommand: AsyncParsableCommand {
         commandName: "worker", abstract: "Run a worker: kubelet, proxy, overlay network, DNS.")
     @Option(help: "The node's name; it is converted to lower case.")
     var name: String
-    @Option(help: "The data directory; certificates in its folder pki.")
+    @Option(help: "The data directory; certificates are in its pki subdirectory.")
     var dataDir: String
     @Option(
         help: """
@@ -35,11 +35,11 @@ struct WorkerCommand: AsyncParsableCommand {
     var masters: String
     @Option(help: "A bootstrap token (tern token create): the node asks for its certificates when it has none.")
     var token: String?
-    @Option(help: "A file with this token, which other users of the machine then do not see.")
+    @Option(help: "A file containing the bootstrap token, to hide it from other users of the machine.")
     var tokenFile: String?
     @Option(
         name: [.customLong("ca-cert-hash"), .customLong("ca-hash")],
-        help: "With --token: sha256:<hash of the cluster authority's certificate>, as tern token create prints it.")
+        help: "With --token: sha256:<hash of the cluster CA certificate>, as tern token create prints it.")
     var caCertHash: String?
     @Flag(help: "Request the node's certificates, then exit.")
     var joinOnly = false
@@ -72,8 +72,8 @@ struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup var podNetwork: NetworkArguments
     @Option(
         help: """
-            The number (VNI) of this worker's tunnel, where another network on the machine needs the usual 1. Workers \
-            of earlier releases do not reach its pods.
+            The VNI of this worker's tunnel; set it if another network on the machine uses the default, 1. Workers of \
+            earlier releases cannot reach its pods.
             """
     )
     var overlayVni: UInt32?
@@ -92,8 +92,8 @@ struct WorkerCommand: AsyncParsableCommand {
     var nodeLeaseDurationSeconds = 8
     @Option(
         help: """
-            Memory and disk that stay free, or pods are evicted: memory.available<100Mi,nodefs.available<10%,... \
-            Signals that are not named have no threshold.
+            Free memory and disk thresholds below which pods are evicted: \
+            memory.available<100Mi,nodefs.available<10%,... Signals that are not named have no threshold.
             """
     )
     var evictionHard: String?
@@ -101,8 +101,8 @@ struct WorkerCommand: AsyncParsableCommand {
     var cpuManagerPolicy = "none"
     @Option(
         help: """
-            CPUs that no container gets exclusively, for example 0,2-3; without it static takes as many as \
-            --system-reserved and --kube-reserved say.
+            CPUs that no container gets exclusively, for example 0,2-3; if not set, the static policy reserves as many \
+            as --system-reserved and --kube-reserved specify.
             """
     )
     var reservedCpus: String?
@@ -110,7 +110,7 @@ struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup var topology: TopologyArguments
     @OptionGroup var podLimits: PodLimitArguments
     @OptionGroup var cgroups: CgroupArguments
-    @Option(help: "Images that are pulled at a time; without it any number.")
+    @Option(help: "Maximum number of parallel image pulls; unlimited if not set.")
     var maxParallelImagePulls: Int?
     @Option(
         help:
@@ -118,15 +118,15 @@ struct WorkerCommand: AsyncParsableCommand {
     var shutdownGracePeriod = "0s"
     @Option(help: "The part of --shutdown-grace-period that is reserved for critical pods.")
     var shutdownGracePeriodCriticalPods = "0s"
-    @Option(help: "Which programs know the credentials of registries: a CredentialProviderConfig in YAML or JSON.")
+    @Option(help: "Registry credential provider plugins: a CredentialProviderConfig in YAML or JSON.")
     var imageCredentialProviderConfig: String?
     @Option(help: "The directory of the credential providers.")
     var imageCredentialProviderBinDir: String?
     @Option(help: "Taints that a new node registers with: key=value:effect,...")
     var registerWithTaints: String?
-    @Option(help: "A folder with manifests of static pods, which run without the masters, or one manifest.")
+    @Option(help: "A directory of static pod manifests, or one manifest file. Static pods run without the masters.")
     var podManifestPath: String?
-    @Option(help: "A URL that answers with manifests of static pods.")
+    @Option(help: "A URL that serves static pod manifests.")
     var manifestUrl: String?
     @Flag(
         inversion: .prefixedNo,

@@ -9,9 +9,9 @@ import Protobuf
 
 /// The address of a running member, and the credentials for it.
 struct EndpointArguments: ParsableArguments {
-    @Option(help: "A member's address for clients. [default: this machine's master, otherwise http://127.0.0.1:2379]")
+    @Option(help: "A member's client URL. [default: this machine's master, otherwise http://127.0.0.1:2379]")
     var endpoint: String?
-    @Option(help: "Authority of the member's certificate.") var cacert: String?
+    @Option(help: "CA file for verifying the member's certificate.") var cacert: String?
     @Option(help: "The client certificate.") var cert: String?
     @Option(help: "The key of --cert.") var key: String?
     @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")
@@ -65,8 +65,8 @@ struct EndpointArguments: ParsableArguments {
 
 /// The options of `EndpointArguments`, for a command that also works without an endpoint.
 struct OptionalEndpointArguments: ParsableArguments {
-    @Option(help: "A member's address for clients.") var endpoint: String?
-    @Option(help: "Authority of the member's certificate.") var cacert: String?
+    @Option(help: "A member's client URL.") var endpoint: String?
+    @Option(help: "CA file for verifying the member's certificate.") var cacert: String?
     @Option(help: "The client certificate.") var cert: String?
     @Option(help: "The key of --cert.") var key: String?
     @Option(help: "For a master, instead of --cacert, --cert and --key: its identity directory (<data-dir>/pki).")

@@ -39,7 +39,7 @@ enum SystemdNotifier {
         // `@` marks an abstract socket. Its name begins with a zero byte, and the address length must be exact.
         let bytes = name.hasPrefix("@") ? [0] + Array(name.utf8.dropFirst()) : Array(name.utf8)
         guard name.hasPrefix("/") || name.hasPrefix("@"), bytes.count < MemoryLayout.size(ofValue: address.sun_path)
-        else { throw CommandFailure("no name of a socket") }
+        else { throw CommandFailure("not a valid Unix socket address") }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
         let length = MemoryLayout<sa_family_t>.size + bytes.count
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
