@@ -3,7 +3,7 @@
 
 /// The commit from which a program was built.
 package struct ProgramBuild: Hashable, Sendable {
-    /// The state of the source tree, with the names that Kubernetes uses.
+    /// The state of the source tree, with the names that Kubernetes uses. `archive` is an export by `git archive`.
     package enum TreeState: String, Sendable { case clean, dirty, archive }
 
     /// The Kubernetes version, with Tern's release number as build metadata, so that version checks of Helm charts

@@ -9,6 +9,7 @@ package struct FieldSet: Sendable, Hashable {
 
     package init(isMember: Bool = false) { self.isMember = isMember }
 
+    /// A path that is in the set and has no paths below it.
     package static let leaf = FieldSet(isMember: true)
     package var isEmpty: Bool { !isMember && children.isEmpty }
 
@@ -22,6 +23,7 @@ package struct FieldSet: Sendable, Hashable {
             if member.key == "." {
                 isMember = true
             } else {
+                // FieldsV1 writes a member without children as `{}`.
                 children[member.key] = child.isEmpty ? .leaf : child
             }
         }

@@ -9,6 +9,7 @@ package struct FieldManager: Sendable, Hashable {
     package var apiVersion: String
     package var subresource: String
     package var time: String?
+    /// The paths of the fields that this manager owns.
     package var fields: FieldSet
 
     package init(
@@ -114,6 +115,7 @@ package struct ManagedFields: Sendable, Hashable {
         }
         var excess = updateEntries.count - Self.updateEntriesMax
         var kept = managers
+        // The entry into which the next one of that API version is merged: first the oldest, then the combined one.
         var oldestByVersion: [String: FieldManager] = [:]
         for updateEntry in updateEntries where excess > 0 {
             guard let oldest = oldestByVersion[updateEntry.apiVersion] else {

@@ -41,10 +41,13 @@ package struct ServerSideApply: Sendable {
         var fields: FieldSet
     }
 
+    /// The schema-aware operations on objects. Each takes a type and then the schema of the field that holds the value;
+    /// the latter is always `nil` here, because a whole object is in no field.
     private var typedFields: TypedFields { TypedFields(table: table) }
     private var customKind: CustomKind? { table.resource(kind: kind)?.custom }
     /// The type of a whole object of this kind.
     private var type: FieldType {
+        // A CRD's schema, or else a built-in definition. An unknown kind is `.raw`, which merges as one atomic value.
         if let customKind { return .structural(customKind.schema, isResource: true) }
         return table.type(of: kind).map { .reference($0.id) } ?? .raw
     }
@@ -87,6 +90,8 @@ package struct ServerSideApply: Sendable {
         let desired = try checkedConfiguration(config)
         var manager = FieldManager(
             name: context.manager, operation: "Apply", apiVersion: kind.apiVersion, subresource: context.subresource)
+        // The fields come from `config`, because `desired` has lost nulls and empty values. An apply owns the values
+        // that it sets, but not the structs, maps and lists around them.
         let appliedFields = ownableFields(typedFields.fieldSet(config, type, nil, includingContainers: false), context)
         guard let live else {
             manager.fields = appliedFields
@@ -110,6 +115,7 @@ package struct ServerSideApply: Sendable {
         manager.fields = appliedFields
         manager.time = hasChanged ? context.now : previousEntry?.time
         let removed = typedFields.difference(live, object, type, nil).removed
+        // Other managers lose the fields that are gone, and those that this apply took over despite a conflict.
         let lostByOthers = conflicts.reduce(removed) { $0.union($1.fields) }
         return Result(object: object, managers: managers.replacing(manager, removingFromOthers: lostByOthers))
     }
@@ -165,6 +171,7 @@ package struct ServerSideApply: Sendable {
             name: context.manager, operation: "Update", apiVersion: kind.apiVersion, subresource: context.subresource)
         let previousEntry = managers.managers.first { $0.isSameManager(manager) }
         manager.fields = (previousEntry?.fields ?? FieldSet()).subtracting(removed).union(changed)
+        // An entry for `scale` has no time.
         let changeTime: String? = context.subresource == "scale" ? nil : context.now
         manager.time = changed.isEmpty ? previousEntry?.time : changeTime
         return managers.replacing(manager, removingFromOthers: changed.union(removed)).withCappedUpdateEntries
@@ -187,12 +194,14 @@ package struct ServerSideApply: Sendable {
     /// Removes the fields that cannot have an owner, and those that a write to this subresource does not change.
     private func ownableFields(_ all: FieldSet, _ context: WriteContext) -> FieldSet {
         var result = FieldSet()
+        // A step is a key of FieldsV1: `f:` and the name of a field.
         for (step, child) in all.children where !["f:apiVersion", "f:kind"].contains(step) {
             let isStatus = step == "f:status"
             let isIgnored = context.subresource == "status" ? !isStatus : (isStatus && context.hasStatus)
             if isIgnored { continue }
             var child = child
             if step == "f:metadata" {
+                // `metadata` itself has no owner; only fields in it do.
                 child.isMember = false
                 for name in Self.systemMetadata { child.remove("f:\(name)") }
             }

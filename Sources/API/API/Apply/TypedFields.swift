@@ -55,6 +55,8 @@ struct TypedFields {
         "TypedLocalObjectReference"
     ]
 
+    /// `.reference` is a built-in struct, `.structural` a value that a CRD's schema describes, and `.open` JSON without
+    /// a schema, whose members have separate owners.
     private func mergeStrategy(_ type: FieldType, _ field: FieldSchema?) -> MergeStrategy {
         switch type {
         case .reference(let id):
@@ -128,6 +130,7 @@ extension TypedFields {
             result.isMember = includingContainers
             for member in object {
                 let nested = fieldSet(member.value, element, nil, includingContainers: includingContainers)
+                // The union with `.leaf` puts the entry itself into the set, and not only the paths below it.
                 result.add(nested.union(.leaf), at: "f:\(member.key)")
             }
         case (.set, .array(let values)):
@@ -267,6 +270,7 @@ extension TypedFields {
         case (.map(let element), .object(let object)):
             return object.map { Child(step: "f:\($0.key)", value: $0.value, type: element) }
         case (.set, .array(let values)):
+            // `.string` stands for any atomic element here.
             return values.map { Child(step: "v:\($0.text)", value: $0, type: .string) }
         case (.keyed(let element, let keys), .array(let values)):
             return values.map { Child(step: keyStep($0, element, keys), value: $0, type: element) }
@@ -315,6 +319,7 @@ extension TypedFields {
     func removing(
         _ dropped: FieldSet, keeping kept: FieldSet?, from value: JSON, _ type: FieldType, _ field: FieldSchema?
     ) -> JSON? {
+        // `isMember` means that this path itself is dropped. A nil `kept` means that nothing at or below it is kept.
         if dropped.isMember && kept == nil { return nil }
         guard !dropped.children.isEmpty, let childValues = children(value, type, field) else { return value }
         var remaining: [(step: String, value: JSON)] = []

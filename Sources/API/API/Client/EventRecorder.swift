@@ -34,6 +34,7 @@ package struct ObjectReference: Sendable, Hashable {
             resourceVersion: object.resourceVersion, fieldPath: fieldPath)
     }
 
+    /// The reference as JSON, without its empty fields.
     package var tree: JSON {
         let pairs = [
             ("kind", kind), ("namespace", namespace), ("name", name), ("uid", uid), ("apiVersion", apiVersion),
@@ -90,6 +91,7 @@ package struct EventCounter: Sendable {
         series.lastTime = now
         if seriesByKey.count >= Self.trackedEventsMax { evictOldest() }
         seriesByKey[key] = series
+        // `Timestamp.seconds` formats milliseconds as an RFC 3339 time with whole seconds.
         let event: JSON = [
             "kind": "Event", "apiVersion": "v1",
             "metadata": ["name": .string(series.name), "namespace": .string(namespace)],
@@ -153,6 +155,7 @@ package final class EventRecorder: Sendable {
 
     deinit { for queue in queues { queue.finish() } }
 
+    /// Queues an event and returns at once. `component` replaces the recorder's own for this event.
     package func record(
         _ involvedObject: ObjectReference, warning: Bool = false, reason: String, message: String,
         component: String? = nil,

@@ -4,6 +4,8 @@
 /// Values by key and by index entry. Returned lists are sorted by key.
 package struct IndexedValues<Value: Sendable>: Sendable {
     package private(set) var byKey: [String: Value] = [:]
+    /// The keys of the values under each index entry. An entry is any string to look values up by, such as a node's
+    /// name.
     private var index: [String: Set<String>] = [:]
     private let entries: (@Sendable (Value) -> [String])?
 
@@ -24,6 +26,7 @@ package struct IndexedValues<Value: Sendable>: Sendable {
     package func values(_ entry: String) -> [Value] { values(index[entry] ?? []) }
 
     /// The values under whichever of these index entries has the fewest values.
+    /// This narrows a search for values that have all the entries; the caller still has to check the others.
     package func values(underShortestOf entries: [String]) -> [Value] {
         values(entries.map { index[$0] ?? [] }.min { $0.count < $1.count } ?? [])
     }

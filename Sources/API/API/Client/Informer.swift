@@ -141,6 +141,7 @@ struct InformerState<Value: Sendable> {
 
 // Handling the follower's updates.
 extension Informer {
+    /// Applies an update. A listed item is a key with its transformed value; a watch event has the whole object.
     private func handle(_ event: FollowerEvent<(String, Value)>) {
         switch event {
         case .listed(let items, let version): replace(with: Dictionary(items, uniquingKeysWith: { $1 }), at: version)
@@ -170,6 +171,7 @@ extension Informer {
         for waiter in waiters { waiter.resume() }
     }
 
+    /// Stores `value` under the object's key, or removes the key if `value` is nil.
     private func apply(_ object: JSON, _ value: Value?) {
         let key = Self.key(of: object)
         commit { state in
@@ -201,6 +203,7 @@ extension InformerState {
         }
     }
 
+    /// Sets the revision; an empty one is ignored.
     mutating func advance(to version: String) {
         if !version.isEmpty { resourceVersion = version }
     }

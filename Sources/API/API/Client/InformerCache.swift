@@ -6,6 +6,7 @@
 package protocol InformerCache: Sendable {
     /// The revision that the cache shows.
     var resourceVersion: String { get }
+    /// Returns once the first list has been delivered, or the informer was stopped.
     func waitForSync() async
 }
 
@@ -31,6 +32,8 @@ extension ObjectClient {
         var targetRevision: UInt64?
         while !Task.isCancelled, ContinuousClock.now < deadline {
             do throws(StatusError) {
+                // `requestBookmarks` returns the store's revision. The bookmarks advance the caches to it, even those
+                // whose collection has not changed.
                 let currentRevision = UInt64(try await requestBookmarks())
                 targetRevision = targetRevision ?? currentRevision
             } catch {

@@ -19,6 +19,7 @@ package struct LeaderLease: Sendable {
 
     /// Returns the Lease as it is after a renewal by `holder`. If `lease` is nil, a new one is built.
     package static func renewed(_ lease: JSON?, name: String, holder: String, now: Int64) -> JSON {
+        // `now` is in milliseconds since 1970; the result is an RFC 3339 time with six fractional digits.
         let time = JSON.string(Timestamp.microseconds(now))
         var lease =
             lease ?? [

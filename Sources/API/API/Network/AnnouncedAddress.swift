@@ -14,6 +14,7 @@ package enum AnnouncedAddress {
         guard service["spec", "type"] == "LoadBalancer", let text = service.annotations[annotation] else { return [] }
         let annotated = Set(text.split(separator: ",").map(String.init))
         return (service["status", "loadBalancer", "ingress"]?.elements ?? []).compactMap { entry in
+            // Traffic for a `Proxy` address must go through an external load balancer.
             guard entry["ipMode"]?.string != "Proxy", let address = entry["ip"]?.string else { return nil }
             return annotated.contains(address) ? address : nil
         }

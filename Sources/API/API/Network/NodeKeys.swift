@@ -3,9 +3,10 @@
 
 package struct NodeKeys: Hashable, Sendable {
     package static let annotation = "tern.local/keys"
-    /// Fields that masters add to the cluster settings for nodes: the CA certificates as PEM (the signing CA first),
-    /// and the ID of the key that signs tokens.
+    /// A field that masters add to the cluster settings that they send to nodes; it is not part of the annotation. It
+    /// holds the CA certificates as PEM, the signing CA first.
     package static let authorities = "authorities"
+    /// The field, next to `authorities`, that holds the ID of the key that signs tokens.
     package static let tokenKey = "tokenKey"
 
     /// The fingerprints of the CAs that the node trusts.

@@ -41,6 +41,7 @@ package struct PodIsolation: Sendable, Hashable {
     }
 
     /// Denies all traffic in each isolated direction for which the masters have sent no rules yet.
+    /// A direction lists the rules that allow traffic: nil leaves it unrestricted, and an empty list denies all.
     fileprivate func denyByDefault(_ rules: inout PodFirewall.Pod) {
         if isolatesIngress && rules.ingress == nil { rules.ingress = [] }
         if isolatesEgress && rules.egress == nil { rules.egress = [] }
@@ -80,19 +81,24 @@ package struct NodeFirewall: Sendable {
     /// each direction that a policy in `initialPolicies` isolates while the masters have sent no rule for it.
     /// `policies` is nil until the NetworkPolicies are known.
     package mutating func rules(_ fromMasters: PodFirewall, _ policies: Set<PodIsolation>?) -> PodFirewall {
+        // The masters send each pod's rules twice: in `pods` by address, and in `named` by `NetworkedPod.id`. The
+        // result has only `pods`.
         var firewall = fromMasters
         firewall.named = nil
+        // The masters' addresses may be out of date. Drop them if the loop below can rebuild every entry.
         if knowsAllPods && fromMasters.named != nil { firewall.pods = [:] }
         for pod in pods.values {
             if let policies, initialPolicies[pod.id] == nil {
                 initialPolicies[pod.id] = policies.filter { $0.selects(pod) }
             }
+            // An initial policy stops isolating once it is changed or deleted, or no longer selects the pod.
             let isolating = (initialPolicies[pod.id] ?? []).filter { $0.selects(pod) && policies?.contains($0) == true }
             for address in pod.addresses {
                 // Masters of earlier releases send rules only by address.
                 let received = fromMasters.named.map { $0[pod.id] } ?? fromMasters.pods[address]
                 var rules = received ?? PodFirewall.Pod()
                 for policy in isolating { policy.denyByDefault(&rules) }
+                // An unrestricted pod gets no entry.
                 firewall.pods[address] = rules == PodFirewall.Pod() ? nil : rules
             }
         }

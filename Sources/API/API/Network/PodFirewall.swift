@@ -48,6 +48,7 @@ package struct PodFirewall: Sendable, Hashable {
         }
     }
 
+    /// The rules of all pods of the node. A `Pod` refers to them by index.
     package var rules: [Rule] = []
     /// The pods' rules by IP address, as far as the masters know the addresses. Nodes of earlier releases use only
     /// this.
@@ -63,6 +64,7 @@ package struct PodFirewall: Sendable, Hashable {
         let namePrefix = "network-policy."
         let fits = node.utf8.count + namePrefix.utf8.count <= Names.subdomainLengthMax
         let nodePart = fits ? node : String(node.suffix(200))
+        // A shortened name may begin with `-` or `.`, which is invalid after the prefix's dot.
         return namePrefix + nodePart.drop { $0 == "-" || $0 == "." }
     }
 }
@@ -87,6 +89,7 @@ extension PodFirewall {
             if let ports = rule.ports { json["ports"] = .array(ports.map(\.json)) }
             return json
         }
+        // `key` is the JSON member that receives the dictionary's key: an address or a pod ID.
         func encodePods(_ pods: [String: Pod], by key: String) -> JSON {
             .array(
                 pods.sorted { $0.key < $1.key }.map { name, pod -> JSON in
@@ -141,6 +144,7 @@ extension PodFirewall.Ports {
     fileprivate init?(_ json: JSON) {
         guard let transport = json["protocol"]?.string else { return nil }
         self.transport = transport
+        // Without `from`, `range` stays nil: all ports.
         guard let from = json["from"]?.int else { return }
         guard let to = json["to"]?.int, from <= to else { return nil }
         range = from...to

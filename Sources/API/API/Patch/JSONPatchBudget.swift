@@ -29,6 +29,7 @@ struct JSONPatchBudget {
             case .array(let values): steps += values.count
             default: return
             }
+            // The key is a member name or an array index.
             current = current?.value(atPointer: [key])
         }
         guard steps <= Self.stepsMax else { throw Self.tooLarge("changes too much: limit is \(Self.stepsMax) steps") }

@@ -18,6 +18,7 @@ package enum Patch {
 
     private static func merged(_ patch: JSON, into target: JSON) -> JSON {
         guard case .object(let changes) = patch else { return patch }
+        // `MemberTable` edits an object by key. Assigning `.none` removes the member.
         var result = MemberTable(target.object ?? [:])
         for change in changes {
             if change.value.isNull {
@@ -44,6 +45,7 @@ package enum Patch {
                 "The allowed maximum operations in a JSON patch is \(operationsMax), got \(operations.count)")
         }
         var result = object
+        // The budget limits the copied bytes, the nesting depth and the lookup work of the whole patch.
         var budget = JSONPatchBudget(for: object)
         for (index, entry) in operations.enumerated() {
             warnings += unknownMemberWarnings(of: entry, at: index, limit: Self.warningsMax - warnings.count)
@@ -70,6 +72,7 @@ package enum Patch {
 struct JSONPatchOperation {
     private enum Kind {
         case add(JSON), replace(JSON), test(JSON), remove
+        /// The value is the operation's `from` path.
         case move([String]), copy([String])
     }
 

@@ -35,6 +35,7 @@ struct StrategicMerge {
         case let other?:
             throw Status.badRequest("unknown patch type: \(Go.value(other)) in map: \(Go.value(.object(patch)))")
         }
+        // `MemberTable` edits an object by key; assigning nil removes the member.
         var result = MemberTable(try applyingRetainKeys(patch, target))
         var directives = MemberTable(JSONObject(uniqueMembers: patch.members.filter { $0.key.hasPrefix("$") }))
         for change in patch where !change.key.hasPrefix("$") {
@@ -57,6 +58,8 @@ struct StrategicMerge {
         return JSONObject(uniqueMembers: target.members.filter { kept.contains($0.key) })
     }
 
+    /// Applies one member of the patch. `order` is the `$setElementOrder` directive for that member, and `field` is its
+    /// schema, if it has one.
     private func apply(
         _ change: JSONObject.Member, order: JSON?, to result: inout MemberTable, _ field: FieldSchema?
     ) throws(StatusError) {
@@ -107,7 +110,7 @@ struct StrategicMerge {
         }
     }
 
-    /// Removes directives and nulls from a patch value, for a field that the object does not have yet.
+    /// Removes directives and nulls from a patch value that replaces the old value instead of merging with it.
     private func withoutDirectives(_ value: JSON) -> JSON {
         switch value {
         case .object(let object):
@@ -122,6 +125,8 @@ struct StrategicMerge {
 
 // Lists.
 extension StrategicMerge {
+    /// Replaces the list, unless its field has the patch strategy `merge`. Then objects merge by their merge key, and
+    /// scalars as a set. `ValueIndex` finds a value's position in a list quickly.
     private func mergeList(
         _ patch: [JSON], into old: [JSON], _ field: FieldSchema?, order: JSON?
     ) throws(StatusError)
@@ -176,7 +181,7 @@ extension StrategicMerge {
     }
 
     /// Sorts the elements that `order` names into that order. The other elements keep their position relative to
-    /// `serverOrder`.
+    /// `serverOrder`, the list before the patch. `key` is the merge key; nil for a list of scalars.
     private func ordered(_ values: [JSON], by order: JSON?, key: String?, serverOrder: [JSON]) -> [JSON] {
         guard let order = order?.array else { return values }
         // An element is identified by the value of its merge key, or else by its whole value.

@@ -16,6 +16,7 @@ package enum AttachedVolume {
 
     /// The name of the VolumeAttachment by which a volume is attached to a node.
     package static func attachment(driver: String, handle: String, node: String) -> String {
+        // The hash is SHA-256.
         "csi-" + NameHash.hex(handle + driver + node)
     }
 

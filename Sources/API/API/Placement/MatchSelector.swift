@@ -52,6 +52,7 @@ package struct MatchExpression: Sendable, Hashable {
 
 /// A label selector (`matchLabels` and `matchExpressions`); an absent one matches nothing, an empty one everything.
 package struct MatchSelector: Sendable, Hashable {
+    /// Nil for an absent selector.
     package var requirements: [MatchExpression]?
 
     package init(requirements: [MatchExpression]?) { self.requirements = requirements }
@@ -72,6 +73,7 @@ package struct MatchSelector: Sendable, Hashable {
     }
 
     /// The selector with an added requirement for each label in `keys` that the pod itself has (`matchLabelKeys`).
+    /// `labels` are the pod's. The operation `.notIn` gives `mismatchLabelKeys`.
     package func narrowed(
         by keys: JSON?, of labels: [String: String], _ operation: MatchExpression.Operator = .in
     )
@@ -87,6 +89,7 @@ package struct MatchSelector: Sendable, Hashable {
 /// A node selector term. A node must meet all its requirements; an empty term matches no node.
 package struct NodeTerm: Sendable, Hashable {
     package var labels: [MatchExpression]
+    /// The term's `matchFields`. The only supported field is `metadata.name`.
     package var fields: [MatchExpression]
 
     package init(_ json: JSON) {

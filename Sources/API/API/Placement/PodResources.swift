@@ -11,9 +11,11 @@ package enum PodResources {
             total.add(ResourceAmounts(container["resources", listName]))
         }
         var sidecars = ResourceAmounts()
+        // The most that is needed at once during initialization. `raise(to:)` takes the maximum for each resource.
         var peak = ResourceAmounts()
         for container in spec["initContainers"]?.elements ?? [] {
             var needed = ResourceAmounts(container["resources", listName])
+            // Such an init container is a sidecar, which keeps running.
             if container["restartPolicy"] == "Always" {
                 total.add(needed)
                 sidecars.add(needed)

@@ -25,7 +25,7 @@ package enum QualityOfService: String, Sendable {
         return allHaveLimits && requests == limits ? .guaranteed : .burstable
     }
 
-    /// The `resources` that decide the class: the pod-level ones if there are any, or else those of all containers.
+    /// The `resources` that decide the class: the pod's own if present (even if empty), or else all containers'.
     private static func resourceRequirements(of spec: JSON?) -> [JSON?] {
         if let podLevel = spec?["resources"], !podLevel.isNull { return [podLevel] }
         return ["containers", "initContainers"].flatMap { spec?[$0]?.elements ?? [] }.map { $0["resources"] }

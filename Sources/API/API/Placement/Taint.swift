@@ -32,6 +32,7 @@ package struct Toleration: Sendable, Hashable {
         effect = json["effect"]?.string ?? ""
     }
 
+    /// An empty effect matches all effects. An empty key matches all keys, but only with the operator `Exists`.
     package func tolerates(_ taint: Taint) -> Bool {
         guard effect.isEmpty || effect == taint.effect else { return false }
         guard key.isEmpty ? operation == "Exists" : key == taint.key else { return false }

@@ -86,7 +86,7 @@ struct CompactText {
         return Int64(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
 
-    /// Reads any number.
+    /// Reads any number, with the help of `JSONParser`.
     mutating func double() throws(NeedsFullParser) -> Double {
         guard isAt("-") || cursor.pointee.isDigit else { throw NeedsFullParser() }
         var parser = JSONParser(cursor, end - cursor)

@@ -39,6 +39,9 @@ extension SchemaTable {
     }
 }
 
+/// Reads messages with a `ProtobufReader`: its `next()` steps to the next field and skips an unread one, and `slice()`
+/// and `message()` return a length-delimited field as bytes or as a nested reader. The `name` parameters are the
+/// field's JSON name.
 struct ProtobufDecoder {
     let table: SchemaTable
     private static let depthMax = 128
@@ -66,6 +69,8 @@ struct ProtobufDecoder {
         var mapNames: [String] = []
     }
 
+    /// Reads all fields in `bytes`. `node` maps a field number to an index in `schema.fields` (`.field`), or to an
+    /// embedded Go struct, which is a nested message here but has its fields in the same JSON object (`.inline`).
     private func readFields(
         _ bytes: ArraySlice<UInt8>, _ node: WireNode, _ schema: TypeSchema, _ depth: Int,
         into message: inout PartialMessage
@@ -82,6 +87,8 @@ struct ProtobufDecoder {
         }
     }
 
+    /// Reads one occurrence of a field. A list or map occurs once for each element, and grows in place: it is set to
+    /// `.null` meanwhile, so that its storage has a single reference and is not copied.
     private func readField(
         _ name: String, _ type: FieldType, _ reader: inout ProtobufReader, _ depth: Int,
         in message: inout PartialMessage
@@ -164,6 +171,8 @@ struct ProtobufDecoder {
 
 // Values.
 extension ProtobufDecoder {
+    /// Reads a value that is not a list or map. Each case pairs the schema's type with the protobuf wire type, where
+    /// `.bytes` means length-delimited. `.reference` is a nested message, and `.raw` is arbitrary JSON.
     private func readValue(
         _ reader: inout ProtobufReader, _ type: FieldType, _ name: String, _ depth: Int
     ) throws(ProtobufError) -> JSON {
@@ -245,6 +254,8 @@ extension ProtobufDecoder {
     }
 
     /// Reads a union type: a message with one field for the definition's value and one for its alternative.
+    /// Such unions occur in CRD schemas. The alternative is a boolean (`.flag`: field 1, with the value in field 2), or
+    /// a list of values or of strings (`.list`, `.strings`: field 2, with the value in field 1).
     private func readUnion(
         _ message: ProtobufReader, _ schema: TypeSchema, _ alternative: TypeAlternative, _ depth: Int
     ) throws(ProtobufError) -> JSON {

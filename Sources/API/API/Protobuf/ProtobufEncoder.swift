@@ -5,6 +5,7 @@ import Protobuf
 
 extension SchemaTable {
     /// Whether a kind has a protobuf form.
+    /// It has one if any of its fields has a protobuf field number (`wire.targets`).
     package func hasProtobuf(_ kind: GroupVersionKind) -> Bool {
         type(of: kind).map { !$0.wire.targets.isEmpty } ?? false
     }
@@ -70,6 +71,8 @@ extension SchemaTable {
     }
 }
 
+/// Encodes messages by their `TypeSchema`. A field's `protoPath` is its field number, preceded by the numbers of any
+/// embedded Go structs around it, which are nested messages in protobuf but inline in JSON.
 struct ProtobufEncoder {
     let table: SchemaTable
 
@@ -130,9 +133,11 @@ struct ProtobufEncoder {
             for item in values { try write(item, element, number, &writer) }
         case (.map(let element), .object(let object)):
             for member in object { try writeEntry(member, element, number, &writer) }
+        // A nested message with the definition `id`.
         case (.reference(let id), .object(let object)):
             let schema = table.type(id)
             writer.field(number, bytes: try encodeMessage(object, schema))
+        // A union in a CRD's schema: the definition `id`, or else a boolean (`.flag`) or a list.
         case (.either(let id, let alternative), _):
             writer.field(number, bytes: try encodeUnion(value, table.type(id), alternative))
         default: writer.field(number, bytes: try encodeWrappedScalar(value, type))

@@ -9,6 +9,7 @@ package struct ProtobufEnvelope {
     private(set) var contentType = ""
     private(set) var body: ArraySlice<UInt8> = []
 
+    /// Decodes a body. The caller has checked that it begins with `k8s\0`.
     init(_ bytes: [UInt8]) throws(ProtobufError) {
         var reader = ProtobufReader(bytes.dropFirst(SchemaTable.protobufMagic.count))
         while try reader.next() {
@@ -45,6 +46,7 @@ extension ProtobufEnvelope {
     package static func head(apiVersion: String, kind: String) -> [UInt8] {
         var output = WireBuffer(capacity: 128)
         output.append(SchemaTable.protobufMagic, count: SchemaTable.protobufMagic.count)
+        // Field 1 is the TypeMeta. `open` and `close` enclose a nested message and fill in its length.
         let type = output.open(1)
         output.field(1, string: apiVersion)
         output.field(2, string: kind)

@@ -9,8 +9,10 @@ package struct ProtobufTranscoder: ~Copyable {
     /// Keeps the memory of `layout` alive.
     private let table: SchemaTable
     private let schema: TypeSchema
+    /// The fields of `schema`, compiled for lookup by the bytes of their JSON names.
     private let layout: UnsafePointer<WireLayout>
     private var input = WireBuffer(capacity: 4096)
+    /// The single pass. It owns the output buffer.
     private var transcription = Transcription()
     /// The number of objects that needed the slow path through a tree.
     package private(set) var slowPathCount = 0
@@ -36,9 +38,11 @@ package struct ProtobufTranscoder: ~Copyable {
 
     private mutating func transcode(_ number: UInt32, _ inner: UInt32?) throws(ProtobufError) {
         let count = input.count
+        // The tokenizer `CompactText` needs zero bytes after the text, because it has no bounds checks.
         for _ in 0..<CompactText.paddingBytes { input.append(0) }
         defer { input.removeAll() }
         transcription.output.removeAll()
+        // `open` begins a length-delimited field and returns the offset of its content; `close` fills in the length.
         let outer = transcription.output.open(number)
         let start = inner.map { transcription.output.open($0) } ?? outer
         do { try transcription.run(CompactText(padded: input.base, count: count), layout) } catch {

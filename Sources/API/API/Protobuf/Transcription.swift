@@ -5,12 +5,15 @@
 import System
 
 struct Transcription: ~Copyable {
+    /// The tokenizer, positioned at the next unread byte of the JSON.
     private var text: CompactText
+    /// The protobuf bytes. `open(number)` begins a length-delimited field, and `close` fills in its length.
     var output = WireBuffer(capacity: 4096)
     /// The output range of each field of the open messages, by depth and field index.
     private let fieldRanges: UnsafeMutablePointer<Range<Int>>
 
     init() {
+        // An empty text with its padding, until `run` replaces it.
         text = CompactText(padded: ("\0\0\0\0\0\0\0\0" as StaticString).utf8Start, count: 0)
         fieldRanges = .allocate(capacity: CompactText.depthMax * WireLayout.fieldsMax)
     }
@@ -42,6 +45,7 @@ struct Transcription: ~Copyable {
                 continue
             }
             let bit: UInt64 = 1 &<< UInt64(truncatingIfNeeded: index)
+            // A duplicate key.
             guard seen & bit == 0 else { throw NeedsFullParser() }
             seen |= bit
             let fieldStart = output.count
@@ -60,6 +64,8 @@ struct Transcription: ~Copyable {
 
     /// Appends copies of the written fields in the order of their numbers, wrapped in the embedded messages that JSON
     /// inlines.
+    /// `fields` is a mask of field indexes, which ascend with the field numbers. `level` is the number of embedded
+    /// messages that are open. A `group` is the field's embedded message at that level; number 0 means none.
     private mutating func appendOrdered(
         _ fields: UInt64, _ layout: UnsafePointer<WireLayout>, _ fieldRanges: UnsafePointer<Range<Int>>, level: Int
     ) {
@@ -117,6 +123,8 @@ struct Transcription: ~Copyable {
 
 // Values.
 extension Transcription {
+    /// Writes one value, or one element of a list or map, as field `number`. `layout` is the value's own layout if it
+    /// is a message.
     @inline(__always)
     private mutating func writeValue(
         _ type: WireField.Value, _ layout: UnsafePointer<WireLayout>?, _ number: UInt32, _ depth: Int
@@ -145,6 +153,7 @@ extension Transcription {
         case .message:
             guard let layout else { throw NeedsFullParser() }
             try writeFields(layout, depth: depth + 1)
+        // A Quantity is a message with its text as field 1.
         case .quantity: try writeString(1)
         case .intOrString: try writeIntOrString()
         case .time: try writeTime()
@@ -161,6 +170,7 @@ extension Transcription {
         let isString = text.isAt("\"")
         output.field(1, varint: isString ? 1 : 0)
         output.field(2, varint: isString ? 0 : UInt64(bitPattern: try text.integer()))
+        // The unused one of the two values is written too, as 0 or as an empty string.
         if isString { try writeString(3) } else { output.close(output.open(3)) }
     }
 

@@ -14,6 +14,7 @@ enum DeviceQuota {
     /// Whether ResourceClaims can consume the quota resource with this name.
     static func canUse(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
+    /// The number of devices that a ResourceClaim's spec is charged, by quota resource name.
     static func usage(_ spec: JSON) -> [String: Quantity] {
         var usage: [String: Quantity] = [:]
         for request in spec["devices", "requests"]?.elements ?? [] {

@@ -4,6 +4,7 @@
 package struct QuotaScopes: Sendable {
     private struct Requirement: Sendable {
         var scope: String
+        /// The operator and values. Its key stays empty until `isValue` sets it. An entry of `spec.scopes` is `Exists`.
         var match: MatchExpression
     }
     private var requirements: [Requirement]
@@ -21,6 +22,7 @@ package struct QuotaScopes: Sendable {
 
     package var isEmpty: Bool { requirements.isEmpty }
 
+    /// Whether the quota counts this object. A quota with scopes counts only pods and PersistentVolumeClaims.
     package func matches(_ object: JSON, _ resource: GroupVersionResource) -> Bool {
         if isEmpty { return true }
         guard resource.group.isEmpty else { return false }

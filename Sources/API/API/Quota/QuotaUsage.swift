@@ -13,6 +13,7 @@ package enum QuotaUsage {
     /// The usage of an object. `now` is in seconds since 1970, for `isCharged`.
     package static func of(_ object: JSON, _ resource: GroupVersionResource, now: Double) -> [String: Quantity] {
         var usage = [countName(resource): Quantity(1)]
+        // A ResourceClaim is also charged for the devices that it requests.
         if DeviceQuota.applies(to: resource) { usage.merge(DeviceQuota.usage(object["spec"] ?? [:])) { $1 } }
         guard resource.group.isEmpty else { return usage }
         switch resource.resource {
@@ -36,6 +37,7 @@ package enum QuotaUsage {
 
     private static func podUsage(_ spec: JSON) -> [String: Quantity] {
         var usage = ["pods": Quantity(1)]
+        // The effective amounts are the totals of the whole pod, including its overhead.
         for (name, amount) in PodResources.effectiveAmounts(spec, "requests").byName {
             if ["cpu", "memory", "ephemeral-storage"].contains(name) || name.hasPrefix("hugepages-") {
                 usage[name] = amount
@@ -72,11 +74,13 @@ package enum QuotaUsage {
         let requested = Quantity(claim["spec", "resources", "requests", "storage"])
         let allocated = Quantity(claim["status", "allocatedResources", "storage"])
         if let storage = [requested, allocated].compactMap({ $0 }).max() {
+            // `value` rounds up to whole bytes.
             usage["requests.storage"] = Quantity(storage.value, format: storage.format)
         }
         let annotation = claim.annotations["volume.beta.kubernetes.io/storage-class"]
         let name = annotation ?? claim["spec", "storageClassName"]?.string ?? ""
         if name.isEmpty { return usage }
+        // Each amount counts a second time, under the name of the storage class.
         for (resource, amount) in usage { usage["\(name).storageclass.storage.k8s.io/\(resource)"] = amount }
         return usage
     }

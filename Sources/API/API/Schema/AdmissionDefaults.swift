@@ -9,6 +9,7 @@ enum AdmissionDefaults {
             object.forEachElement("webhooks") { defaultWebhook(&$0, isMutating: false) }
         case "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy":
             object.ifPresent("spec") { spec in
+                // With `keepEmpty`, an empty string counts as set and is left for validation to reject.
                 spec.setDefault("failurePolicy", "Fail", keepEmpty: true)
                 spec.ifPresent("matchConstraints") { defaultMatchResources(&$0) }
             }

@@ -9,12 +9,14 @@ enum AutoscalerDefaults {
     static func apply(to object: inout JSON, _ version: String) {
         object.withObject("spec") { spec in
             spec.setDefault("minReplicas", 1)
+            // `autoscaling/v1` has neither `metrics` nor `behavior`.
             guard version != "v1" else { return }
             if spec["metrics"]?.elements.isEmpty ?? true { spec["metrics"] = [defaultCPUMetric] }
             guard spec["behavior"]?.object != nil else { return }
             spec.modify("behavior") { behavior in
                 behavior.withObject("scaleUp") { rules in
                     rules.setDefault("stabilizationWindowSeconds", 0)
+                    // With `keepEmpty`, an empty string counts as set and is left for validation to reject.
                     rules.setDefault("selectPolicy", "Max", keepEmpty: true)
                     rules.setDefault("policies", [scalingPolicy("Pods", 4), scalingPolicy("Percent", 100)])
                 }

@@ -14,6 +14,7 @@ extension SchemaTable {
             object["metadata"] = checked.object
             unknown = checked.unknownPaths.map { "metadata.\($0)" }
         }
+        // The normalizer removes fields that the schema does not declare, and records their paths in `unknown`.
         var normalizer = ObjectNormalizer(self, fillsDefaults: fillsDefaults)
         object = normalizer.normalize(object, custom.schema)
         return CheckedObject(object: object, unknownPaths: unknown + normalizer.unknown)
@@ -23,6 +24,7 @@ extension SchemaTable {
 extension CustomKind {
     /// Prunes and defaults an older object according to the current CRD.
     package func converted(_ object: JSON) -> JSON {
+        // Without a schema table it skips the metadata of embedded resources, which was checked on write.
         var normalizer = ObjectNormalizer(nil)
         return normalizer.normalize(object, schema)
     }

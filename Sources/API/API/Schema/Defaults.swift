@@ -7,6 +7,7 @@ extension SchemaTable {
     /// Sets what upstream's defaulting sets for this kind.
     package func applyDefaults(_ object: inout JSON, as kind: GroupVersionKind) {
         Defaults.apply(to: &object, kind)
+        // Adds the empty fields that upstream always serializes, such as `lastProbeTime: null`.
         ZeroFields.add(&object, kind)
     }
 }
@@ -101,6 +102,7 @@ enum Defaults {
         copyMissingAmounts(&limit, "defaultRequest", from: "min")
     }
 
+    /// Copies the amounts of the resource list `source` into the list `name`, where that has none for the resource.
     private static func copyMissingAmounts(_ limit: inout JSON, _ name: String, from source: String) {
         guard let amounts = limit[source]?.object, !amounts.isEmpty else { return }
         var filled = MemberTable(limit[name]?.object ?? [:])
@@ -172,6 +174,7 @@ extension Defaults {
             spec.setDefault("replicas", 1)
             spec.ifPresent("template") { defaultPodTemplate(&$0) }
         }
+        // The template's labels are the default of both the selector and the object's own labels.
         guard let labels = object["spec", "template", "metadata", "labels"], labels.object?.isEmpty == false else {
             return
         }
@@ -296,6 +299,7 @@ extension Defaults {
         template.withObject("spec") { PodDefaults.defaultSpec(&$0) }
     }
 
+    /// Defaults the spec of a real pod. Templates get only `PodDefaults.defaultSpec`.
     private static func defaultPodSpec(_ spec: inout JSON) {
         PodDefaults.defaultSpec(&spec)
         // A negative grace period occurs only in old objects. It becomes one second in pods, and stays in templates.

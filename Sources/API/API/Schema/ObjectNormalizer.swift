@@ -53,6 +53,8 @@ package struct ObjectNormalizer {
         return result
     }
 
+    /// `isResource` is true for the root and for embedded resources. Their `apiVersion`, `kind` and `metadata`
+    /// (`metaMembers`) are kept even if the schema does not declare them.
     private mutating func normalizeObject(
         _ object: JSONObject, _ schema: StructuralSchema?, isResource: Bool
     ) -> JSONObject {
@@ -89,6 +91,7 @@ package struct ObjectNormalizer {
         } else {
             switch schema?.additionalProperties {
             case .schema(let inner): memberSchema = inner
+            // `additionalProperties: true` keeps the member, but no field inside it is known.
             case .any: memberSchema = nil
             default:
                 if schema?.preservesUnknownFields == true { return member }

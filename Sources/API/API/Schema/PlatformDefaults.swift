@@ -11,6 +11,7 @@ enum PlatformDefaults {
         case ("storage.k8s.io", "CSIDriver"): object.withObject("spec") { defaultCSIDriver(&$0) }
         case ("networking.k8s.io", "IngressClass"):
             object.ifPresent("spec") {
+                // With `keepEmpty`, an empty string counts as set and is left for validation to reject.
                 $0.ifPresent("parameters") { $0.setDefault("scope", "Cluster", keepEmpty: true) }
             }
         case ("flowcontrol.apiserver.k8s.io", "FlowSchema"):
@@ -88,6 +89,7 @@ extension PlatformDefaults {
         "VolumeAttachment", "PodCertificateRequest"
     ]
 
+    /// Called by `ZeroFields.add`. Unlike `setDefault`, `setIfAbsent` leaves a null or an empty string as it is.
     static func addZeroFields(_ object: inout JSON, _ kind: GroupVersionKind) {
         if kindsAlwaysWithSpec.contains(kind.kind) { object.setIfAbsent("spec", [:]) }
         if kindsAlwaysWithStatus.contains(kind.kind) { object.setIfAbsent("status", [:]) }

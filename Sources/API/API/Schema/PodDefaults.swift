@@ -1,4 +1,5 @@
-// Defaults of a pod spec, both in pods and in the templates of workloads. Never changes a value that is set.
+// Defaults of a pod spec, both in pods and in the templates of workloads. A value that is set stays, unless it is
+// obsolete or disagrees with its alias.
 // `Defaults.apply` calls this; the helpers on `JSON` (`setDefault`, `ifPresent`, ...) are in Defaults.swift.
 
 enum PodDefaults {
@@ -72,6 +73,7 @@ enum PodDefaults {
             if probe[name] == nil || probe[name] == 0 { probe[name] = value }
         }
         probe.ifPresent("httpGet") { defaultHTTPGet(&$0) }
+        // With `keepEmpty`, here and below, an empty string counts as set and is not replaced.
         probe.ifPresent("grpc") { $0.setDefault("service", "", keepEmpty: true) }
     }
 

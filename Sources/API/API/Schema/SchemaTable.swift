@@ -64,10 +64,14 @@ private final class DefinitionTable: Sendable {
     let names: [String]
     let ids: [String: TypeID]
     let idsByKind: [GroupVersionKind: TypeID]
+    /// The protobuf layouts that have been compiled so far.
     let layouts = WireLayouts()
+    /// The byte range of each definition's fields in the embedded text. Like `names` and `parsed`, it is indexed by
+    /// `TypeID`.
     private let spans: [Range<Int>]
     private let parsed: Mutex<[TypeSchema?]>
 
+    /// `scan` is the first pass over the text, which has found the definitions but not parsed their fields.
     init(_ scan: SchemaScan) {
         names = scan.definitionNames
         spans = scan.definitionSpans

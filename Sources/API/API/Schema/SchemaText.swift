@@ -33,6 +33,7 @@ struct SchemaText: Sendable {
     }
 
     /// The fields of the definition whose `F` rows are in `span`.
+    /// `resolve` finds a definition by its full name.
     func fields(in span: Range<Int>, _ resolve: (String) -> TypeID?) -> [FieldSchema] {
         var fields: [FieldSchema] = []
         forEachLine(in: span) { line, _ in fields.append(FieldRow(columns(line), resolve).field) }
@@ -60,6 +61,7 @@ struct SchemaText: Sendable {
 struct SchemaScan {
     private(set) var resources: [ResourceSchema] = []
     private(set) var definitionNames: [String] = []
+    /// The byte range of each definition's `F` rows. It is empty until `closeDefinition` has found its end.
     private(set) var definitionSpans: [Range<Int>] = []
     private(set) var kinds: [(GroupVersionKind, TypeID)] = []
 
@@ -85,6 +87,7 @@ struct SchemaScan {
         definitionSpans[last] = definitionSpans[last].lowerBound..<end
     }
 
+    /// Adds a row other than `F`. `end` is the offset at which its line ends.
     private mutating func addRow(_ columns: [String], _ rowType: UInt8, end: Int) {
         switch rowType {
         case UInt8(ascii: "R"): resources.append(Self.parseResource(columns))
@@ -154,6 +157,7 @@ struct FieldRow {
             goType: flags["g"])
     }
 
+    /// Parses the `L` attribute: `a` atomic, `s` set, or else the key fields of a map list.
     private static func parseListType(_ text: String) -> ListType {
         switch text {
         case "a": .atomic
@@ -162,6 +166,7 @@ struct FieldRow {
         }
     }
 
+    /// Parses the `D` attribute. Text that is not JSON is a string without its quotes.
     private static func parseDefault(_ text: String) -> JSON? {
         do { return try JSON.parse(Array(text.utf8)) } catch { return .string(text) }
     }

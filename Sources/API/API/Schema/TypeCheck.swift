@@ -90,6 +90,8 @@ struct TypeCheck {
 
     /// Whether Go would omit this value when it serializes the object again (`omitempty`).
     private static func isOmittedAsEmpty(_ value: JSON, _ field: FieldSchema) -> Bool {
+        // `keepsEmpty` and `dropsZero` come from the schema table: an empty value is significant, or 0 and false mean
+        // absent. `.raw` is arbitrary JSON, and `.either` is a union type in a CRD's schema.
         if field.isRequired || field.keepsEmpty || field.type == .raw { return false }
         if case .either = field.type { return false }
         switch value {
@@ -192,6 +194,7 @@ struct TypeCheck {
         typeMismatch(actualType, goType(type, field), owner)
     }
 
+    /// Go's message names the struct fields on the path, but no map keys or list indexes.
     private func typeMismatch(_ actualType: String, _ goType: String, _ owner: TypeSchema) -> DecodeError {
         let names = currentPath.compactMap { step -> String? in if case .field(let name) = step { name } else { nil } }
         let path = ([owner.goName] + names).joined(separator: ".")

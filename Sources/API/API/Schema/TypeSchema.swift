@@ -21,6 +21,7 @@ package indirect enum FieldType: Sendable, Hashable {
     case bytes
     /// Any JSON value, kept as it is (RawExtension, FieldsV1, JSON).
     case raw
+    /// An object with the fields of another definition.
     case reference(TypeID)
     /// Either a value of the definition, or a value of the alternative type.
     case either(TypeID, or: TypeAlternative)
@@ -29,6 +30,7 @@ package indirect enum FieldType: Sendable, Hashable {
     /// Any JSON value. Unlike with `raw`, the members of an object are treated as separate fields.
     case open
     case list(FieldType)
+    /// An object with arbitrary keys and values of this type.
     case map(FieldType)
 }
 
@@ -54,6 +56,7 @@ package struct FieldSchema: Sendable {
     /// A constant default, as OpenAPI states it.
     package let defaultValue: JSON?
     package let enumValues: [String]
+    /// How server-side apply merges the list; nil counts as atomic.
     package let listType: ListType?
     /// A map that is replaced whole by server-side apply.
     package let isAtomicMap: Bool
@@ -108,6 +111,7 @@ package final class TypeSchema: Sendable {
 /// Maps the field numbers of a message to fields, or to embedded messages whose fields appear inline in JSON.
 package struct WireNode: Sendable {
     package enum Target: Sendable {
+        /// An index into `TypeSchema.fields`.
         case field(Int)
         case inline(WireNode)
     }

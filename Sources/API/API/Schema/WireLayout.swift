@@ -41,8 +41,11 @@ struct WireLayout {
 struct WireField {
     enum Shape: UInt8 { case single, list, map, mapOfLists }
 
+    /// The type of the field's value or, for a list or map, of its elements.
     enum Value: UInt8 {
         case string, integer, bool, double, quantity, intOrString, time, bytes, raw
+        /// A nested message. The last three are the unions in CRD schemas: a message, or else a boolean, a list of
+        /// messages or a list of strings.
         case message, messageOrFlag, messageOrList, messageOrStrings
         /// A type without a protobuf form.
         case other
@@ -103,6 +106,8 @@ final class WireLayouts: Sendable {
         entry.layout.initialize(to: WireLayout(buckets: buckets))
         // Registered before its fields are compiled, because a definition may refer to itself.
         all[id] = entry
+        // `protoPath` is the field's number, preceded by those of the embedded messages around it. It is empty for a
+        // field without a protobuf form.
         let sorted = table.type(id).fields.filter { !$0.protoPath.isEmpty }
             .sorted { $0.protoPath.lexicographicallyPrecedes($1.protoPath) }
         guard sorted.count <= WireLayout.fieldsMax,
@@ -164,6 +169,7 @@ final class WireLayouts: Sendable {
         }
     }
 
+    /// The embedded message that contains `field` at this level, where 0 is the outermost.
     private static func group(of field: FieldSchema, level: Int, among all: [FieldSchema]) -> WireField.Group {
         guard field.protoPath.count > level + 1 else { return WireField.Group() }
         let members = all.indices.filter { all[$0].protoPath.starts(with: field.protoPath[...level]) }

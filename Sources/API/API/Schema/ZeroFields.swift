@@ -4,6 +4,7 @@
 
 enum ZeroFields {
     /// Adds the fields that upstream always serializes for this kind.
+    /// `ifPresent` and `forEachElement` (Defaults.swift) change a member in place, and do nothing if it is absent.
     static func add(_ object: inout JSON, _ kind: GroupVersionKind) {
         switch (kind.group, kind.kind) {
         case ("", "Pod"): addPodFields(&object)

@@ -5,6 +5,7 @@
 package struct FieldSelector: Sendable, Hashable {
     package struct Requirement: Sendable, Hashable {
         package var field: String
+        /// True for `=` and `==`, false for `!=`.
         package var isEqual: Bool
         package var value: String
 
@@ -37,9 +38,11 @@ package struct FieldSelector: Sendable, Hashable {
             requirements.append(requirement)
         }
         if let resource { try validateFields(for: resource) }
+        // `custom` is set only for a kind that a CRD defines.
         usesPlainPaths = resource?.custom != nil
     }
 
+    /// Rejects fields that the resource does not support, and renames a pod's legacy field `spec.host`.
     private mutating func validateFields(for resource: ResourceSchema) throws(StatusError) {
         let metadata = resource.isNamespaced ? ["metadata.name", "metadata.namespace"] : ["metadata.name"]
         for index in requirements.indices {
@@ -75,6 +78,7 @@ package struct FieldSelector: Sendable, Hashable {
     private static func parseRequirement(_ part: String) -> Requirement? {
         for (separator, isEqual) in [("!=", false), ("==", true), ("=", true)] {
             guard let range = part.firstRange(of: separator) else { continue }
+            // An earlier `=` is the real operator, as in `a=b!=c`.
             if separator == "=" || part[..<range.lowerBound].firstIndex(of: "=") == nil {
                 guard let value = unescaped(part[range.upperBound...]) else { return nil }
                 return Requirement(field: String(part[..<range.lowerBound]), isEqual: isEqual, value: value)
@@ -136,8 +140,10 @@ package struct FieldSelector: Sendable, Hashable {
     package static func values(of field: String, in object: JSON) -> [String] {
         switch field {
         case "status.podIPs": return object["status", "podIPs"]?.elements.compactMap { $0["ip"]?.string } ?? [""]
+        // The selector's name for a Job's `status.succeeded`.
         case "status.successful":
             return [text(object["status", "succeeded"]) == "" ? "0" : text(object["status", "succeeded"])]
+        // This case and the next two are fields of Events, whose two API groups name the reporter differently.
         case "source": return [object["source", "component"]?.string ?? object["reportingComponent"]?.string ?? ""]
         case "reportingComponent":
             return [object["reportingComponent"]?.string ?? object["reportingController"]?.string ?? ""]

@@ -101,6 +101,7 @@ extension LabelSelector.Requirement {
         try validateValuesForOperator()
     }
 
+    /// `value` is the object's label with this requirement's key; nil if it has no such label.
     func matches(_ value: String?) -> Bool {
         switch op {
         case .equals, .doubleEquals, .in: value.map(containsValue) ?? false
@@ -130,6 +131,7 @@ extension LabelSelector.Requirement {
 
     /// Checks that the key and the values are valid for a label.
     func validateKeyAndValues() throws(StatusError) {
+        // The checks in `Names` return error messages, and none for a valid text.
         if let problem = Names.qualifiedName(key).first { throw invalidValueError("key", key, problem) }
         for (index, value) in values.enumerated() where op != .greater && op != .less {
             if let problem = Names.labelValue(value).first {

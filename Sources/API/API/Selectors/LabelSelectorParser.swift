@@ -46,6 +46,7 @@ struct LabelSelectorParser {
 
     private var nextToken: Token { position < tokens.count ? tokens[position] : .end }
 
+    /// Returns `nextToken` and steps over it.
     private mutating func advance() -> Token {
         defer { position += 1 }
         return nextToken
@@ -74,6 +75,7 @@ struct LabelSelectorParser {
         let isNegated = nextToken == .symbol("!")
         if isNegated { position += 1 }
         guard case .identifier(let key) = advance() else {
+            // Step back, so that `nextToken` is the offending token.
             position -= 1
             let isEmptyRequirement = !isNegated && (nextToken.text == "," || nextToken == .end)
             throw syntaxError(nextToken.text, isEmptyRequirement ? "!, identifier, or 'end of string'" : "identifier")

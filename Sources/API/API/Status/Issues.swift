@@ -11,11 +11,13 @@ package struct FieldPath: Sendable, Hashable, ExpressibleByStringLiteral {
 
     package subscript(child: String) -> FieldPath { FieldPath(text.isEmpty ? child : "\(text).\(child)") }
     package subscript(index: Int) -> FieldPath { FieldPath("\(text)[\(index)]") }
+    /// The path of a map entry: `labels[app]`.
     package func key(_ key: String) -> FieldPath { FieldPath("\(text)[\(key)]") }
 }
 
 /// The field errors that validation has found so far.
 package struct Issues: Sendable {
+    /// The errors, as the entries of a Status object's `details.causes`.
     package private(set) var list: [StatusCause] = []
     package init() {}
     package var isEmpty: Bool { list.isEmpty }
@@ -67,6 +69,7 @@ package struct Issues: Sendable {
 
     private mutating func append(_ reason: String, _ message: String, _ path: FieldPath, _ detail: String) {
         let text = detail.isEmpty ? message : "\(message): \(detail)"
+        // The root has an empty path, and is shown as `[]`.
         list.append(StatusCause(reason: reason, message: text, field: path.text.isEmpty ? "[]" : path.text))
     }
 }
@@ -78,6 +81,7 @@ extension Issues {
         invalid(path, value, "must be greater than or equal to 0")
     }
 
+    /// Reports a port outside 1...65535. An absent port counts as 0, and so is reported.
     package mutating func port(_ path: FieldPath, _ value: JSON?) {
         let number = value?.int ?? 0
         if number < 1 || number > 65535 { invalid(path, .int(number), "must be between 1 and 65535, inclusive") }

@@ -157,6 +157,7 @@ extension Status {
     }
 
     /// 403 for a non-resource URL that the user may not access.
+    /// `why` is appended as it is, so it must begin with its own separator.
     package static func forbidden(path: String, verb: String, user: String, why: String = "") -> StatusError {
         failure(
             "Forbidden", "forbidden: User \(Go.quote(user)) cannot \(verb) path \(Go.quote(path))\(why)", details: [:])
@@ -258,6 +259,7 @@ extension Status {
     }
 
     /// 400 for a body that has the right kind but cannot be decoded.
+    /// Here and below, `wanted` is the name of the kind that the request expects.
     package static func cannotHandle(_ kind: GroupVersionKind, as wanted: String, _ why: String) -> StatusError {
         badRequest("\(kind.kind) in version \(Go.quote(kind.version)) cannot be handled as a \(wanted): \(why)")
     }
@@ -268,6 +270,7 @@ extension Status {
     }
 
     /// The error for a patch whose result does not decode.
+    /// Upstream leaves the kind and the name empty in this message.
     package static func patchInvalid(_ object: JSON, _ why: String) -> StatusError {
         let message = "Invalid value: \(Go.quote(object.text)): \(why)"
         let cause = StatusCause(reason: "FieldValueInvalid", message: message, field: "patch")

@@ -20,6 +20,7 @@ package final class CustomKind: Sendable {
     package struct Webhook: Sendable, Hashable {
         /// The webhook's `clientConfig`.
         package var client: JSON
+        /// The webhook's `conversionReviewVersions`.
         package var reviewVersions: [String]
 
         package init(client: JSON, reviewVersions: [String]) {
@@ -82,6 +83,7 @@ package final class CustomKind: Sendable {
     /// The `openAPIV3Schema` as it is written in the CRD.
     package var source: JSON { loadSchema() }
 
+    /// The parsed form of `source`.
     package var schema: StructuralSchema {
         schemaCache.schema("\(traits.definition) \(traits.edition) \(traits.version)") { loadSchema() }
     }

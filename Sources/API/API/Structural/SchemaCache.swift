@@ -18,6 +18,7 @@ package final class SchemaCache: Sendable {
         var useCounter = 0
     }
 
+    /// Compiles the regular expressions and CEL rules in a schema.
     private let language: any SchemaLanguage
     private let state = Mutex(State())
 

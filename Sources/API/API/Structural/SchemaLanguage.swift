@@ -9,6 +9,7 @@ package protocol SchemaLanguage: Sendable {
     /// The errors in the validation rules of a CRD's schema, including rules whose estimated cost is too high.
     func problems(ofRulesIn root: JSON, at path: String) -> [StatusCause]
     /// The compiled `x-kubernetes-validations` of a schema.
+    /// `isRoot` is true for the schema of a whole resource.
     func rules(of schema: JSON, isRoot: Bool) -> (any ValueRules)?
 }
 

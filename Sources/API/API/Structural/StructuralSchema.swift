@@ -5,6 +5,7 @@
 package final class StructuralSchema: Sendable {
     /// The rule for members that are not listed in `properties`.
     package enum AdditionalProperties: Sendable {
+        /// Such members are unknown fields.
         case none
         /// `additionalProperties: true`
         case any
@@ -28,12 +29,14 @@ package final class StructuralSchema: Sendable {
     package let listType: ListType?
     package let isAtomicMap: Bool
     let constraints: ValueConstraints?
+    /// The compiled CEL rules (`x-kubernetes-validations`) of this schema itself.
     package let rules: (any ValueRules)?
     /// Whether this schema or one inside it has validation rules.
     package let hasRules: Bool
 
     /// Parses a schema. `isRoot` is true for the schema of a whole resource. A pattern that does not compile matches
     /// nothing.
+    /// `language` compiles the regular expressions and CEL rules.
     package init(_ json: JSON, _ language: any SchemaLanguage, isRoot: Bool = false) {
         type = json["type"]?.string ?? ""
         var properties: [String: StructuralSchema] = [:]
@@ -92,6 +95,7 @@ extension StructuralSchema: Hashable {
 
 /// A schema's constraints on a value, other than its type.
 final class ValueConstraints: Sendable {
+    /// The format; empty if there is none, or if it has no effect on this type.
     let format: String
     let minimum: Double?
     let maximum: Double?
@@ -101,6 +105,7 @@ final class ValueConstraints: Sendable {
     let minLength: Int64?
     let maxLength: Int64?
     let pattern: String
+    /// The compiled `pattern`; nil if that is empty or does not compile.
     let regex: (any TextPattern)?
     let minItems: Int64?
     let maxItems: Int64?

@@ -2,6 +2,7 @@
 // keyed lists are unique, embedded resources have a kind and valid metadata, and the validation rules hold.
 
 package struct StructureCheck {
+    /// The errors found so far, for the `details.causes` of a 422 response.
     package private(set) var causes: [StatusCause] = []
     /// The cost limit for all rules of one object, in upstream's units.
     package static let rulesCostMax: UInt64 = 10_000_000
@@ -31,6 +32,7 @@ package struct StructureCheck {
                 if let property = schema.properties[member.key] {
                     body(member.value, property, Self.childPath(path, member.key), member.key)
                 } else if let inner = schema.member(member.key) {
+                    // An entry of a map (`additionalProperties`).
                     body(member.value, inner, "\(path)[\(member.key)]", member.key)
                 }
             }
@@ -44,6 +46,7 @@ extension StructureCheck {
     /// Reports duplicate elements in all lists with `x-kubernetes-list-type` `set` or `map`.
     package mutating func validateListTypes(_ value: JSON, _ schema: StructuralSchema, at path: String = "") {
         if case .array(let values) = value { validateUniqueness(values, schema, path) }
+        // Here and below, the children are checked on a copy of `self`, which then replaces it.
         var nestedCheck = self
         Self.forEachChild(value, schema, path) { child, schema, path, _ in
             nestedCheck.validateListTypes(child, schema, at: path)
@@ -66,6 +69,7 @@ extension StructureCheck {
                 at: "\(path)[\(invalidIndex)]")
         }
         for (index, item) in values.enumerated() {
+            // An element of a keyed list is identified by its key fields, and one of a set by its whole value.
             let key = isKeyed ? ValueCheck.listMapKey(item, schema) : item
             seen[key, default: 0] += 1
             // Each duplicate is reported once.

@@ -20,6 +20,7 @@ package enum TextFormat {
         }
     }
 
+    /// Whether the text has this format. `password` and all formats that are not for strings accept any text.
     static func matches(_ text: String, _ format: String) -> Bool {
         switch withoutHyphens(format) {
         case "datetime": Timestamp.parts(text) != nil

@@ -7,11 +7,13 @@ package struct ValueCheck {
     static let stepsMax = 5_000_000
     static let causesMax = 200
 
+    /// The errors found so far, for the `details.causes` of a 422 response.
     package private(set) var causes: [StatusCause] = []
     /// The prefix of the paths of all causes. Messages do not contain it.
     private let base: String
     /// The path from the root to the current value.
     private var pathSteps: [String] = []
+    /// The work done so far, which `stepsMax` limits. It is unrelated to `pathSteps`.
     private var steps = 0
     /// The number of passed checks. If all alternatives of `anyOf` or `oneOf` fail, the errors of the one with the
     /// highest number are reported.
@@ -19,6 +21,7 @@ package struct ValueCheck {
 
     package init(base: String = "") { self.base = base }
 
+    /// A check of one alternative. It continues at the path and step count of `other`, with no causes yet.
     private init(inside other: ValueCheck) {
         base = other.base
         pathSteps = other.pathSteps
@@ -145,6 +148,7 @@ extension ValueCheck {
             passedCheckCount += 1
         }
         if !constraints.format.isEmpty, !TextFormat.matches(text, constraints.format) {
+            // Upstream reports a wrong format as a wrong type, with the text in place of the actual type.
             addWrongType(constraints.format, text)
         }
     }
@@ -153,6 +157,7 @@ extension ValueCheck {
         let causeCountBefore = causes.count
         if let factor = constraints.multipleOf, factor > 0 {
             let quotient = number / factor
+            // The tolerance allows for floating-point error, as in 0.3 / 0.1.
             if abs(quotient - quotient.rounded()) > 1e-9 * max(1, abs(quotient)) {
                 addInvalidValue(value, "should be a multiple of \(Self.formatted(factor))")
             }

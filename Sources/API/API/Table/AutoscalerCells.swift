@@ -5,6 +5,7 @@ extension CellContext {
     /// The number of metrics that the Targets cell lists.
     private static let metricsMax = 2
 
+    /// The cells Name, Reference, Targets, MinPods, MaxPods, Replicas and Age.
     var autoscalerCells: [JSON] {
         let target = object["spec", "scaleTargetRef"]
         let minReplicas = object["spec", "minReplicas"]?.int.map { String($0) } ?? "<unset>"
@@ -32,6 +33,7 @@ extension CellContext {
         return "cpu: \(current)/\(target)%"
     }
 
+    /// Formats one metric as `current/target`. `status` is its entry in `currentMetrics`, or null if it has none.
     private static func metricText(_ metric: JSON, _ status: JSON) -> String {
         let type = metric["type"]?.string ?? ""
         // The metric's details are in the member named after its type: `resource` for `Resource`.

@@ -100,6 +100,7 @@ extension CellContext {
                 for port in ports { texts += addresses.map { $0.contains(":") ? "[\($0)]:\(port)" : "\($0):\(port)" } }
             }
         }
+        // `shortened` lists the first three and counts the rest.
         return texts.isEmpty ? "<none>" : Self.shortened(texts)
     }
 
@@ -114,6 +115,7 @@ extension CellContext {
         ]
     }
 
+    /// Serves core and events.k8s.io Events, which have different names for the same fields.
     private var eventCells: [JSON] {
         let subject = object["involvedObject"] ?? object["regarding"]
         let eventTime = object["eventTime"]?.string

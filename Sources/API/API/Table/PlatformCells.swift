@@ -22,6 +22,7 @@ extension CellContext {
         }
     }
 
+    /// The boolean at a path in the object.
     private func flag(_ path: String..., or defaultValue: Bool = false) -> JSON {
         .bool(object.value(at: path)?.bool ?? defaultValue)
     }
@@ -98,6 +99,7 @@ extension CellContext {
         let hostNames = rules.compactMap { $0["host"]?.string }.filter { !$0.isEmpty }
         if hostNames.isEmpty { return "*" }
         let listed = hostNames.prefix(3).joined(separator: ",")
+        // As in upstream, the remainder counts rules, including those without a host.
         return rules.count > 3 && hostNames.count >= 3 ? "\(listed) + \(rules.count - 3) more..." : listed
     }
 
@@ -173,6 +175,7 @@ extension CellContext {
         ]
     }
 
+    /// The state of a ResourceClaim. `claimCells`, in contrast, is for PersistentVolumeClaims.
     private var claimState: String {
         var states = object.isBeingDeleted ? ["deleted"] : []
         if object["status", "allocation"] == nil {

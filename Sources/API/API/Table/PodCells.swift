@@ -43,8 +43,10 @@ extension CellContext {
 
 /// The values of the columns Ready, Status and Restarts.
 struct PodStatusCell {
+    /// The number of ready containers, out of `total`. Both include sidecars.
     private(set) var ready = 0
     private(set) var total = 0
+    /// The Status column.
     private(set) var text = ""
     private var restarts: Int64 = 0
     private var lastRestart: Double?
@@ -108,6 +110,7 @@ struct PodStatusCell {
         return false
     }
 
+    /// The reason why an init container has ended or is waiting; nil if it is just running or about to run.
     private static func initReason(_ container: JSON) -> String? {
         if let terminated = container["state", "terminated"] { return exitReason(terminated) }
         if let reason = container["state", "waiting", "reason"]?.string, !reason.isEmpty, reason != "PodInitializing" {
@@ -124,6 +127,7 @@ struct PodStatusCell {
 
     private mutating func readContainers(_ pod: JSON, _ conditions: [JSON]) {
         var hasRunning = false
+        // In reverse, so that the first container with a reason sets `text` last.
         for container in (pod["status", "containerStatuses"]?.elements ?? []).reversed() {
             addRestarts(container)
             if let reason = container["state", "waiting", "reason"]?.string, !reason.isEmpty {

@@ -31,12 +31,14 @@ extension SchemaTable {
         guard !resource.columns.isEmpty else {
             return TableRow(cells: [row.name, object["metadata", "creationTimestamp"] ?? .null])
         }
+        // A custom resource has the printer columns of its CRD.
         if let custom = resource.custom { return TableRow(cells: custom.cells(row, resource.columns)) }
         if resource.kind.kind == "Pod" && resource.kind.group.isEmpty { return row.podRow() }
         let cells =
             row.workloadCells(resource.kind.kind) ?? row.coreCells(resource.kind.kind) ?? row.accessCells(
                 resource.kind.kind)
             ?? row.platformCells(resource.kind.kind) ?? row.admissionCells(resource.kind.kind)
+        // Each `...Cells` function returns nil for a kind that it does not handle.
         guard let cells, cells.count == resource.columns.count else {
             return TableRow(cells: resource.columns.map { row.genericCell($0.name) })
         }
@@ -76,6 +78,7 @@ struct CellContext {
         return .string(value.isEmpty ? placeholder : value)
     }
 
+    /// The integer at a path in the object; 0 if it is absent.
     func number(_ path: String...) -> JSON { .int(object.value(at: path)?.int ?? 0) }
 
     /// The number of elements or members at a path in the object.

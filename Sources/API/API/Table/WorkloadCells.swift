@@ -28,10 +28,12 @@ extension CellContext {
         }
     }
 
+    /// The two cells Containers and Images.
     private var templateCells: [JSON] { containers("spec", "template") }
     private var desiredReplicas: Int64 { object["spec", "replicas"]?.int ?? 1 }
     private func statusCount(_ field: String) -> Int64 { object["status", field]?.int ?? 0 }
 
+    /// The cells Name, Desired, Current and Ready.
     private var replicaCells: [JSON] {
         [name, .int(desiredReplicas), number("status", "replicas"), number("status", "readyReplicas")]
     }

@@ -54,6 +54,7 @@ package enum YAML {
         throw YAMLError(message: "yaml: unmarshal errors:\n\(lines)")
     }
 
+    /// Checks the size and the encoding, and returns the reader that builds one JSON tree for each document.
     private static func makeComposer(_ bytes: [UInt8]) throws(YAMLError) -> YAMLComposer {
         guard bytes.count <= bytesMax else {
             throw YAMLError(message: "yaml: document is larger than \(bytesMax) bytes")
@@ -72,6 +73,8 @@ enum YAMLScalar {
     /// The tags that make a quoted scalar parse like an unquoted one, as in `!!int '80'`.
     private static let typedTags = Set(["bool", "float", "int", "null"].map { "tag:yaml.org,2002:\($0)" })
 
+    /// Converts a scalar. Only a plain one (neither quoted nor a block), or one with a type's tag, can become anything
+    /// but a string.
     static func value(_ scalar: YAMLScalarText) throws(YAMLError) -> JSON {
         let infersType = scalar.isPlain || scalar.tag.map(typedTags.contains) == true
         if !infersType || scalar.tag.map(stringTags.contains) == true { return .string(scalar.text) }

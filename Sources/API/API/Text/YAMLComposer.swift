@@ -11,6 +11,7 @@ struct YAMLComposer: ~Copyable {
 
     private var events: YAMLEvents
     private var anchors: [String: AnchoredNode] = [:]
+    /// The number of nodes so far, with aliases expanded. `bytes` counts the text of their scalars in the same way.
     private var nodes = 0
     private var bytes = 0
     /// The nodes and bytes that aliases have repeated. Other nodes need no count, because the input size limits them.
@@ -93,11 +94,13 @@ struct YAMLComposer: ~Copyable {
     private mutating func composeMapping() throws(YAMLError) -> JSONObject {
         try enterContainer()
         var members: [String: JSON] = [:]
+        // The mappings that `<<` merges in. The mapping's own keys win, and then those of earlier sources.
         var inherited: [JSONObject] = []
         while true {
             let event = try events.next()
             if case .mappingEnd = event { break }
             let line = events.line
+            // The merge key: `<<` without quotes, tag or anchor (the `nil`).
             if case .scalar(let scalar, nil) = event, scalar.isPlain, scalar.tag == nil, scalar.text == "<<" {
                 inherited += try mergeSources(try composeNode(try events.next()))
                 continue

@@ -75,6 +75,8 @@ struct YAMLEvents: ~Copyable {
     private static func scalar(_ event: yaml_event_t) -> YAMLScalarText {
         let scalar = event.data.scalar
         let bytes = UnsafeBufferPointer(start: scalar.value, count: scalar.length)
+        // The two flags say whether libyaml would infer the type as for a plain or as for a quoted scalar. The second
+        // one alone makes the scalar a string.
         let isTagged = scalar.plain_implicit == 0 && scalar.quoted_implicit != 0
         return YAMLScalarText(
             text: String(decoding: bytes, as: UTF8.self),

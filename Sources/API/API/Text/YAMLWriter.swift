@@ -37,6 +37,7 @@ extension YAML {
             switch value {
             case .object(let object) where !object.isEmpty: writeObject(object, indent + 2, &out)
             case .array(let inner) where !inner.isEmpty:
+                // A nested list starts on the next line, so the space after the dash is removed.
                 out.removeLast()
                 out += "\n"
                 writeArray(inner, indent + 2, &out)
@@ -45,6 +46,7 @@ extension YAML {
         }
     }
 
+    /// The text of a scalar or of an empty object or array. `indent` is for the lines of a literal block.
     private static func scalarText(_ value: JSON, _ indent: Int) -> String {
         switch value {
         case .string(let text): literalBlock(text, indent) ?? quotedIfNeeded(text)

@@ -17,6 +17,7 @@ extension CronSchedule {
         var effectiveZone = zone
         if schedule.hasPrefix("TZ=") || schedule.hasPrefix("CRON_TZ=") {
             guard let end = text.firstIndex(of: " ") else {
+                // Upstream's parser panics here, and this is the message of the recovered panic.
                 throw CronError("invalid schedule format: runtime error: slice bounds out of range [:-1]")
             }
             let name = text[..<end].drop { $0 != "=" }.dropFirst()
@@ -73,6 +74,7 @@ extension CronTimes {
 /// The values that one field may have.
 private struct CronBounds {
     var range: ClosedRange<UInt64>
+    /// The names that may replace the numbers, starting with the lowest value.
     var names: [String] = []
 
     static let minutes = CronBounds(range: 0...59)
@@ -107,10 +109,12 @@ private struct CronBounds {
         var step: UInt64 = 1
         if rangeAndStep.count == 2 {
             step = try CronBounds.parseUnsigned(rangeAndStep[1])
+            // `5/10` means from 5 to the maximum, in steps of 10.
             if bounds.count == 1 { high = range.upperBound }
         }
         try validateRange(low, high, step, text)
         let bits = stride(from: low, through: high, by: Int(clamping: step)).reduce(UInt64(0)) { $0 | 1 << $1 }
+        // Bit n stands for the value n. `isWildcard` decides how the day of the month and the weekday combine.
         return CronField(bits: bits, isWildcard: isStar && step == 1)
     }
 

@@ -32,6 +32,7 @@ package enum CronSchedule: Sendable, Hashable {
 
 /// The five fields of a cron schedule. Each is a bit set: bit n is set if the value n matches.
 package struct CronTimes: Sendable, Hashable {
+    /// The initial values mean midnight of every day.
     var minutes: UInt64 = 1
     var hours: UInt64 = 1
     var days: CronField = .all(1...31)
@@ -47,11 +48,14 @@ package struct CronTimes: Sendable, Hashable {
     /// never matches, and one that it repeats matches twice.
     func next(after start: Int64) -> Int64? {
         var candidate = start + 1
+        // The last year to search, set in the first round.
         var lastYear: Int64?
         while true {
             let local = candidate + zone.offset(at: candidate)
             let secondOfDay = (local % Self.secondsPerDay + Self.secondsPerDay) % Self.secondsPerDay
             let day = (local - secondOfDay) / Self.secondsPerDay
+            // `day` counts local days since 1970-01-01. `civil` converts that to a date, and `Timestamp.days` converts
+            // back.
             let date = Timestamp.civil(day)
             let limit = lastYear ?? date.year + Self.yearsMax
             lastYear = limit
@@ -73,6 +77,7 @@ package struct CronTimes: Sendable, Hashable {
     }
 
     /// Whether a day matches. If both the day of the month and the weekday are restricted, either one suffices.
+    /// `day` counts days since 1970-01-01.
     private func matches(_ day: Int64, _ dayOfMonth: Int64) -> Bool {
         let matchesDay = days.bits & (1 << UInt64(dayOfMonth)) != 0
         let matchesWeekday = weekdays.bits & (1 << UInt64(Timestamp.weekday(day))) != 0

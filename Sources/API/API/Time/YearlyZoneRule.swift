@@ -17,6 +17,7 @@ struct YearlyZoneRule: Sendable, Hashable {
         standardOffset = -secondsWest
         guard !rest.isEmpty else { return }
         guard Self.skipName(&rest) else { return nil }
+        // Daylight saving time is one hour ahead, unless the rule gives its offset.
         var offset = standardOffset + 3600
         if let first = rest.first, first != "," {
             guard let secondsWest = Self.parseTime(&rest) else { return nil }
@@ -28,6 +29,7 @@ struct YearlyZoneRule: Sendable, Hashable {
         daylight = Daylight(offset: offset, start: start, end: end)
     }
 
+    /// Seconds east of UTC at an instant, which is in seconds since 1970.
     func offset(at instant: Int64) -> Int64 {
         guard let daylight else { return standardOffset }
         let local = instant + standardOffset
@@ -115,12 +117,14 @@ struct DaylightTransition: Sendable, Hashable {
     /// The local time of this transition in a year, as seconds since 1970 without applying any UTC offset.
     func seconds(in year: Int64) -> Int64 { days(in: year) * 86_400 + time }
 
+    /// The date of this transition in a year, in days since 1970-01-01 like the results of `Timestamp.days`.
     private func days(in year: Int64) -> Int64 {
         let january = Timestamp.days(year, 1, 1)
         switch day {
         case .ordinal(let number): return january + number
         case .julian(let number):
             let isLeap = Timestamp.days(year + 1, 1, 1) - january == 366
+            // Day 60 is 1 March.
             return january + number - 1 + (isLeap && number >= 60 ? 1 : 0)
         case .weekday(let month, let week, let weekday):
             let first = Timestamp.days(year, month, 1)

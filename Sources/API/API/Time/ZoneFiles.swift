@@ -20,6 +20,7 @@ package enum ZoneFiles {
     }
 
     private static func read(_ path: String) -> [UInt8]? {
+        // `e` closes the file on exec.
         guard let file = fopen(path, "re") else { return nil }
         defer { fclose(file) }
         var bytes = [UInt8](repeating: 0, count: 4096)

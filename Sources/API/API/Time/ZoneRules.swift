@@ -29,6 +29,8 @@ package struct ZoneRules: Sendable, Hashable {
         yearly = YearlyZoneRule(reader.footer())
     }
 
+    /// Reads the transitions and offsets after a header; false if they are malformed. `timeBytes` is the size of a
+    /// time.
     private mutating func readBlock(_ reader: inout ZoneReader, _ header: ZoneHeader, timeBytes: Int) -> Bool {
         guard header.typeCount > 0, header.bytes(timeBytes: timeBytes) <= reader.remainingBytes else { return false }
         transitionTimes = (0..<header.transitionCount).map { _ in reader.integer(timeBytes) }
@@ -78,9 +80,11 @@ private struct ZoneHeader {
     var typeCount: Int
     var abbreviationBytes: Int
 
+    /// The size of the block that follows the header.
     func bytes(timeBytes: Int) -> Int {
         transitionCount * (timeBytes + 1) + typeCount * 6 + bytesAfterTypes(timeBytes: timeBytes)
     }
+    /// The size of the block's last sections, which are skipped: abbreviations, leap seconds and flags.
     func bytesAfterTypes(timeBytes: Int) -> Int {
         abbreviationBytes + leapCount * (timeBytes + 4) + standardFlagCount + utcFlagCount
     }
@@ -110,6 +114,7 @@ private struct ZoneReader {
     mutating func header() -> ZoneHeader? {
         // A header has 44 bytes: the magic, the version as a digit, 15 unused bytes and six counts of 4 bytes.
         guard remainingBytes >= 44, Array(bytes[position..<(position + 4)]) == Self.magic else { return nil }
+        // Version 1 has a zero byte; 48 is the ASCII digit 0.
         let version = bytes[position + 4] == 0 ? 1 : Int(bytes[position + 4]) - 48
         skip(20)
         let counts = (0..<6).map { _ in integer(4) }

@@ -40,6 +40,7 @@ package enum Go {
         }
     }
 
+    /// Lower-case hexadecimal, padded with zeros to at least `digits` digits.
     static func hex(_ value: UInt32, _ digits: Int) -> String {
         let text = String(value, radix: 16)
         return String(repeating: "0", count: max(0, digits - text.count)) + text

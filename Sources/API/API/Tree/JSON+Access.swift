@@ -54,6 +54,7 @@ extension JSON {
         set {
             // Most chains have two names, and need no arrays.
             guard rest.isEmpty else { return setValue(newValue, at: [first, second] + rest) }
+            // Removing from an absent parent must not create it.
             if case .none = newValue, case .none = self[first] { return }
             modify(first) { $0[second] = newValue }
         }
@@ -90,6 +91,7 @@ extension JSON {
     package mutating func modify<R>(_ key: String, _ body: (inout JSON) throws -> R) rethrows -> R {
         var object: JSONObject
         if case .object(let existing) = self { object = existing } else { object = [:] }
+        // Releases the storage, so that the change is made in place.
         self = .null
         defer { self = .object(object) }
         return try object.modify(key, body)

@@ -10,6 +10,7 @@ extension JSON {
             var parser = JSONParser(base.assumingMemoryBound(to: UInt8.self), buffer.count)
             do throws(JSONError) { return .success(try parser.parseFirstValue()) } catch { return .failure(error) }
         }
+        // `end` is the number of bytes up to the end of the value.
         let (value, end) = try result.get()
         bytes = bytes.dropFirst(end)
         return value

@@ -61,6 +61,7 @@ package struct JSONObject: Sendable {
 
     /// Removes duplicate keys. Each key keeps its last value and its first position.
     mutating func keepLastOfEachKey() {
+        // `MemberTable` builds an object key by key, and hashes the keys once there are many.
         if members.count <= MemberTable.unindexedMembersMax, !hasDuplicateKey { return }
         let all = members
         var table = MemberTable()
@@ -138,6 +139,7 @@ extension JSON: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, Express
     package init(integerLiteral value: Int64) { self = .int(value) }
     package init(booleanLiteral value: Bool) { self = .bool(value) }
     package init(floatLiteral value: Double) { self = .double(value) }
+    /// `nil` is JSON's `null` where a `JSON` is expected. Where a `JSON?` is expected, it still means "absent".
     package init(nilLiteral: ()) { self = .null }
     package init(arrayLiteral elements: JSON...) { self = .array(elements) }
     package init(dictionaryLiteral elements: (String, JSON)...) {

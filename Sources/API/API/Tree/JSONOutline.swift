@@ -12,12 +12,15 @@ package enum JSONOutline {
         /// The hash of the path of this object or array.
         let hash: UInt64
         let isRoot: Bool
-        /// The current position in this container: an element's index or the last member's key, with the hash of its
-        /// path.
+        /// In an array, the index of the current element.
         var index = 0
+        /// In an object, the byte range of the current key in the text, without its quotes.
         var key = 0..<0
+        /// The hash of the path of the current element or member.
         var memberHash: UInt64
 
+        /// Sets `memberHash` for the array element at `index`. Paths such as `a.b[0]` are hashed piece by piece, so the
+        /// scan builds no path strings.
         mutating func enterElement() {
             memberHash = FNV.hash("[\(index)]".utf8, after: hash)
         }
@@ -52,6 +55,7 @@ package enum JSONOutline {
     /// Returns the messages about duplicate and unknown fields, in the order in which the fields appear in `text`.
     /// A duplicate field that is unknown, or lies inside an unknown one, gets no message of its own.
     package static func problems(duplicatePaths: [String], unknownPaths: [String], in text: [UInt8]) -> [String] {
+        // Paths look like `spec.containers[0].name`. `CheckedObject.message` makes `unknown field "<path>"`.
         let reportedDuplicates = duplicatePaths.filter { path in
             !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) }
         }

@@ -201,6 +201,7 @@ struct JSONParser: ~Copyable {
     }
 
     /// Merges members with the same key, and records the duplicates.
+    /// `keyBase` is the index in `keySpans` of the object's first key.
     private mutating func uniqued(_ members: [JSONObject.Member], _ keyBase: Int) -> [JSONObject.Member] {
         guard Set(members.lazy.map(\.key)).count < members.count else { return members }
         var indexByKey: [String: Int] = [:]
@@ -276,6 +277,7 @@ struct JSONParser: ~Copyable {
         }
     }
 
+    /// Steps over an opening bracket. `leave` steps over the closing one.
     private mutating func enter() throws(JSONError) {
         position += 1
         depth += 1
@@ -313,6 +315,7 @@ extension JSONParser {
     private mutating func parseString() throws(JSONError) -> String {
         position += 1
         let start = position
+        // The OR of all bytes: below 0x80 if the string is ASCII, which needs no UTF-8 check.
         var combinedBits: UInt8 = 0
         while position < count {
             let byte = bytes[position]

@@ -8,6 +8,7 @@ package struct JSONPath: Sendable, Hashable {
         case name(String)
         case index(Int)
         case slice(start: Int?, end: Int?, stride: Int)
+        /// The wildcard `*`: all elements of an array, or all member values of an object.
         case all
         /// Recursive descent (`..`): the value itself and all values nested in it.
         case descent

@@ -34,6 +34,7 @@ private enum StaticBytes {
 }
 
 package enum JSONWriter {
+    /// Writes an array. The opening bracket serves as the separator before the first element; likewise for objects.
     static func write(_ values: [JSON], into out: inout [UInt8]) {
         var separator = UInt8(ascii: "[")
         for value in values {
@@ -111,6 +112,7 @@ package enum JSONWriter {
         var text = text
         text.withUTF8 { bytes in
             out.append(UInt8(ascii: "\""))
+            // The bytes from `start` to `position` need no escape and are not yet written.
             var start = 0
             var position = 0
             while position < bytes.count {

@@ -60,6 +60,7 @@ package struct MemberTable {
         members.append(member)
     }
 
+    /// Once indexed, a member is only marked as removed, so that the positions of the others stay valid.
     private mutating func remove(_ index: Int) {
         guard isIndexed else {
             members.remove(at: index)

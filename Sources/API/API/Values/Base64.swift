@@ -30,6 +30,7 @@ package enum Base64 {
             if byte == UInt8(ascii: "\n") || byte == UInt8(ascii: "\r") { continue }
             if byte == UInt8(ascii: "=") {
                 padding += 1
+                // Padding may follow only two or three digits of a group, and only fill that group.
                 guard digits % 4 + padding <= 4, digits % 4 >= 2 else { throw Base64Error(offset: offset) }
                 continue
             }

@@ -100,6 +100,7 @@ extension IPAddress {
         var (octet, digits, octetCount) = (UInt32(0), 0, 1)
         for byte in text {
             if byte.isDigit {
+                // A digit after a leading zero.
                 guard digits == 0 || octet != 0 else { return nil }
                 octet = octet * 10 + UInt32(byte - UInt8(ascii: "0"))
                 digits += 1
@@ -117,6 +118,7 @@ extension IPAddress {
     /// be written as an IPv4 address.
     private static func parseV6(_ text: some Collection<UInt8>) -> UInt128? {
         let colon = UInt8(ascii: ":")
+        // The groups read so far, packed into the low bits, and their number.
         var (value, count) = (UInt128(0), 0)
         // The number of groups before `::`.
         var groupsBeforeGap: Int?

@@ -21,6 +21,7 @@ package struct ImageReference: Sendable, Hashable {
         if text.utf8.count == 64 && text.utf8.allSatisfy(Self.isLowerHex) { return nil }
         let parts = Self.withRegistry(text).split(separator: "@", omittingEmptySubsequences: false)
         guard parts.count <= 2, let name = parts.first else { return nil }
+        // Only a colon after the last slash begins the tag; an earlier one belongs to the registry's port.
         let slash = name.lastIndex(of: "/") ?? name.startIndex
         let colon = name[slash...].firstIndex(of: ":")
         let repository = name[..<(colon ?? name.endIndex)]
@@ -37,6 +38,7 @@ package struct ImageReference: Sendable, Hashable {
     /// The tag that a pull asks for: `latest` when the name has neither tag nor digest.
     package var effectiveTag: String { tag.isEmpty && digest.isEmpty ? "latest" : tag }
 
+    /// Adds the default registry if the text names none: `nginx` becomes `docker.io/library/nginx`.
     private static func withRegistry(_ text: String) -> String {
         guard let slash = text.firstIndex(of: "/") else { return "\(defaultRegistry)/library/\(text)" }
         let first = text[..<slash]

@@ -24,6 +24,8 @@ package struct IndexIntervals: Sendable, Hashable {
         for index in indexes.sorted() { append(index, index) }
     }
 
+    /// Adds an interval at the end, and merges it with the last range if they touch. An interval that starts before
+    /// that range is out of order and is dropped.
     private mutating func append(_ first: Int64, _ last: Int64) {
         guard first <= last else { return }
         if let lastRange = ranges.last, first <= lastRange.upperBound + 1 {
@@ -95,6 +97,7 @@ package struct IndexIntervals: Sendable, Hashable {
     package var text: String {
         ranges.map { range in
             let (first, last) = (range.lowerBound, range.upperBound)
+            // Two neighbours are written `1,2`, and longer runs `1-3`.
             return first == last ? "\(first)" : "\(first)\(last == first + 1 ? "," : "-")\(last)"
         }.joined(separator: ",")
     }

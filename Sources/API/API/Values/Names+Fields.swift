@@ -2,6 +2,7 @@
 
 extension Names {
     /// Checks the name of an HTTP header in a probe or hook.
+    /// Like all checks in `Names`, it returns the error messages, or an empty list if the name is valid.
     package static func httpHeader(_ name: String) -> [String] {
         let isValid = !name.isEmpty && name.utf8.allSatisfy { $0.isAlphanumeric || $0 == UInt8(ascii: "-") }
         let message =
@@ -37,6 +38,7 @@ extension Names {
     /// Checks an IP address in a legacy field. Forms that upstream once accepted get its specific messages.
     package static func address(_ text: String) -> [String] {
         if let address = IPAddress(text) {
+            // `IPAddress` parses `::ffff:1.2.3.4` as IPv4, and rejects leading zeros.
             let isMapped = address.isV4 && text.utf8.contains(UInt8(ascii: ":"))
             return isMapped ? ["must not be an IPv4-mapped IPv6 address"] : []
         }

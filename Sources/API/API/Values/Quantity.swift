@@ -167,6 +167,7 @@ extension Quantity {
         -> Int128
     {
         let factor: Int128 = suffix.format == .binary ? Int128(1) << (10 * suffix.power) : 1
+        // The result is the digits, read as an integer, times `factor` times 10 to this power.
         var power = 9 - fractionDigits + (suffix.format == .binary ? 0 : suffix.power)
         var value: Int128 = 0
         var hasRemainder = false
@@ -197,6 +198,7 @@ extension Quantity {
 
     private static func timesPowerOfTen(_ value: Int128, _ power: Int) -> Int128 {
         var value = value
+        // Any value other than 0 exceeds `nanoMax` well before 60 steps.
         for _ in 0..<min(power, 60) {
             if value == 0 || value > nanoMax { break }
             value *= 10
@@ -210,6 +212,7 @@ extension Quantity {
     /// The canonical text.
     package var text: String {
         if nano == 0 { return "0" }
+        // As in upstream, a binary quantity below 1024 or with a fraction is written with a decimal suffix.
         let isSmall = nano.magnitude < 1024 * 1_000_000_000
         switch format {
         case .binary where isWhole && !isSmall: return binaryText
@@ -228,6 +231,7 @@ extension Quantity {
         return "\(value)\(power == 0 ? "" : Self.binarySuffixes[power - 1])"
     }
 
+    /// `suffix` returns the suffix for a power of ten, which is a multiple of 3.
     private func decimalText(_ suffix: (Int) -> String) -> String {
         var value = nano
         var power = -9

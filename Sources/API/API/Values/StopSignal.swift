@@ -15,6 +15,7 @@ package enum StopSignal {
     /// The signals that a Windows container can get.
     package static let windowsNames = ["SIGKILL", "SIGTERM"]
 
+    /// The signal's number in the CRI enumeration, which is not its Linux signal number.
     package static func number(_ name: String) -> Int32? { names.firstIndex(of: name).map { Int32($0 + 1) } }
 
     /// The name of a CRI signal number; nil if it is unknown or 0, which a runtime without this field sends.

@@ -22,6 +22,7 @@ package enum Timestamp {
         return Double(parts.seconds) + Double(parts.nanoseconds) / 1e9
     }
 
+    /// The same as `parse`.
     package static func parseSeconds(_ text: String) -> Double? { parse(text) }
 
     /// The machine's wall clock in seconds since 1970. Pure code must not call it.
