@@ -6,6 +6,7 @@ package struct FileStatus: Sendable {
     /// The mask of the file type bits in the mode (`S_IFMT`, which is ambiguous in Swift because two modules define
     /// it).
     private static let fileTypeMask: UInt32 = 0o170000
+    /// The fields of `stat`. The C module `CLinux` defines this struct and the `tern_` functions that fill it.
     private let raw: tern_file_status
 
     /// The status of the file at `path`, or of a link itself unless `follows`; nil if there is no such file.
@@ -35,6 +36,7 @@ package struct FileStatus: Sendable {
     package var group: UInt32 { raw.group }
     package var device: UInt64 { raw.device }
     package var inode: UInt64 { raw.inode }
+    /// The number of hard links.
     package var links: UInt64 { raw.links }
     package var size: Int64 { raw.size }
     /// `stat` counts blocks of 512 bytes, whatever the block size of the file system.

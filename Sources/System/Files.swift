@@ -50,6 +50,7 @@ package enum Files {
         return true
     }
 
+    /// The path without its last component; empty if it has no slash.
     package static func parent(of path: String) -> String {
         guard let slash = path.lastIndex(of: "/") else { return "" }
         return slash == path.startIndex ? "/" : String(path[..<slash])
@@ -154,7 +155,8 @@ package enum Files {
     }
 
     /// Removes a file or a directory tree without following links or entering another file system. A missing path is
-    /// not an error. The tree may be writable by untrusted users, but its parent directories must not be.
+    /// not an error. The tree may be writable by untrusted users, because `TenantDirectory` works through descriptors,
+    /// but its parent directories must not be.
     package static func removeTree(_ path: String) throws(FileError) {
         let parentPath = parent(of: path)
         do throws(FileError) {
@@ -185,6 +187,7 @@ package enum Files {
         try rename(temporary, to: path)
     }
 
+    /// The target of a symbolic link; nil if the path is not a link or cannot be read.
     package static func readLink(_ path: String) -> String? {
         var buffer = [UInt8](repeating: 0, count: 4096)
         let count = buffer.withUnsafeMutableBytes { bytes in
@@ -237,7 +240,7 @@ package enum Files {
         guard mount(source, path, nil, UInt(MS_BIND), nil) == 0 else { throw FileError("bind mount", path) }
     }
 
-    /// Unmounts a path. A path that is not a mount point is ignored.
+    /// Unmounts a path lazily, so it succeeds even if the mount is in use. A path that is not a mount point is ignored.
     package static func unmount(_ path: String) throws(FileError) {
         guard umount2(path, Int32(MNT_DETACH) | Int32(UMOUNT_NOFOLLOW)) == 0 || errno == EINVAL || errno == ENOENT
         else {
@@ -256,8 +259,8 @@ package enum Files {
         }
     }
 
-    /// Decodes a field of mountinfo, where the kernel writes a space, tab, line break or backslash as `\` and three octal
-    /// digits.
+    /// Decodes a field of mountinfo, where the kernel writes a space, tab, line break or backslash as `\` and three
+    /// octal digits.
     private static func unescapingOctal(_ field: Substring) -> String {
         var decoded: [UInt8] = []
         var rest = field.utf8

@@ -21,7 +21,8 @@ package final class OpenFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// A path that always refers to this open file.
+    /// A path that always refers to this open file. It allows calls that an `O_PATH` descriptor does not support, such
+    /// as `chmod` or opening for reading.
     package var pinnedPath: String { "/proc/self/fd/\(descriptor)" }
 
     package var status: FileStatus? { FileStatus(file: descriptor) }

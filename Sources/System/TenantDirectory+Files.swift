@@ -5,6 +5,7 @@ import Glibc
 
 extension TenantDirectory {
     /// Reads up to `limit` bytes from the regular file at the relative path `relativePath`.
+    /// By default, symbolic links are followed while they stay inside the directory.
     package func read(
         _ relativePath: String, links: Links = .inside, limit: Int = Files.fileBytesMax
     ) throws(FileError) -> [UInt8] {
@@ -20,6 +21,7 @@ extension TenantDirectory {
         return names.sorted()
     }
 
+    /// Opens the directory anew to read its entries. `file` is the directory's own descriptor, which may be `O_PATH`.
     func stream() throws(FileError) -> DirectoryStream {
         let descriptor = openat(file.descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", path) }
@@ -75,6 +77,7 @@ extension TenantDirectory {
         guard descriptor >= 0 else { throw FileError("open", path) }
         let newFile = OpenFile(descriptor, path)
         if user != nil || group != nil {
+            // The maximum ID leaves the owner or group unchanged.
             guard fchown(descriptor, user ?? uid_t.max, group ?? gid_t.max) == 0 else { throw FileError("chown", path) }
         }
         guard fchmod(descriptor, mode) == 0 else { throw FileError("chmod", path) }

@@ -37,6 +37,7 @@ extension TenantDirectory {
     }
 }
 
+/// The stack of directories from the root to the one that is being read.
 private struct TreeWalk {
     /// Limits the number of open descriptors. Beyond this depth, a directory's stream is closed while the walk is in
     /// one of its subdirectories, and reopened afterwards.
@@ -46,6 +47,7 @@ private struct TreeWalk {
 
     private struct Level {
         var stream: DirectoryStream?
+        /// Identifies the directory, so that `leave` can verify that it reopened the same one.
         let status: FileStatus?
         /// The position at which to continue after the stream was closed.
         var position = 0

@@ -51,6 +51,7 @@ package final class TenantDirectory: Sendable {
         let components = Self.pathComponents(relativePath)
         if !byParts {
             let path = components.isEmpty ? "." : components.joined(separator: "/")
+            // `tern_open_below` is a C wrapper of openat2.
             let opened = tern_open_below(
                 file.descriptor, path, OpenFile.pathOnly | O_CLOEXEC,
                 Resolve.inside | (links == .refused ? Resolve.noLinks : 0))
@@ -129,7 +130,7 @@ package final class TenantDirectory: Sendable {
         return OpenFile(opened, path)
     }
 
-    /// Creates a directory with exactly this mode, regardless of the umask.
+    /// Creates a directory with exactly this mode, regardless of the umask. An existing entry is left unchanged.
     private func makeDirectory(_ name: String, in directory: OpenFile, _ mode: mode_t) throws(FileError) {
         let path = "\(directory.path)/\(name)"
         guard mkdirat(directory.descriptor, name, 0o700) == 0 else {
@@ -144,6 +145,7 @@ package final class TenantDirectory: Sendable {
 
     private static func target(of link: OpenFile) throws(FileError) -> String {
         var bytes = [CChar](repeating: 0, count: 4096)
+        // With an empty path, `readlinkat` reads the link that the descriptor itself refers to.
         let count = readlinkat(link.descriptor, "", &bytes, bytes.count)
         guard count > 0 else { throw FileError("readlink", link.path) }
         return String(decoding: bytes[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self)
@@ -154,6 +156,7 @@ package final class TenantDirectory: Sendable {
     private func componentsOfLinkTarget(_ target: String, _ link: String) throws(FileError) -> [String] {
         let components = Self.pathComponents(target)
         guard target.utf8.first == UInt8(ascii: "/") else { return components }
+        // The target may name this directory by the path that it was opened with, or by its real path.
         for root in [path, Files.readLink(file.pinnedPath) ?? path] {
             let rootComponents = Self.pathComponents(root)
             if components.starts(with: rootComponents) { return Array(components.dropFirst(rootComponents.count)) }

@@ -24,6 +24,7 @@ struct TreeRemoval {
         while true {
             if unlinkat(directory, name, 0) == 0 || errno == ENOENT { return }
             let unlinkError = errno
+            // For a directory, unlink fails with EISDIR on Linux and with EPERM according to POSIX.
             guard unlinkError == EISDIR || unlinkError == EPERM else { throw failure("unlink", name, unlinkError) }
             // For a mount point, rmdir fails with EBUSY, so the mounted files are never touched.
             if unlinkat(directory, name, AT_REMOVEDIR) == 0 || errno == ENOENT { return }
@@ -36,6 +37,7 @@ struct TreeRemoval {
                 try removeContents(name, directory, top, depth)
             // The directory was replaced by a file between the two calls.
             case ENOTDIR where unlinkError == EISDIR: try countRetry()
+            // Here ENOTDIR means that the entry is a file, so the EPERM of unlink was the real error.
             case let code: throw failure("rmdir", name, code == ENOTDIR ? unlinkError : code)
             }
         }
@@ -61,6 +63,8 @@ struct TreeRemoval {
         }
     }
 
+    /// Moves a deeply nested directory into the tree's root under a random name. It is removed when the root is emptied
+    /// again.
     private mutating func moveToTop(_ name: UnsafePointer<CChar>, _ directory: Int32, _ top: Int32) throws(FileError) {
         moveCount += 1
         let newName = ".removed-\(UInt64.random(in: 0 ... .max))"

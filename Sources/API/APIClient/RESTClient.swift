@@ -1,6 +1,6 @@
-// The HTTPS implementation of `ObjectClient`, used by the kubelet, the proxy, DNS and command-line tools. It has one
-// connection pool for several masters, and fails over to the next master when one is unreachable. It must never retry a
-// write whose outcome is unknown.
+// The HTTPS implementation of `ObjectClient`, the protocol for reading and writing API objects. It is used by the
+// kubelet, the proxy, DNS and command-line tools. It has one connection pool for several masters (control-plane nodes),
+// and fails over to the next master when one is unreachable. It must never retry a write whose outcome is unknown.
 import API
 import Logging
 import NIOCore
@@ -19,7 +19,8 @@ package struct RESTClientConfiguration: Sendable {
     package var userAgent = "tern"
     /// The timeout of every request except watches.
     package var timeout: TimeAmount = .seconds(30)
-    /// The requested duration of a watch. Random jitter is added, so that watches do not all end together.
+    /// The shortest requested duration of a watch. Up to as much again is added at random, so that watches do not all
+    /// end together.
     package var watchSeconds = 300
 
     package init(servers: [String], tls: ClientTLS? = nil, tokenFile: String? = nil) {
@@ -74,7 +75,8 @@ package final class RESTClient: ObjectClient {
         return parsed
     }
 
-    /// Sends a request that is not about an object, such as `/version` or logs, and returns the complete response.
+    /// Sends any request, such as one for `/version` or logs, and returns the complete response whatever its status.
+    /// `target` is the path with its query.
     package func raw(
         _ method: String, _ target: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer()
     ) async throws(StatusError) -> HTTPClientResponse {
@@ -87,7 +89,8 @@ package final class RESTClient: ObjectClient {
     }
 
     /// Tries the servers in turn, beginning with the one that answered last. A request other than GET goes to the next
-    /// server only if it is known to be safe to repeat.
+    /// server only if the previous one certainly has not acted on it. `status` reads a response's HTTP status for the
+    /// metrics; a response with an error status causes no failover.
     private func withFailover<T>(
         _ method: String, status: (T) -> Int, _ call: (HTTPEndpoint) async throws(HTTPClientError) -> T
     ) async throws(StatusError) -> T {
@@ -100,6 +103,7 @@ package final class RESTClient: ObjectClient {
             do {
                 let response = try await call(all[index])
                 metrics?.record(method, all[index], status: status(response), since: start)
+                // `replace(servers:)` may have changed the list meanwhile, and `index` refers to the old one.
                 if offset > 0 { endpoints.withLock { if $0.all == all { $0.preferred = index } } }
                 return response
             } catch {

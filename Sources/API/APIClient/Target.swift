@@ -3,6 +3,8 @@ import API
 import NetHTTP
 
 enum Target {
+    /// The path of a collection, or with `name` that of an object. A nil `namespace` means a cluster-scoped resource or
+    /// all namespaces.
     static func path(
         _ resource: GroupVersionResource, _ namespace: String?, _ name: String? = nil, _ subresource: String? = nil
     ) -> String {
@@ -18,6 +20,7 @@ enum Target {
         query(ListOptions(), parameters.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
+    /// The query with its leading `?`; empty if there are no parameters.
     static func query(_ options: ListOptions, _ extraParameters: [(String, String)] = []) -> String {
         var pairs = extraParameters
         if !options.labelSelector.isEmpty { pairs.append(("labelSelector", options.labelSelector)) }

@@ -27,12 +27,14 @@ final class WatchLines: Sendable {
                 throw Status.internalError("a watch event is larger than \(Self.lineBytesMax) bytes")
             }
             let chunk: ByteBuffer?
+            // A lost connection is a normal end, after which the consumer starts a new watch.
             do { chunk = try await body.next() } catch { return nil }
             guard var chunk else { return nil }
             pending.withLock { _ = $0.writeBuffer(&chunk) }
         }
     }
 
+    /// Removes the first line from `pending` and returns it without its newline; nil if no line is complete.
     private func takeLine() -> [UInt8]? {
         pending.withLock { buffer in
             guard let end = buffer.readableBytesView.firstIndex(of: UInt8(ascii: "\n")) else { return nil }

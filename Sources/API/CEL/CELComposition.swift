@@ -7,6 +7,8 @@ package struct CELComposition: Sendable {
     /// The environment of the next expression, with all variables that are defined so far.
     package private(set) var environment: CELEnvironment
     fileprivate private(set) var programs: [String: CELProgram] = [:]
+    /// The declared variables, as fields of the object `variables`. Unlike `programs`, it includes those that do not
+    /// compile.
     private var properties: [CELSchema.Property] = []
 
     package init(_ environment: CELEnvironment) {
@@ -60,7 +62,8 @@ package final class CELVariables: Sendable {
         self.bindings = bindings
     }
 
-    /// The value of a variable; nil if it does not exist. Its cost is charged to the evaluation that reads it first.
+    /// The value of a variable; nil if it does not exist. `frame` is the state of the evaluation that reads it, and
+    /// only the first such evaluation is charged the variable's cost.
     func value(_ name: String, _ frame: inout Frame) throws(CELFailure) -> CELValue? {
         if let cached = cachedResults.withLock({ $0[name] }) { return try cached.get() }
         guard let program = programs[name] else { return nil }

@@ -27,6 +27,7 @@ package struct CELDevice: Sendable {
         try device.set(.string("allowMultipleAllocations"), .bool(allowsMultipleAllocations))
         try device.set(.string("attributes"), Self.groupedByDomain(attributeValues, driver))
         try device.set(.string("capacity"), Self.groupedByDomain(capacityValues, driver))
+        // `CELEntries` holds the keys and values of a map that is built in code instead of read from JSON.
         value = .map(.entries(device))
     }
 
@@ -75,6 +76,7 @@ package struct CELDeviceSelector: Sendable {
         // The size limits are Kubernetes' and feed the cost estimate: at most 32 attributes or capacities, 64 bytes per
         // attribute value, and 63 per driver name.
         func mapByDomain(_ value: CELSchema) -> CELSchema { .map(.map(value, sizeMax: 32), sizeMax: 32) }
+        // The first two arguments are the shape of the JSON data and its CEL type.
         let attribute = CELSchema(.dynamic, .dynamic, sizeMax: 64)
         let quantity = CELSchema(type: .object("kubernetes.Quantity"))
         let device = CELSchema.object(
@@ -85,6 +87,7 @@ package struct CELDeviceSelector: Sendable {
                 .init(name: "attributes", schema: mapByDomain(attribute)),
                 .init(name: "capacity", schema: mapByDomain(quantity))
             ])
+        // `bindings` enables the macro `cel.bind`.
         return CELEnvironment.kubernetes.extended(bindings: true).declaring("device", device)
     }()
 

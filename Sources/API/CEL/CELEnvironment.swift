@@ -9,6 +9,7 @@ package struct CELEnvironment: Sendable {
     private(set) var functions: FunctionTable
     private var parserOptions = Parser.Options()
     private(set) var allowsMixedLiterals = false
+    /// See `declaringPatches()`.
     private var hasPatchTypes = false
     /// See `estimatingSizes(from:)`.
     private(set) var sizeRootVariable: String?
@@ -64,6 +65,7 @@ package struct CELEnvironment: Sendable {
 
     /// Compiles an expression whose result has one of these types; an empty list allows every type.
     package func compile(_ text: String, returning types: [CELType] = []) throws(CELCompileError) -> CELProgram {
+        // The checker writes types and overloads into the tree, and the planner then compiles it to closures.
         let source = Source(text)
         let expression = try Parser.parse(source, parserOptions)
         try Checker.check(expression, in: self, source)

@@ -23,6 +23,7 @@ private struct FieldSearch {
         guard visited.insert(ObjectIdentifier(expression)).inserted else { return }
         switch expression.kind {
         case .select(let operand, let field, _) where isVariable(operand): fields.insert(field)
+        // The parser represents `a.?b` as a call with the arguments `a` and "b".
         case .call(Operator.optionalSelect, _, let arguments):
             if arguments.count == 2, isVariable(arguments[0]), case .literal(.string(let field)) = arguments[1].kind {
                 fields.insert(field)

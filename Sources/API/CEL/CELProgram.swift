@@ -6,9 +6,11 @@ package struct CELProgram: Sendable {
     package let type: CELType
     /// The cost of one evaluation, estimated from the schemas.
     package let cost: CELCostRange
+    /// The compiled closure. It takes a `Frame`, the state of one evaluation.
     private let run: Evaluator
     /// The variables that the expression reads, each with its index in `Frame.slots`.
     private let variables: [(name: String, slot: Int)]
+    /// The size of `Frame.slots`, which holds the values of `variables` and of local variables such as loop variables.
     private let slotCount: Int
 
     init(
@@ -33,7 +35,8 @@ package struct CELProgram: Sendable {
         evaluate(bindings, costMax: costMax, depth: 0)
     }
 
-    /// `depth` counts the evaluations of policy variables in which this one is nested.
+    /// `depth` counts the evaluations of policy variables (`spec.variables` of an admission policy) in which this one
+    /// is nested. The outcome's cost includes that of the policy variables that this evaluation computes.
     func evaluate(_ bindings: [String: CELBinding], costMax: UInt64, depth: Int) -> CELOutcome {
         var slots = [Frame.Slot](repeating: .pending, count: slotCount)
         for (name, slot) in variables { slots[slot] = bindings[name]?.slot ?? .missing(name) }
@@ -57,6 +60,7 @@ package enum CELBinding: Sendable {
         do { return .value(.optional(try CELValue.read(data, schema))) } catch { return .data(data, schema) }
     }
 
+    /// The variable's initial state in an evaluation. For invalid data it holds the error, which is thrown on reading.
     fileprivate var slot: Frame.Slot {
         switch self {
         case .value(let value): return .value(value)

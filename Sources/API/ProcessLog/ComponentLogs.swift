@@ -1,5 +1,5 @@
-// Serves the logs of this process's components, which appear as pods `<component>-<host>` in kube-system. The URL path
-// is the one that kubelets use for container logs.
+// Serves the logs of this process's components, such as `etcd` or `kube-proxy`. They run inside the process, but appear
+// as pods `<component>-<host>` in kube-system. The URL path is the one that kubelets use for container logs.
 import API
 import NIOCore
 import NetHTTP
@@ -50,13 +50,16 @@ package struct ComponentLogs: Sendable {
             nextLineNumber = batch.next
             let text = selection.text(of: batch.lines)
             if !text.isEmpty { response.write(ByteBuffer(string: text)) }
+            // `isComplete` means that `limitBytes` has been reached.
             guard selection.follows, !selection.isComplete else { break }
             do { try await Task.sleep(for: Self.pollInterval) } catch { break }
+            // Waits while the client is not reading.
             await withCheckedContinuation { continuation in response.onWritable { continuation.resume() } }
         } while !closed.isSet.load(ordering: .relaxed)
         response.end()
     }
 
+    /// Set when the client disconnects. It is a class so that the callback can share the `Atomic`.
     private final class ClosedFlag: Sendable {
         let isSet = Atomic(false)
     }

@@ -41,6 +41,7 @@ package final class LogBuffer: Sendable {
             state.bytes += line.text.utf8.count + Self.lineOverheadBytes
             while state.bytes > bytesMax, state.head < state.lines.count - 1 {
                 state.bytes -= state.lines[state.head].text.utf8.count + Self.lineOverheadBytes
+                // Frees the text now; the array element is removed later.
                 state.lines[state.head].text = ""
                 state.head += 1
                 state.firstNumber += 1

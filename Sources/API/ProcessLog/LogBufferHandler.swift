@@ -5,6 +5,7 @@ import API
 import Logging
 
 package struct LogBufferHandler: LogHandler {
+    /// The metadata key that names the component.
     package static let component = "component"
     private let buffer: LogBuffer
     package var logLevel = Logger.Level.info

@@ -10,6 +10,7 @@ package struct LogSelection: Hashable, Sendable {
     package private(set) var follows = false
     private var includesTimestamps = false
     private var tailLines: Int?
+    /// The rest of `limitBytes`; nil if there is no limit.
     private var bytesLeft: Int?
     /// Milliseconds since 1970.
     private var since: Int64?
@@ -50,6 +51,7 @@ package struct LogSelection: Hashable, Sendable {
         if let since { selected = selected.drop { $0.time < since } }
         if let tailLines { selected = selected.suffix(tailLines) }
         tailLines = nil
+        // `Timestamp.microseconds` takes milliseconds, and writes RFC 3339 with six fractional digits.
         let text = selected.map { (includesTimestamps ? Timestamp.microseconds($0.time) + " " : "") + $0.text + "\n" }
             .joined()
         guard let byteLimit = bytesLeft else { return text }

@@ -1,7 +1,7 @@
 // CEL type checker: resolves a call to the function overloads that it can refer to.
 
 extension Checker {
-    /// Checks a call and returns the type of its result. `target` is the receiver: `a` in `a.f(b)`.
+    /// Checks the call `expression` and returns the type of its result. `target` is the receiver: `a` in `a.f(b)`.
     mutating func checkCall(
         _ function: String, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> CELType {
@@ -13,6 +13,7 @@ extension Checker {
         for argument in arguments { check(argument) }
         let functions = environment.functions
         guard let target else {
+            // A leading dot, as in `.f(x)`, marks a global name and is not part of the function's name.
             let bareName = function.hasPrefix(".") ? String(function.dropFirst()) : function
             guard let overloads = functions.overloads(of: bareName) else {
                 return reportUndeclared(function, expression)
@@ -43,6 +44,7 @@ extension Checker {
         }
         var result: CELType?
         for overload in overloads where overload.isMember == (target != nil) {
+            // The unifier gives a generic overload fresh type variables, and `assign` binds them if the types fit.
             let signature = unifier.instantiate(overload)
             guard unifier.assign(types, to: signature.parameters) else { continue }
             expression.overloads.append(overload)
@@ -58,6 +60,7 @@ extension Checker {
         return .error
     }
 
+    /// Checks `&&` or `||`. Unlike in other calls, each operand of a wrong type gets its own error.
     private mutating func checkLogicalOperator(
         _ overloads: [Overload], _ arguments: [Expression], _ types: [CELType], _ expression: Expression
     ) -> CELType {

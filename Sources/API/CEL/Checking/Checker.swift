@@ -3,6 +3,8 @@
 
 struct Checker {
     let environment: CELEnvironment
+    /// Infers type variables (`CELType.parameter`). `assign` tests whether two types fit and binds their variables;
+    /// `resolved` substitutes the bindings.
     var unifier = Unifier()
     var problems: [Problem] = []
     /// The variables of the enclosing comprehensions, innermost last.
@@ -45,6 +47,8 @@ struct Checker {
         case .literal(let value): return value.runtimeType
         case .name(let name): return resolveName(name, expression) ?? reportUndeclared(name, expression)
         case .select(let operand, let field, let isPresenceTest):
+            // `isPresenceTest` means `has(a.b)`. Otherwise `a.b` may be a single name that contains a dot, such as the
+            // variable `authorizer.requestResource` or the type `net.IP`.
             if !isPresenceTest, let qualifiedName = expression.qualifiedName, !startsWithLocalVariable(qualifiedName),
                 let type = resolveName(qualifiedName, expression)
             {
@@ -111,6 +115,7 @@ struct Checker {
                 common = .dynamic
             }
         }
+        // The element type of an empty literal is inferred from its use.
         return common ?? unifier.newVariable()
     }
 
@@ -121,7 +126,7 @@ struct Checker {
         return type
     }
 
-    /// The type of a field. A field of an optional value is optional too.
+    /// The type of a field. It is optional if the selection is `a.?b` (`isOptional`), or if the operand is optional.
     mutating func checkSelection(
         _ field: String, of operand: Expression, _ expression: Expression, isOptional: Bool
     ) -> CELType {
@@ -131,6 +136,7 @@ struct Checker {
         switch type {
         case .map(_, let value): result = value
         case .object(let name): result = fieldType(field, of: name, expression.offset)
+        // An operand whose type is not inferred yet becomes `dyn`.
         case .parameter: _ = unifier.assign(.dynamic, to: type)
         case .dynamic, .error: break
         default: report("type '\(type)' does not support field selection", at: expression)
@@ -148,6 +154,7 @@ struct Checker {
         return .error
     }
 
+    /// Checks an object constructor such as `Object.spec{replicas: 2}`.
     private mutating func checkStructure(
         _ name: String, _ fields: [Expression.Field], _ expression: Expression
     ) -> CELType {
@@ -170,6 +177,8 @@ struct Checker {
         return namedType
     }
 
+    /// Checks the loop that a macro such as `all` expands to. The accumulator starts as `initial`, and becomes `step`
+    /// for each element of `range` while `condition` holds. `result` gives the loop's value.
     private mutating func checkComprehension(_ comprehension: Expression.Comprehension) -> CELType {
         check(comprehension.range)
         let accumulatorType = check(comprehension.initial)
@@ -181,6 +190,7 @@ struct Checker {
         if let name = comprehension.secondVariable { locals.append((name, second)) }
         expect(.bool, comprehension.condition)
         expect(accumulatorType, comprehension.step)
+        // `result` sees the accumulator, but not the loop variables.
         locals.removeSubrange((outerLocalCount + 1)...)
         let result = check(comprehension.result)
         locals.removeSubrange(outerLocalCount...)

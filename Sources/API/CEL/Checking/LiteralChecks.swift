@@ -4,6 +4,7 @@
 struct LiteralChecks {
     private let environment: CELEnvironment
     private var problems: [Problem] = []
+    /// The nodes that were checked. A macro may reference one node twice.
     private var visited: Set<ObjectIdentifier> = []
 
     static func check(
@@ -45,6 +46,7 @@ struct LiteralChecks {
         Expression.forEachChild(expression.kind) { visit($0, isWithinFormat: isWithinFormat) }
     }
 
+    /// Checks the first argument of a call, which is the literal `value`.
     private mutating func checkLiteralArgument(_ function: String, _ value: CELValue, _ argument: Expression) {
         do throws(CELFailure) {
             switch (function, value) {

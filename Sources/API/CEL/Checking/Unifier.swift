@@ -2,6 +2,7 @@
 // failed attempt is rolled back, in time proportional to the bindings that it made.
 
 struct Unifier {
+    /// The types inferred so far, by the number of the type variable (`CELType.parameter`).
     private var bindings: [Int: CELType] = [:]
     /// The binding before each change, to undo changes.
     private var undoLog: [(variable: Int, before: CELType?)] = []
@@ -48,6 +49,7 @@ struct Unifier {
 
     /// Matches two types and binds their type variables. A failure may leave bindings, so call it within `attempt`.
     private mutating func unify(_ source: CELType, _ target: CELType) -> Bool {
+        // If an unbound target variable cannot be bound, the source may still be a variable that can.
         if case .parameter(let variable) = target {
             let wasBound = bindings[variable] != nil
             if resolve(variable, with: source) { return true }
@@ -98,6 +100,7 @@ struct Unifier {
         return type.parameters.contains { occurs(variable, in: $0) }
     }
 
+    /// Whether `left` covers `right`. `dyn` and type variables cover every type, so `list(dyn)` covers `list(int)`.
     static func isAtLeastAsGeneral(_ left: CELType, _ right: CELType) -> Bool {
         if left == .dynamic { return true }
         if case .parameter = left { return true }
@@ -119,6 +122,7 @@ struct Unifier {
 }
 
 extension CELType {
+    /// Applies `change` to the types directly inside this one, such as `int` in `list(int)`.
     func mapParameters(_ change: (CELType) -> CELType) -> CELType {
         switch self {
         case .list(let element): .list(change(element))

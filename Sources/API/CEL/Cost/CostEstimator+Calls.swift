@@ -1,5 +1,9 @@
 // Estimates the cost of CEL function calls before the argument values are known. `CostFormula` computes the actual
 // cost.
+//
+// `expression` is always the call, and `target` its receiver: `a` in `a.f(b)`. `arguments` excludes the receiver, and
+// `operands` includes it. A `Size` is the range of a value's length; an entry size is that of the keys and values
+// inside a list or map. The formulas are Kubernetes', including their irregularities.
 
 extension CostEstimator {
     /// The estimated cost of a call, and the size of its result if that is known.
@@ -8,6 +12,7 @@ extension CostEstimator {
         var size: Size?
     }
 
+    /// Estimates a call with its operands, over all overloads that fit it, and records the size of its result.
     mutating func callCost(
         _ function: String, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> CELCostRange {
@@ -30,6 +35,7 @@ extension CostEstimator {
             range = range.union(estimate.cost)
             if let other = estimate.size { size = size?.union(other) ?? other }
             switch overload.id {
+            // The size of `a[b]` is the entry size of `a`, or else is found in the schema through the recorded path.
             case "index_list":
                 size = entrySize(arguments[0])?.value
                 recordPath(expression, from: arguments[0], .elements)
@@ -44,12 +50,14 @@ extension CostEstimator {
         return total + range
     }
 
+    /// Estimates one overload. The result includes `costs`, the costs of the arguments, but not that of the receiver.
     private mutating func cost(
         of overload: Overload, _ target: Expression?, _ arguments: [Expression], _ costs: [CELCostRange],
         _ expression: Expression
     ) -> CallCost {
         switch overload.function {
         case Operator.and, Operator.or:
+            // At best, only the left side is evaluated.
             return CallCost(cost: CELCostRange(costs[0].min, (costs[0] + costs[1]).max))
         case Operator.conditional:
             let size = sizeOrUnknown(arguments[1]).union(sizeOrUnknown(arguments[2]))
@@ -104,6 +112,7 @@ extension CostEstimator {
         }
     }
 
+    /// Continues `formulaCost` with the formulas of operators, conversions and the remaining string functions.
     private mutating func overloadSpecificCost(
         _ costFormula: CostFormula, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> CallCost {
@@ -122,6 +131,7 @@ extension CostEstimator {
         case .format: return CallCost(cost: sizeOrUnknown(target ?? expression) * perCharacter)
         case .contains:
             return CallCost(cost: (sizeOrUnknown(target ?? expression) * perCharacter) * (firstSize * perCharacter))
+        // `item in list` costs one unit per element.
         case .membership: return CallCost(cost: sizeOrUnknown(arguments[1]) * 1)
         case .stringComparison: return comparisonCost(arguments)
         case .stringConcatenation, .listConcatenation:
@@ -134,6 +144,7 @@ extension CostEstimator {
         }
     }
 
+    /// Continues `overloadSpecificCost` with the formulas of list and set functions.
     private mutating func listFunctionCost(
         _ costFormula: CostFormula, _ target: Expression?, _ arguments: [Expression]
     ) -> CallCost {
@@ -168,6 +179,7 @@ extension CostEstimator {
 
     private func isListOfStringsOrBytes(_ type: CELType?) -> Bool { type == .list(.string) || type == .list(.bytes) }
 
+    /// The value of an integer literal, or 0 if it is negative; nil for any other expression.
     private func literalCount(_ expression: Expression) -> UInt64? {
         guard case .literal(.int(let value)) = expression.kind else { return nil }
         return UInt64(max(0, value))
@@ -209,6 +221,7 @@ extension CostEstimator {
         return declaredSize(.part(of: path, .elements)) ?? .unknown
     }
 
+    /// The cost of reading a whole list or string. A type without parameters is treated as a string.
     private mutating func traversalCost(_ value: Expression) -> CELCostRange {
         guard let element = value.type?.parameters.first else {
             return sizeOrUnknown(value) * CostFormula.stringCostFactor
@@ -225,6 +238,7 @@ extension CostEstimator {
             * (sizeOrUnknown(pattern) * CostFormula.regexCostFactor)
     }
 
+    /// Estimates `containsIP` or `containsCIDR`. `text` is the argument if it is a string that must be parsed.
     private mutating func cidrContainsCost(_ costFormula: CostFormula, _ text: Expression?) -> CELCostRange {
         // The bytes of an IPv4 or IPv6 address.
         let size = Size(4, 16)
@@ -237,6 +251,7 @@ extension CostEstimator {
         let size = sizeOrUnknown(text)
         var sizeMax = size.max
         if arguments.count > 1, case .literal(.int(let limit)) = arguments[1].kind {
+            // A negative limit, which means none, becomes a huge number.
             sizeMax = UInt64(bitPattern: limit)
         }
         return CallCost(cost: size * (2 * CostFormula.stringCostFactor), size: Size(0, sizeMax))
@@ -255,6 +270,8 @@ extension CostEstimator {
     /// Estimates `replace`. The result's size is `count` times that of the new text, plus the `kept` characters. Both
     /// are computed separately for the largest and the smallest result, as upstream does.
     private mutating func replaceCost(_ text: Expression, _ arguments: [Expression]) -> CallCost {
+        // An empty `old` matches before each character and at the end. If `new` cannot make the text longer (or, for
+        // the minimum, shorter), the text counts as unchanged. Otherwise all of it counts as replaced.
         let (size, old, new) = (sizeOrUnknown(text), sizeOrUnknown(arguments[0]), sizeOrUnknown(arguments[1]))
         let emptyMatchCount = { (size: UInt64) in size == .max ? size : size + 1 }
         let matchCount = { (size: UInt64, part: UInt64) in

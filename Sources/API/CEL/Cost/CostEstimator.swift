@@ -44,6 +44,7 @@ struct CostEstimator {
         }
     }
 
+    /// A loop variable or accumulator of an enclosing comprehension, with what is known about its value.
     private struct Local {
         let name: String
         let path: Path?
@@ -81,8 +82,10 @@ struct CostEstimator {
             paths[ObjectIdentifier(expression)] = local(name).map { $0.path } ?? Path(root: name, steps: [])
             return CELCostRange(1)
         case .select(let operand, let field, let isPresenceTest):
+            // `constant` is set if the selection is the name of a type, such as `net.IP`.
             if expression.constant != nil { return CELCostRange(1) }
             let cost = cost(operand)
+            // As in Kubernetes, `has(a.b)` and a selection from a `dyn` value add no cost.
             if isPresenceTest { return cost }
             recordPath(expression, from: operand, .field(field))
             switch operand.type ?? .dynamic {
@@ -123,6 +126,8 @@ struct CostEstimator {
         return cost
     }
 
+    /// Estimates the loop that a macro such as `all` expands to: `condition` and `step` run once per element of
+    /// `range`, and `initial` and `result` once in all.
     private mutating func comprehensionCost(
         _ comprehension: Expression.Comprehension, _ expression: Expression
     ) -> CELCostRange {
@@ -131,6 +136,7 @@ struct CostEstimator {
             Local(
                 name: comprehension.accumulator, path: path(comprehension.initial), size: size(comprehension.initial),
                 entry: entrySize(comprehension.initial)))
+        // `cel.bind` has no iterations; its variable is the accumulator.
         if case .bind = comprehension.macroKind {
             cost = cost + self.cost(comprehension.result)
             locals.removeLast()
@@ -145,6 +151,8 @@ struct CostEstimator {
         locals.removeLast()
         let count = sizeOrUnknown(comprehension.range)
         cost = cost + count * iterationCost
+        // The initial value tells the size of the result: a scalar for `all` or `exists`, and one entry per element of
+        // the range for `map` or `filter`.
         switch comprehension.initial.kind {
         case .literal: setSize(size(comprehension.initial), of: expression)
         case .list, .map:
@@ -226,6 +234,8 @@ extension CostEstimator {
 
     /// The size that the schema declares for the data at a path.
     func declaredSize(_ path: Path) -> Size? {
+        // CRD rules look up all sizes under one variable (`sizeRootVariable`), as Kubernetes does. An external schema
+        // describes values that are not JSON data, and has no sizes.
         let root = environment.sizeRootVariable ?? path.root
         guard var schema = environment.variable(root), !schema.isExternal else { return nil }
         for step in path.steps {
@@ -242,7 +252,8 @@ extension CostEstimator {
             default: return nil
             }
         }
-        // A `sizeMax` of -1, which means no limit, becomes `UInt64.max`.
+        // A `sizeMax` of -1, which means no limit, becomes `UInt64.max`. For dynamic data, 0 means that none is
+        // declared.
         return schema.isDynamic && schema.sizeMax == 0 ? nil : Size(0, UInt64(bitPattern: schema.sizeMax))
     }
 

@@ -1,4 +1,8 @@
 // CEL evaluation of field selection, indexing and presence tests: `a.b`, `a[b]`, `has(a.b)`.
+//
+// A map is either `.data`, a JSON object with its schema, or `.entries`, a map that was built in memory. A schema's
+// shape is `.object` if it has declared properties, and otherwise allows any key. `frame` is the state of the
+// evaluation; its `member` looks up a JSON member through a cached index.
 import API
 
 enum Access {
@@ -8,6 +12,8 @@ enum Access {
         case .map(.data(let object, let schema)):
             switch schema.shape {
             case .object:
+                // `name` is escaped (`a__dash__b`), and `property.name` is the name in the data (`a-b`). As in
+                // Kubernetes, a declared property that is null counts as absent, whereas a map keeps its null values.
                 guard let property = schema.property(name), let json = frame.member(property.name, of: object),
                     !json.isNull
                 else { return nil }
@@ -17,7 +23,9 @@ enum Access {
                 return try CELValue.read(json, schema.element ?? .dynamic)
             }
         case .map(.entries(let entries)): return entries.value(.string(name))
+        // An object that the expression constructed, such as `Object{...}`.
         case .structure(let structure): return structure.field(name)
+        // The `variables` of an admission policy, which are evaluated when they are first read.
         case .variables(let variables): return try variables.value(name, &frame)
         case .list: throw CELFailure("unsupported index type 'string' in list")
         default: return nil
@@ -32,6 +40,7 @@ enum Access {
             guard let index = try listIndex(key), list.count > index, index >= 0 else { return nil }
             return try list.element(index)
         case .map(.entries(let entries)): return CELKey(key).flatMap { entries.value($0) }
+        // JSON has only string keys. Another key is absent from data without a schema, and a type error otherwise.
         case .map(.data(_, let schema)):
             if case .dynamic = schema.shape { return nil }
             throw .noSuchOverload

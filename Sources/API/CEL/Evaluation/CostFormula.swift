@@ -1,6 +1,8 @@
 // The runtime cost of CEL calls, in Kubernetes' cost units (about 50 ns each). Every function has one cost formula, a
 // case of `CostFormula`. This file computes the cost for actual values; `CostEstimator+Calls.swift` estimates it in
 // advance. These numbers decide which rules a cluster accepts.
+//
+// A value's `sizeForCost` is its number of characters, bytes or elements; 1 if it has no size.
 
 enum CostFormula: Sendable, Hashable {
     /// Costs one unit.
@@ -15,7 +17,7 @@ enum CostFormula: Sendable, Hashable {
     /// string.
     case stringScan(passes: Double, keepsSize: Bool)
     case split, replace, join
-    /// Matches a regular expression against a string.
+    /// Matches a regular expression against a string. `search` is the formula of `find` and `findAll`.
     case search, matches
     /// `containsIP` and `containsCIDR`. With `isString`, the argument is a string that must be parsed first.
     case containsAddress(isString: Bool), containsNetwork(isString: Bool)
@@ -25,6 +27,7 @@ enum CostFormula: Sendable, Hashable {
     /// `startsWith`, `endsWith`: the cost depends on the size of the receiver, the estimate on that of the argument.
     case prefixOrSuffix
     case stringToBytes, bytesToString, quote, format, contains
+    /// The operators: `in` on a list, `<` and the like on strings or bytes, and `+`.
     case membership, stringComparison, stringConcatenation, listConcatenation
     /// Creates a new list. The cost grows with its length.
     case newList
@@ -56,6 +59,7 @@ enum CostFormula: Sendable, Hashable {
         }
     }
 
+    /// `size` times `factor`, rounded up.
     private static func scaled(_ size: UInt64, _ factor: Double) -> UInt64 {
         UInt64((Double(size) * factor).rounded(.up))
     }
@@ -106,6 +110,7 @@ enum CostFormula: Sendable, Hashable {
         }
     }
 
+    /// Continues `cost` with the cases from `prefixOrSuffix` on.
     private func overloadSpecificCost(_ arguments: [CELValue], _ result: CELValue) -> UInt64 {
         let firstSize = arguments[0].sizeForCost
         switch self {

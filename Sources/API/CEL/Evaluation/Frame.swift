@@ -6,7 +6,7 @@ struct Frame {
     /// The state of one variable.
     enum Slot {
         case value(CELValue)
-        /// Reading the variable fails: its data is invalid, or the last step of an accumulator failed.
+        /// Reading the variable fails: its data is invalid, or computing a `cel.bind` variable failed.
         case failure(CELFailure)
         /// The caller supplied no binding for the variable with this name.
         case missing(String)
@@ -27,6 +27,7 @@ struct Frame {
     /// How deeply this evaluation is nested in evaluations of policy variables.
     let depth: Int
     private var patterns: [String: Pattern] = [:]
+    /// The indexes of large JSON objects; see `member(_:of:)`.
     private var indexes: [UnsafeRawPointer: ObjectIndex] = [:]
 
     /// An object with more members than this is indexed when it is first searched.

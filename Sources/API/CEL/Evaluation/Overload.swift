@@ -2,16 +2,18 @@
 // evaluator use it. A library is a list of overloads.
 
 struct Overload: Sendable {
-    /// The implementation, by number of arguments. The arguments' types have already been checked against the
-    /// signature.
+    /// The implementation, by number of arguments; a receiver counts as the first. `Frame` is the state of the
+    /// evaluation. The arguments' types have already been checked against the signature.
     enum Body: Sendable {
-        /// `Planner` compiles the call itself, as it does for operators.
+        /// There is no closure: `Planner`, which compiles the syntax tree, implements the call, as it does for
+        /// operators.
         case builtIn
         case nullary(@Sendable () -> CELValue)
         case unary(@Sendable (inout Frame, CELValue) throws -> CELValue)
         case binary(@Sendable (inout Frame, CELValue, CELValue) throws -> CELValue)
         case variadic(@Sendable (inout Frame, [CELValue]) throws -> CELValue)
-        /// The second argument is a regular expression. If it is a constant, it is compiled only once.
+        /// The call's second argument is a regular expression, which the closure gets compiled, followed by all
+        /// arguments. If it is a constant, it is compiled only once.
         case pattern(@Sendable (inout Frame, Pattern, [CELValue]) throws -> CELValue)
     }
 

@@ -1,7 +1,12 @@
 // Compiles CEL calls to closures: logical operators (which ignore an error on one side if the other side decides the
 // result), conditionals, comparisons and library functions.
+//
+// To plan an expression is to compile it to a `Plan`: `run` is its closure, and `constant` its value if that is known
+// in advance. The closure takes a `Frame`, the state of one evaluation. `frame.addCost` counts Kubernetes' cost units,
+// and `frame.budget` separately limits the elementary steps of work.
 
 extension Planner {
+    /// Plans the call `expression`. `target` is the receiver: `a` in `a.f(b)`.
     mutating func planCall(
         _ function: String, _ target: Expression?, _ arguments: [Expression], _ expression: Expression
     ) -> Plan {
@@ -30,8 +35,10 @@ extension Planner {
             for side in [left, right] {
                 do {
                     guard case .bool(let value) = try side(&frame) else { throw CELFailure.noSuchOverload }
+                    // False decides `&&`, and true decides `||`.
                     if value != isAnd { return .bool(value) }
                 } catch {
+                    // Keeps the first ordinary error for later, and throws at once if a limit was exceeded.
                     failure = try CELFailure.deferOrThrow(error, after: failure)
                 }
             }
@@ -40,6 +47,8 @@ extension Planner {
         }
     }
 
+    /// Plans `a ? b : c`. As in Kubernetes, the conditional itself is free, and a variable or selection costs one unit
+    /// less as a branch (`runWithoutOwnCost`).
     private mutating func planConditional(_ arguments: [Expression]) -> Plan {
         let condition = plan(arguments[0]).run
         let (truePlan, falsePlan) = (plan(arguments[1]), plan(arguments[2]))
@@ -77,6 +86,7 @@ extension Planner {
                     try frame.addCost(1)
                     if case .bool = value { return value }
                 } catch {
+                    // Throws only if a limit was exceeded.
                     _ = try CELFailure.deferOrThrow(error, after: nil)
                     try frame.addCost(1)
                 }
@@ -114,6 +124,8 @@ extension Planner {
         }
     }
 
+    /// Plans an arithmetic or ordering operator; nil for any other function. If the static types leave several
+    /// overloads, the operator costs one unit.
     private func planBinaryOperator(_ function: String, _ plans: [Plan], _ overloads: [Overload]) -> Plan? {
         guard plans.count == 2 else { return nil }
         let (left, right) = (plans[0].run, plans[1].run)

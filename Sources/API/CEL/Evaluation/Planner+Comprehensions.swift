@@ -1,9 +1,14 @@
 // Compiles CEL comprehensions (`all`, `exists`, `map`, `filter` and similar macros) to closures. Each element costs
 // what it does in cel-go's generic loop: the condition, the step, and their reads of the accumulator. The numbers
 // passed to `addCost` are these costs, one unit per read or operator.
+//
+// A `Plan` is a compiled expression, and `run` its closure (an `Evaluator`). The closure takes a `Frame`, the state of
+// one evaluation, which holds the variables in `slots`. `frame.budget` limits the elementary steps of an evaluation,
+// independently of its cost.
 
 extension Planner {
-    /// The list or map that a comprehension iterates over, and the slots of its one or two variables.
+    /// The list or map that a comprehension iterates over, and the slots of its one or two variables. A single variable
+    /// is a list's element or a map's key. Of two, the first is the index or key and the second the value.
     private struct Loop: Sendable {
         let range: Evaluator
         let firstSlot: Int
@@ -39,6 +44,7 @@ extension Planner {
             }
         }
 
+        /// An element that cannot be read becomes a failure in its slot, which is thrown only if the variable is used.
         private static func slot(_ read: () throws(CELFailure) -> CELValue) -> Frame.Slot {
             do { return .value(try read()) } catch { return .failure(error) }
         }
@@ -62,12 +68,14 @@ extension Planner {
         }
     }
 
-    /// Plans `cel.bind`. The variable is computed when it is first read.
+    /// Plans `cel.bind(accumulator, initial, result)`, as the comprehension names its parts. The variable is computed
+    /// when it is first read.
     private mutating func planBind(_ comprehension: Expression.Comprehension) -> Plan {
         let slot = pushLocal(comprehension.accumulator, compute: plan(comprehension.initial).run)
         defer { popLocals(1) }
         let body = plan(comprehension.result).run
         return Plan { frame in
+            // Inside a loop, the slot still holds the value of the previous iteration.
             frame.slots[slot] = .pending
             return try body(&frame)
         }
@@ -82,6 +90,7 @@ extension Planner {
             var failure: CELFailure?
             try loop.run(&frame) { frame in
                 try frame.addCost(conditionCost)
+                // The loop ends only at the next element, because cel-go charges that element's condition too.
                 if isDecided { return false }
                 try frame.addCost(1)
                 do {

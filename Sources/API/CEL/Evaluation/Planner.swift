@@ -1,6 +1,9 @@
 // Compiles a type-checked CEL syntax tree to closures, which can then run many times. Costs match Kubernetes' exactly,
 // including its irregularities: a selection costs one unit per name, but one less as a branch of a conditional;
 // conditionals and constants are free.
+//
+// The closures take a `Frame`, the state of one evaluation. It holds the cost so far, and the value of each variable in
+// a numbered slot.
 
 /// A compiled expression: a closure that computes its value from the state of one evaluation.
 typealias Evaluator = @Sendable (inout Frame) throws -> CELValue
@@ -25,7 +28,7 @@ struct Plan {
 }
 
 struct Planner {
-    /// The local variables in scope, innermost last.
+    /// The local variables in scope, innermost last. Only a `cel.bind` variable has `compute`; see `pushLocal`.
     private(set) var scope: [(name: String, slot: Int, compute: Evaluator?)] = []
     /// The global variables that the expression reads, each with its index in `Frame.slots`.
     private(set) var variables: [(name: String, slot: Int)] = []
@@ -64,6 +67,7 @@ struct Planner {
     mutating func popLocals(_ count: Int) { scope.removeLast(count) }
 
     mutating func plan(_ expression: Expression) -> Plan {
+        // The checker sets `constant` for the name of a type, such as `int`.
         if let constant = expression.constant { return Plan(constant: constant) }
         switch expression.kind {
         case .literal(let value): return Plan(constant: value)
@@ -125,6 +129,7 @@ extension Planner {
         return isConstant ? foldConstant(run) : Plan(run)
     }
 
+    /// The value of an optional entry such as `{?name: value}`; nil if it has none, so that the entry is left out.
     private static func unwrapOptionalEntry(_ value: CELValue, for name: String) throws(CELFailure) -> CELValue? {
         guard case .optional(let inner) = value else {
             let message = "cannot initialize optional entry '\(name)' from non-optional value \(value.plainText)"
@@ -168,6 +173,7 @@ extension Planner {
     /// One step of a selection.
     enum Qualifier: Sendable {
         case field(String)
+        /// The key is known in advance, as in `a[0]`.
         case constant(CELValue)
         /// The key is computed.
         case computed(Evaluator)
@@ -175,6 +181,7 @@ extension Planner {
 
     private struct SelectionStep {
         let qualifier: Qualifier
+        /// `a.?b` or `a[?b]`: a missing key gives an empty optional instead of an error.
         let isOptional: Bool
     }
 
@@ -184,6 +191,7 @@ extension Planner {
         var steps: [SelectionStep] = []
         var testedField: String?
         var current = expression
+        // The last value of `.select` is true for `has(a.b)`.
         if case .select(let operand, let field, true) = expression.kind {
             testedField = field
             current = operand

@@ -1,5 +1,9 @@
 // The CEL `authorizer` library, as in `authorizer.group('apps').resource('deployments').check('create').allowed()`.
 // Expressions query the API server's authorizers through `CELAuthorizer`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow. `StringLibrary.string` unwraps a string value.
 import API
 
 /// An access check: whether a user may carry out a request.
@@ -74,6 +78,7 @@ package enum AuthorizerValue: Sendable {
 extension CELValue {
     /// The variable `authorizer`.
     package static func authorizer(_ authorizer: any CELAuthorizer) -> CELValue {
+        // The outer case is `CELValue`'s for all values of this library, and the inner one is `AuthorizerValue`'s.
         .authorizer(.authorizer(authorizer, CELAccessCheck()))
     }
 
@@ -179,6 +184,7 @@ enum AuthorizerLibrary {
         decisionAccessor("error", .string) { .string($0.error) }
     ]
 
+    /// Evaluates `authorizer.serviceAccount(namespace, name)`. The `Names` functions return validation errors.
     private static func withServiceAccount(_ arguments: [CELValue]) throws(CELFailure) -> CELValue {
         guard case .authorizer(.authorizer(let authorizer, var check)) = arguments[0] else { throw .noSuchOverload }
         let (namespace, name) = (try StringLibrary.string(arguments[1]), try StringLibrary.string(arguments[2]))

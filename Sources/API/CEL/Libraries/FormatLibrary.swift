@@ -1,5 +1,9 @@
 // The CEL `format` library of named string formats. For example, `format.dns1123Label().validate(name)` returns the
 // validation errors, if any.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow. `StringLibrary.string` unwraps a string value.
 import API
 
 /// A named string format. The cases are named as in expressions.

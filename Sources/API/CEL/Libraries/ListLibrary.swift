@@ -1,5 +1,10 @@
 // CEL list functions: those of Kubernetes (`isSorted`, `sum`, `min`, ...), the lists extension (`slice`, `sort`, ...),
 // and set operations.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. In a body, `$0` is the `Frame`, the state of the
+// evaluation, and `$1` and `$2` are the call's arguments. `frame.budget` limits the elementary steps of an evaluation,
+// independently of its cost.
 
 enum ListLibrary {
     /// The type parameter of the generic overloads.
@@ -80,7 +85,8 @@ enum ListLibrary {
         (.int, .int(0)), (.uint, .uint(0)), (.double, .double(0)), (.duration, .duration(CELDuration(nanoseconds: 0)))
     ]
 
-    /// The least or greatest value, as `replaces` decides; the first of several equal ones.
+    /// The least or greatest value; the first of several equal ones. `replaces` gets the order of the best value so far
+    /// and the next one (negative if the best is less). `name` is the function's name for the error.
     private static func extreme(
         _ values: [CELValue], _ name: String, replaces: (Int) -> Bool
     ) throws(CELFailure) -> CELValue {
@@ -127,7 +133,7 @@ enum ListLibrary {
             "lists.range", "lists_range", [.int], .list(.int), costFormula: .newList,
             .unary { frame, count in
                 guard case .int(let count) = count else { throw CELFailure.noSuchOverload }
-                // Creates the list only if the rest of the budget covers its cost.
+                // The cost is charged only after the call, so check first that the list fits within the cost limit.
                 if UInt64(max(0, count)) > frame.costMax &- min(frame.cost, frame.costMax) {
                     throw CELFailure.costExceeded
                 }
@@ -179,6 +185,7 @@ enum ListLibrary {
         return flat
     }
 
+    /// `sort`, and the internal function that the macro `sortBy` calls with the list and the list of its keys.
     private static let sortOverloads: [Overload] = comparableTypes.flatMap { type -> [Overload] in
         let name = type.name
         return [
@@ -195,6 +202,7 @@ enum ListLibrary {
         ]
     }
 
+    /// A stable sort in which `keys[i]` is the key of `values[i]`.
     private static func sort(_ values: [CELValue], by keys: [CELValue]) throws(CELFailure) -> [CELValue] {
         guard values.count == keys.count, let first = keys.first else { return values }
         let type = first.runtimeType

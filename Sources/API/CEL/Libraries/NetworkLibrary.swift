@@ -1,4 +1,8 @@
 // The CEL library for IP addresses and CIDRs: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. In a body, `$0` is the `Frame`, the state of the
+// evaluation, and `$1` and `$2` are the call's arguments. `StringLibrary.string` unwraps a string value.
 import API
 
 /// A CIDR value in CEL. Unlike `CIDR`, it keeps the host bits of its address.
@@ -26,6 +30,7 @@ enum NetworkLibrary {
         return network
     }
 
+    /// Parses an address. `IPAddress` reads `::ffff:1.2.3.4` as IPv4, so the colon in the text identifies that form.
     static func parseAddress(_ text: String) throws(CELFailure) -> IPAddress {
         let name = Go.quote(text)
         if text.utf8.contains(UInt8(ascii: "%")) {
@@ -49,6 +54,7 @@ enum NetworkLibrary {
             firstSeparator == UInt8(ascii: ".")
         else { return "unable to parse IP" }
         let remainderText = { (offset: Int) in " (at \(Go.quote(String(decoding: bytes[offset...], as: UTF8.self))))" }
+        // The value of the current octet; nil before its first digit.
         var value: Int?
         var dots = 0
         for (offset, byte) in bytes.enumerated() {
@@ -141,6 +147,7 @@ enum NetworkLibrary {
         addressPredicate("isLoopback", "ip_is_loopback", \.isLoopback),
         addressPredicate("isLinkLocalMulticast", "ip_is_link_local_multicast", \.isLinkLocalMulticast),
         addressPredicate("isLinkLocalUnicast", "ip_is_link_local_unicast", \.isLinkLocal),
+        // `UInt32.max` is the broadcast address 255.255.255.255.
         addressPredicate("isGlobalUnicast", "ip_is_global_unicast") { address in
             !address.isUnspecified && !address.isLoopback && !address.isMulticast && !address.isLinkLocal
                 && address.v4 != UInt32.max

@@ -1,5 +1,10 @@
-// The CEL library for optional values (`typeA.?typeB.orValue(1)`), and the overloads under which the macros
-// `transformMap` and `transformMapEntry` are checked.
+// The CEL library for optional values (`a.?b.orValue(1)`), and `cel.@mapInsert`, the internal function with which the
+// macros `transformMap` and `transformMapEntry` are type-checked.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow. A `.builtIn` overload has only a signature, because `Planner`
+// compiles such calls itself.
 
 enum OptionalLibrary {
     /// The type parameters of the generic overloads.

@@ -13,12 +13,13 @@ enum PatchLibrary {
             })
     ]
 
+    /// The type with this name; nil if it is not one of this library.
     static func type(_ name: String) -> CELType? {
         name == "Object" || name == "JSONPatch" || name.hasPrefix("Object.") ? .object(name) : nil
     }
 
     /// The type of a field. The outer optional is nil for a type of another library, the inner one for an unknown
-    /// field.
+    /// field. `Object` and its nested types accept every field as `dyn`.
     static func fieldType(_ field: String, of type: String) -> CELType?? {
         if type != "JSONPatch" { return self.type(type) == nil ? nil : .some(.dynamic) }
         let fields: [String: CELType] = ["op": .string, "path": .string, "from": .string, "value": .dynamic]
@@ -50,6 +51,7 @@ extension CELStructure {
         return mismatches.isEmpty ? nil : mismatches.joined(separator: "\n")
     }
 
+    /// `path` is the type name that an object at this place must have, such as `Object.spec.containers`.
     private static func collectMismatches(_ value: CELValue, path: String, _ mismatches: inout [String]) {
         switch value {
         case .structure(let structure):

@@ -1,5 +1,9 @@
-// The CEL regular-expression functions `find` and `findAll`. `Overload.member` describes the arguments, and
-// `costFormula` gives the cost of a call.
+// The CEL regular-expression functions `text.find(pattern)` and `text.findAll(pattern[, limit])`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body gets the state of the evaluation, the
+// compiled pattern, and all arguments beginning with the text. `frame.budget` limits the elementary steps of an
+// evaluation, independently of its cost.
 
 enum PatternLibrary {
     static let overloads: [Overload] = [

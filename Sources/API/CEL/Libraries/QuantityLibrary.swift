@@ -1,4 +1,8 @@
 // The CEL library for resource quantities: `quantity('500m').isLessThan(quantity('1'))`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. In a body, `$0` is the `Frame`, the state of the
+// evaluation, and `$1` and `$2` are the call's arguments. `StringLibrary.string` unwraps a string value.
 import API
 
 enum QuantityLibrary {

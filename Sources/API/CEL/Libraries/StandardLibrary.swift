@@ -1,4 +1,9 @@
 // CEL's standard functions and operators.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow. `frame.budget` limits the elementary steps of an evaluation,
+// independently of its cost.
 
 enum StandardLibrary {
     /// The type parameters of the generic overloads.
@@ -10,6 +15,7 @@ enum StandardLibrary {
         conversionOverloads
     ].flatMap { $0 }
 
+    /// An overload with only a signature (`.builtIn`), because `Planner` compiles operators itself.
     private static func operatorOverload(
         _ function: String, _ id: String, _ parameters: [CELType], _ result: CELType, costFormula: CostFormula = .unit
     ) -> Overload {
@@ -21,6 +27,7 @@ enum StandardLibrary {
         operatorOverload(Operator.and, "logical_and", [.bool, .bool], .bool),
         operatorOverload(Operator.or, "logical_or", [.bool, .bool], .bool),
         operatorOverload(Operator.not, "logical_not", [.bool], .bool),
+        // An internal function: the loop condition of the macros `all` and `exists`.
         operatorOverload(Operator.notStrictlyFalse, "not_strictly_false", [.bool], .bool),
         operatorOverload(Operator.equals, "equals", [typeA, typeA], .bool),
         operatorOverload(Operator.notEquals, "not_equals", [typeA, typeA], .bool)
@@ -54,6 +61,7 @@ enum StandardLibrary {
         all += sameTypeOverloads(Operator.subtract, "subtract", numericTypes)
         all += sameTypeOverloads(Operator.multiply, "multiply", numericTypes)
         all += sameTypeOverloads(Operator.divide, "divide", numericTypes)
+        // `%` is not defined for `double`, the first type.
         all += sameTypeOverloads(Operator.modulo, "modulo", Array(numericTypes.dropFirst()))
         return all
     }()
@@ -118,6 +126,7 @@ enum StandardLibrary {
             $0.utf8.suffix($1.utf8.count).elementsEqual($1.utf8)
         },
         stringPredicate("contains", costFormula: .contains) { StringSearch.first($1, in: $0) != nil },
+        // As in Kubernetes, only the method's cost depends on the sizes of the text and the pattern.
         Overload("matches", "matches", [.string, .string], .bool, costFormula: .unit, matchesBody),
         .member("matches", "matches_string", [.string, .string], .bool, costFormula: .matches, matchesBody)
     ]

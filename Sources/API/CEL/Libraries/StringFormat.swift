@@ -24,11 +24,13 @@ enum StringFormat {
             if rest.isEmpty { throw CELFailure("unexpected end of string") }
             output += Array(try formatClause(&rest, arguments[argumentIndex]).utf8)
             argumentIndex += 1
+            // `.interrupted` ends an evaluation that exceeds one of Tern's own limits, here the size of a result.
             if output.count > CELLimits.resultMax { throw .interrupted }
         }
         return String(decoding: output, as: UTF8.self)
     }
 
+    /// Consumes one clause after its `%`, such as `.2f`, from `rest`, and formats `value` with it.
     private static func formatClause(_ rest: inout ArraySlice<UInt8>, _ value: CELValue) throws(CELFailure) -> String {
         var digits: Int?
         if rest.first == UInt8(ascii: ".") {
@@ -64,7 +66,7 @@ enum StringFormat {
         case "e":
             return try formatFloatingPoint(value, "scientific") { number in
                 let text = withSuperscriptExponent(GoNumber.scientific(number, digits: digits))
-                // Upstream uses the precision as a width here.
+                // For NaN and infinity, upstream pads the text, using the precision as a width.
                 return number.isFinite ? text : String(repeating: " ", count: max(0, digits - text.count)) + text
             }
         case "b", "o", "x", "X": return try formatInRadix(value, verb)
@@ -104,6 +106,8 @@ enum StringFormat {
         }
     }
 
+    /// Formats a double with `write`. The names of non-finite numbers are accepted as strings too. `clause` names the
+    /// verb in the error.
     private static func formatFloatingPoint(
         _ value: CELValue, _ clause: String, _ write: (Double) -> String
     ) throws(CELFailure) -> String {

@@ -1,4 +1,12 @@
 // CEL string functions: `trim`, `split`, `substring`, `format` and others. Positions count characters, not bytes.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. In a body, `$0` is the `Frame`, the state of the
+// evaluation, and `$1` and `$2` are the call's arguments. In a `.variadic` body, `$1` is the array of all arguments,
+// beginning with the receiver.
+//
+// `frame.budget` limits the elementary steps of an evaluation, independently of its cost. `.interrupted` is the error
+// for exceeding it, and also for a result larger than `CELLimits.resultMax`.
 
 enum StringLibrary {
     static let overloads: [Overload] = [positionOverloads, transformOverloads, splitAndJoinOverloads, formatOverloads]
@@ -60,6 +68,7 @@ enum StringLibrary {
         .member(
             "indexOf", "string_index_of_string_int", [.string, .string, .int], .int, costFormula: .traversal,
             .variadic {
+                // `text.indexOf(part, start)`
                 .int(Int64(try indexOf($1[0], $1[1], from: try int($1[2]), &$0)))
             }),
         .member(
@@ -70,6 +79,7 @@ enum StringLibrary {
         .member(
             "lastIndexOf", "string_last_index_of_string_int", [.string, .string, .int], .int, costFormula: .traversal,
             .variadic {
+                // `text.lastIndexOf(part, start)`
                 .int(Int64(try lastIndexOf($1[0], $1[1], from: try int($1[2]), &$0)))
             }),
         .member(
@@ -94,6 +104,7 @@ enum StringLibrary {
             })
     ]
 
+    /// The position of the first `part` that begins at or after `start`; -1 if there is none.
     private static func indexOf(
         _ text: CELValue, _ part: CELValue, from start: Int, _ frame: inout Frame
     ) throws(CELFailure) -> Int {
@@ -111,6 +122,8 @@ enum StringLibrary {
         return -1
     }
 
+    /// The position of the last `part` that begins at or before `start`; -1 if there is none. A nil `start` searches
+    /// the whole text.
     private static func lastIndexOf(
         _ text: CELValue, _ part: CELValue, from start: Int?, _ frame: inout Frame
     ) throws(CELFailure) -> Int {
@@ -161,6 +174,7 @@ enum StringLibrary {
         .member(
             "replace", "string_replace_string_string", [.string, .string, .string], .string, costFormula: .replace,
             .variadic {
+                // `text.replace(old, new)`; the next overload adds a limit.
                 .string(try replace($1, limit: -1, &$0))
             }),
         .member(
@@ -234,6 +248,7 @@ enum StringLibrary {
         .member(
             "split", "string_split_string_int", [.string, .string, .int], .list(.string), costFormula: .split,
             .variadic {
+                // `text.split(separator, limit)`
                 listOfStrings(try split(try string($1[0]), try string($1[1]), limit: try int($1[2]), &$0))
             }),
         .member("join", "list_join", [.list(.string)], .string, costFormula: .join, .unary { try join($1, "", &$0) }),

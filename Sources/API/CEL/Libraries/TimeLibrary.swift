@@ -1,4 +1,8 @@
 // CEL accessors of timestamps and durations: `t.getHours('Europe/Berlin')`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow.
 
 enum TimeLibrary {
     /// A function that reads one field of a timestamp. `id` is the middle of its overload IDs.
@@ -8,6 +12,7 @@ enum TimeLibrary {
         let read: @Sendable (CalendarFields, CELTimestamp) -> Int64
     }
 
+    /// CEL counts `getMonth` and `getDayOfMonth` from 0, whereas `CalendarFields` counts both from 1.
     private static let timestampAccessors: [Accessor] = [
         Accessor(function: "getFullYear", id: "year") { fields, _ in fields.year },
         Accessor(function: "getMonth", id: "month") { fields, _ in fields.month - 1 },
@@ -59,6 +64,7 @@ enum TimeLibrary {
                 })
         }
 
+    /// `offset` is the time zone's offset in seconds east of UTC.
     private static func read(_ accessor: Accessor, _ value: CELValue, offset: Int64) throws(CELFailure) -> Int64 {
         guard case .timestamp(let time) = value else { throw .noSuchOverload }
         return accessor.read(CalendarFields(localSeconds: time.seconds + offset), time)

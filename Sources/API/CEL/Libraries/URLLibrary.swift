@@ -1,4 +1,8 @@
 // The CEL library for URLs: `url('https://example.com/a').getHost()`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. A body's first parameter is the `Frame`, the state
+// of the evaluation; the call's arguments follow. `StringLibrary.string` unwraps a string value.
 
 enum URLLibrary {
     private static let type = CELType.object("kubernetes.URL")

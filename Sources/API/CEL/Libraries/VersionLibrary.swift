@@ -1,4 +1,8 @@
 // The CEL library for semantic versions: `semver('1.2.3').isLessThan(semver('2.0.0'))`.
+//
+// An overload lists the function's name, cel-go's overload ID, the parameter types, the result type and the body.
+// `.member` makes a method, whose first parameter is the receiver. In a body, `$0` is the `Frame`, the state of the
+// evaluation, and `$1` and `$2` are the call's arguments. `StringLibrary.string` unwraps a string value.
 import API
 
 package struct SemanticVersion: Sendable, Hashable {
@@ -86,6 +90,7 @@ package struct SemanticVersion: Sendable, Hashable {
         let withoutPrefix = text.hasPrefix("v") ? text.dropFirst() : text[...]
         var parts = withoutPrefix.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false).map {
             part -> String in
+            // Drops leading zeros, but keeps one if no other digit follows, as in `00` or `0-rc`.
             guard part.count > 1 else { return String(part) }
             let rest = part.drop { $0 == "0" }
             return rest.first.map { $0.isASCII && $0.isNumber } == true ? String(rest) : "0" + rest
@@ -102,6 +107,7 @@ package struct SemanticVersion: Sendable, Hashable {
         for (left, right) in [(major, other.major), (minor, other.minor), (patch, other.patch)] where left != right {
             return left < right ? -1 : 1
         }
+        // A release is greater than its pre-releases.
         if preRelease.isEmpty || other.preRelease.isEmpty {
             return (preRelease.isEmpty ? 1 : 0) - (other.preRelease.isEmpty ? 1 : 0)
         }
@@ -132,6 +138,7 @@ enum VersionLibrary {
         return version
     }
 
+    /// Evaluates `semver(value, normalizes)`. If `normalizes` is true, forms such as `v1.2` are accepted.
     private static func parse(_ value: CELValue, _ normalizes: CELValue) throws(CELFailure) -> SemanticVersion {
         let text = try StringLibrary.string(value)
         guard case .bool(let normalizes) = normalizes else { throw .noSuchOverload }

@@ -1,6 +1,8 @@
 // A regular-expression engine with RE2's syntax and semantics: no look-around, no back-references, and time
 // proportional to input length times pattern length. It runs all alternatives in parallel (a Pike VM); among several
 // matches, the pattern's first alternative wins.
+//
+// A `StepBudget` limits the work of one evaluation; `consume` throws when it is used up.
 
 struct Pattern: Sendable {
     /// A pattern with more instructions is refused.
@@ -76,9 +78,12 @@ struct Pattern: Sendable {
     private struct Threads {
         var programCounters: [Int32] = []
         var starts: [Int] = []
+        /// For each instruction, the generation in which it was last visited. `clear` starts a new generation, which
+        /// forgets all visits without rewriting the array.
         private var visitedInGeneration: [Int32]
         private var generation: Int32 = 0
 
+        /// `count` is the number of instructions.
         init(_ count: Int) { visitedInGeneration = [Int32](repeating: -1, count: count) }
 
         mutating func clear() {
@@ -149,7 +154,9 @@ struct Pattern: Sendable {
     }
 
     /// Adds a thread at the instruction `programCounter`. Jumps, splits and assertions are followed at once, so that
-    /// every added thread stands at an instruction that reads a character or at `match`.
+    /// every added thread stands at an instruction that reads a character or at `match`. `start` is the offset at which
+    /// the thread's match began. `before` and `after` are the characters around the position, nil at the ends of the
+    /// text. `stack` is scratch space, reused to avoid allocations.
     private func addThread(
         _ programCounter: Int, from start: Int, to threads: inout Threads, _ before: Unicode.Scalar?,
         _ after: Unicode.Scalar?,
@@ -240,6 +247,7 @@ private struct PatternCompiler {
         for exit in exits { instructions[exit] = .jump(instructions.count) }
     }
 
+    /// Compiles `inner*`.
     private mutating func addLoop(_ inner: PatternNode, _ isGreedy: Bool) throws(CELFailure) {
         let splitIndex = instructions.count
         try append(.jump(0))
@@ -248,6 +256,7 @@ private struct PatternCompiler {
         patchSplit(isGreedy: isGreedy, at: splitIndex, past: instructions.count)
     }
 
+    /// Compiles `inner{0,count}`.
     private mutating func addOptionalCopies(_ inner: PatternNode, _ count: Int, _ isGreedy: Bool) throws(CELFailure) {
         var splitIndexes: [Int] = []
         for _ in 0..<count {

@@ -10,6 +10,7 @@ indirect enum PatternNode {
     case assert(Pattern.Assertion)
     case sequence([PatternNode])
     case alternation([PatternNode])
+    /// A nil `maxCount` means no upper bound.
     case repeated(PatternNode, minCount: Int, maxCount: Int?, isGreedy: Bool)
 }
 
@@ -32,6 +33,7 @@ struct PatternParser {
 
     init(_ text: String) { self.text = Array(text.unicodeScalars) }
 
+    /// `code` is Go's description of the error, and `part` the piece of the pattern that the message quotes.
     static func failure(_ code: String, _ part: some Sequence<Unicode.Scalar>) -> CELFailure {
         var scalars = String.UnicodeScalarView()
         scalars.append(contentsOf: part)
@@ -84,6 +86,7 @@ struct PatternParser {
         return setNode(ScalarSet([scalar.value...scalar.value]))
     }
 
+    /// Completes a set: applies the flag `i`, and builds the bitmap that the set needs for ASCII look-ups.
     private func setNode(_ set: ScalarSet) -> PatternNode {
         var set = set
         set.ignoresCase = flags.ignoresCase
@@ -172,6 +175,7 @@ struct PatternParser {
             let isLazy = consume("?")
             if isRepeated { throw Self.failure("invalid nested repetition operator", text[operatorStart..<position]) }
             isRepeated = true
+            // The flag `U` swaps the meanings of `x*` and `x*?`.
             node = .repeated(node, minCount: minCount, maxCount: maxCount, isGreedy: isLazy == flags.isUngreedy)
             if Self.expansionFactor(node) > Self.repeatMax {
                 throw Self.failure("invalid repeat count", text[operatorStart..<position])
@@ -204,6 +208,7 @@ struct PatternParser {
         }
         var maxCount: Int? = minCount
         if consume(",") { maxCount = next == "}" ? nil : parseNumber() }
+        // The maximum may be missing only in the form `{n,}`.
         guard consume("}"), maxCount != nil || text[position - 2] == "," else {
             position = start
             return nil
@@ -248,8 +253,8 @@ extension PatternParser {
         return literalNode(scalar)
     }
 
-    /// Parses a class such as `\d`, `\pL` or `\p{Lu}`. Scripts such as `\p{Greek}`, which Go's `regexp` has, are
-    /// refused.
+    /// Parses a class such as `\d`, `\pL` or `\p{Lu}`; nil if none begins here. Scripts such as `\p{Greek}`, which Go's
+    /// `regexp` has, are refused.
     private mutating func parseNamedClass() throws(CELFailure) -> ScalarSet? {
         guard position + 1 < text.count, text[position] == "\\" else { return nil }
         let letter = text[position + 1]
@@ -359,6 +364,7 @@ extension PatternParser {
         return set
     }
 
+    /// Parses a class such as `[:alpha:]`; nil if none begins here.
     private mutating func parsePOSIXClass() throws(CELFailure) -> ScalarSet? {
         guard text[position...].starts(with: "[:".unicodeScalars) else { return nil }
         var end = position + 2

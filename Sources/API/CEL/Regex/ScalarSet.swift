@@ -53,6 +53,7 @@ struct ScalarSet: Sendable {
             || categories.contains { $0.isNegated != Self.isInCategory(scalar, $0.category) }
     }
 
+    /// The lowercase and uppercase forms that differ from `scalar` and are single characters.
     static func otherCases(_ scalar: Unicode.Scalar) -> [Unicode.Scalar] {
         [scalar.properties.lowercaseMapping, scalar.properties.uppercaseMapping].compactMap { text in
             text.unicodeScalars.count == 1 ? text.unicodeScalars.first : nil

@@ -9,9 +9,11 @@ final class Expression {
         case name(String)
         /// A field selection `a.b`. With `isPresenceTest` it is `has(a.b)`, which only checks that the field exists.
         case select(Expression, field: String, isPresenceTest: Bool)
+        /// A call of a function or `Operator`. `target` is the receiver: `a` in `a.f(b)`.
         case call(String, target: Expression?, arguments: [Expression])
         case list([Element])
         case map([Entry])
+        /// An object constructor with the name of its type, such as `Object.spec{replicas: 2}`.
         case structure(String, [Field])
         case comprehension(Comprehension)
         /// Replaces an expression in which an error was reported.
@@ -38,8 +40,9 @@ final class Expression {
         let offset: Int
     }
 
-    /// The macro that a comprehension came from. The evaluator implements each macro directly, while the checker and
-    /// the cost estimator use the generic parts of `Comprehension`.
+    /// The macro that a comprehension came from, with its test or the value that it computes for each element. The
+    /// evaluator implements each macro directly, while the checker and the cost estimator use the generic parts of
+    /// `Comprehension`.
     enum MacroKind {
         case all(Expression)
         case exists(Expression)
@@ -81,6 +84,7 @@ final class Expression {
 
     // The results of the checker.
     var type: CELType?
+    /// For a call, the overloads that fit the types of its arguments.
     var overloads: [Overload] = []
     /// Whether the checker has replaced the type variables in `type`.
     var isTypeFinal = false
@@ -149,6 +153,7 @@ enum Operator {
     static let index = "_[_]", optionalIndex = "_[?_]", optionalSelect = "_?._"
     static let add = "_+_", subtract = "_-_", multiply = "_*_", divide = "_/_", modulo = "_%_"
     static let less = "_<_", lessEquals = "_<=_", greater = "_>_", greaterEquals = "_>=_"
+    /// The loop condition of `all` and `exists`: true for anything but `false`, even for an error.
     static let notStrictlyFalse = "@not_strictly_false"
 
     static let relational: [Symbol: String] = [

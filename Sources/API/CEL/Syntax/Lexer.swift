@@ -49,6 +49,7 @@ struct Lexer {
         }
     }
 
+    /// Scans the token that begins with `first`; nil if it is invalid.
     private mutating func scan(_ first: Unicode.Scalar) -> Token.Kind? {
         if let quote = quotedStart() { return scanQuoted(quote) }
         if Self.isLetter(first) { return scanWord() }
@@ -81,6 +82,7 @@ struct Lexer {
     }
 
     private mutating func scanSymbol(_ first: Unicode.Scalar) -> Token.Kind? {
+        // `in` is a word, which `scanWord` handles.
         if let second = peek(1), let symbol = Symbol(rawValue: String(first) + String(second)), symbol != .in {
             position += 2
             return .symbol(symbol)
@@ -201,6 +203,7 @@ extension Lexer {
         case "x", "X": return scanDigits(2, Self.isHexDigit)
         case "u": return scanDigits(4, Self.isHexDigit)
         case "U": return scanDigits(8, Self.isHexDigit)
+        // Three octal digits, of which this is the first.
         case "0", "1", "2", "3": return scanDigits(2) { $0 >= "0" && $0 <= "7" }
         default: return false
         }

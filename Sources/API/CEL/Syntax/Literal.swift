@@ -1,4 +1,6 @@
 // Decodes CEL string and bytes literals: removes the quotes and resolves escapes.
+//
+// The lexer has already checked the quotes and the digits of escapes.
 
 enum Literal {
     /// The reason why a literal has no value.

@@ -24,6 +24,8 @@ private struct MacroBuilder {
         Expression(.list(elements.map { Expression.Element(value: $0, isOptional: false) }), at: offset)
     }
 
+    /// Builds a loop over `range`. The accumulator starts as `initial`, and becomes `step` for each element while
+    /// `condition` holds (by default always). The loop's value is `result`, by default the accumulator.
     func comprehension(
         _ macroKind: Expression.MacroKind, _ range: Expression, _ variables: [String], initial: Expression,
         while condition: Expression? = nil,
@@ -54,7 +56,8 @@ private struct MacroBuilder {
 }
 
 extension Parser {
-    /// Expands a macro call; nil if the call is not a macro.
+    /// Expands a macro call; nil if the call is not a macro. `target` is the receiver: `a` in `a.all(x, test)`. For an
+    /// invalid macro, `report` records the error and returns a placeholder node.
     mutating func expandMacro(
         _ function: String, target: Expression?, _ arguments: [Expression], at offset: Int
     ) throws(Stop) -> Expression? {
@@ -79,6 +82,7 @@ extension Parser {
         default: return nil
         }
         guard let expanded else { return Expression(.invalid, at: offset) }
+        // For the depth limit, the macro counts as one call, whatever it expands to.
         expanded.nesting = 1 + (arguments + [target]).reduce(0) { max($0, $1.nesting) }
         return try checkDepth(expanded)
     }
@@ -102,6 +106,7 @@ extension Parser {
                 _ = report("duplicate variable name: \(name)", at: argument.offset)
                 return nil
             }
+            // cel-go reserves this name for the accumulator too.
             if name == "__result__" {
                 _ = report("iteration variable overwrites accumulator variable", at: argument.offset)
                 return nil
@@ -111,6 +116,8 @@ extension Parser {
         return names
     }
 
+    /// Expands `all`, `exists` or `exists_one`, whose arguments are one or two variables and a test. `notStrictlyFalse`
+    /// is true for anything but `false`, so that the loop continues after an error.
     private mutating func expandQuantifier(
         _ function: String, _ target: Expression, _ arguments: [Expression], _ builder: MacroBuilder
     ) -> Expression? {
@@ -187,6 +194,8 @@ extension Parser {
             Operator.conditional, builder.member("hasValue", of: target), whenPresent, builder.call("optional.none"))
     }
 
+    /// Expands `target.sortBy(x, key)` to `input.@sortByAssociatedKeys(input.map(x, key))`, with `input` bound to
+    /// `target` so that it is evaluated once.
     private mutating func expandSortBy(
         _ target: Expression, _ arguments: [Expression], _ builder: MacroBuilder
     ) -> Expression? {

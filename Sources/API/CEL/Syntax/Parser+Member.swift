@@ -1,5 +1,8 @@
 // Parses the CEL expressions with the highest precedence: literals, names, constructors, and the selections, indexes
 // and calls that follow them.
+//
+// `token` is the next token, at the index `position`. `report` records an error and returns a placeholder node, so that
+// parsing continues; throwing `Stop` ends it.
 
 extension Parser {
     /// Parses a primary expression with the selections, indexes and calls after it. With `allowsSign`, a leading minus
@@ -21,6 +24,7 @@ extension Parser {
         }
     }
 
+    /// Parses the part after a dot: `.field`, `.?field` or `.method(...)`.
     private mutating func parseSelection(of operand: Expression, _ dot: Token) throws(Stop) -> Expression {
         let isOptional = consume(.question) != nil
         let name = token
@@ -40,7 +44,8 @@ extension Parser {
         return try makeNode(kind, at: dot.range.lowerBound)
     }
 
-    /// Reads a field name; nil if it is in backquotes and the options do not allow that.
+    /// Reads a field name; nil if it is in backquotes and the options do not allow that. `expected` lists the allowed
+    /// tokens for the error message.
     private mutating func parseFieldName(_ expected: String) throws(Stop) -> String? {
         let name = token
         switch name.kind {
@@ -127,6 +132,7 @@ extension Parser {
     }
 
     private static func parseUInt(_ text: String) -> UInt64? {
+        // Drops the suffix `u`.
         let digits = text.dropLast()
         return digits.hasPrefix("0x") ? UInt64(digits.dropFirst(2), radix: 16) : UInt64(digits)
     }
@@ -180,6 +186,7 @@ extension Parser {
 
 // Constructors.
 extension Parser {
+    /// Parses `[a, ?b]`. As in maps and object constructors, a trailing comma is allowed, even without elements: `[,]`.
     private mutating func parseList() throws(Stop) -> Expression {
         let open = try expect(.openBracket)
         var elements: [Expression.Element] = []
@@ -210,6 +217,7 @@ extension Parser {
         return try makeNode(.map(entries), at: open.range.lowerBound)
     }
 
+    /// Parses a constructor such as `Object.spec{replicas: 2}`. `brace` is the index of its `{` token.
     private mutating func parseStructure(leadingDot: Token?, brace: Int) throws(Stop) -> Expression {
         let names = tokens[position..<brace].filter { $0.kind == .identifier }.map { source.text($0.range) }
         let typeName = (leadingDot == nil ? "" : ".") + names.joined(separator: ".")

@@ -1,5 +1,6 @@
-// The CEL parser, by recursive descent. It stops at the first syntax error, with cel-go's message. Nesting is limited,
-// and chains of `&&` and `||` become balanced trees, so that no input can overflow the stack.
+// The CEL parser, by recursive descent. It reports syntax errors with cel-go's messages, and stops at the first one
+// from which it cannot recover. Nesting is limited, and chains of `&&` and `||` become balanced trees, so that no input
+// can overflow the stack.
 
 struct Parser {
     /// Extensions of the standard syntax.
@@ -18,6 +19,7 @@ struct Parser {
     let tokens: [Token]
     /// The index of the next token.
     var position = 0
+    /// The current depth of the parser's recursion.
     var depth = 0
     var problems: [Problem]
 
@@ -68,6 +70,7 @@ struct Parser {
             reportSyntaxError("extraneous input '\(tokenText)' expecting '\(symbol.rawValue)'")
             position += 2
         } else if symbol == .colon ? startsExpression(position) : endsExpression(position) {
+            // The next token is one that may follow the symbol, so only the symbol is missing.
             reportSyntaxError("missing '\(symbol.rawValue)' at '\(tokenText)'")
         } else {
             throw mismatchedInput("'\(symbol.rawValue)'")
@@ -94,6 +97,7 @@ struct Parser {
         }
     }
 
+    /// Whether the token may follow a complete expression.
     private func endsExpression(_ tokenIndex: Int) -> Bool {
         if case .symbol(let symbol) = tokens[tokenIndex].kind {
             return ![.openBrace, .openParen, .not, .true, .false, .null].contains(symbol)

@@ -41,7 +41,7 @@ package struct CELFailure: Error, Sendable, Hashable, CustomStringConvertible {
 /// One error in the source of an expression.
 package struct CELIssue: Sendable, Hashable {
     package let message: String
-    /// The line, counted from 1.
+    /// The line, counted from 1; -1 if the issue has no position.
     package let line: Int
     /// The column in characters, counted from 1; 0 if the issue has no position.
     package let column: Int

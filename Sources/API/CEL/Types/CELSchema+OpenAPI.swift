@@ -1,6 +1,10 @@
 // Converts the schema of a CustomResourceDefinition (`openAPIV3Schema`) to a `CELSchema`. Parts that expressions may
 // not read are left out: properties without a type, and lists and maps of such values. Where the schema sets no maximum
 // size, one is derived from the largest request, as in Kubernetes. The cost estimates of rules depend on these sizes.
+//
+// In `CELSchema(shape, type, ...)`, the shape says how to read the JSON, and the type is the one that expressions see.
+// `sizeMax` is the maximum number of elements, members or bytes, and `bytesMin` the length of the shortest JSON text of
+// such a value.
 import API
 
 extension CELSchema {
@@ -57,6 +61,7 @@ private struct OpenAPISchema {
     }
 
     private func convertArray(_ name: String) -> CELSchema? {
+        // Kubernetes names the type of a list's elements with `@idx`, and that of a map's values with `@elem`.
         guard let items = json["items"], let element = OpenAPISchema(items).convert("\(name).@idx") else { return nil }
         let identity: CELSchema.ListIdentity =
             switch json["x-kubernetes-list-type"]?.string {

@@ -36,9 +36,10 @@ package final class CELSchema: Sendable {
         }
     }
 
+    /// How JSON is read. It is more specific than `type`: `date` and `timestamp` both have the type `timestamp`.
     package let shape: Shape
     package let type: CELType
-    /// The maximum number of elements, members or bytes; -1 if there is no limit.
+    /// The maximum number of elements, members or bytes; -1 if there is no limit, and 0 if none was given.
     let sizeMax: Int64
     /// The smallest size of such data in JSON, in bytes: 4 for `true`, 2 for `""` or `[]`.
     package let bytesMin: Int64

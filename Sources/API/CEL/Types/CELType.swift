@@ -9,7 +9,7 @@ package indirect enum CELType: Sendable, Hashable {
     case null, bool, int, uint, double, string, bytes, duration, timestamp
     case list(CELType)
     case map(CELType, CELType)
-    /// A type as a value: `int` in `type(x) == int`.
+    /// A type as a value: `int` in `type(x) == int`. It holds nil if the type that it stands for is not specified.
     case type(CELType?)
     /// An object type with fields, identified by its name.
     case object(String)
@@ -27,6 +27,7 @@ package indirect enum CELType: Sendable, Hashable {
 
     var isDynamicOrError: Bool { self == .dynamic || self == .error }
 
+    /// The types directly inside this one, such as `int` in `list(int)`.
     var parameters: [CELType] {
         switch self {
         case .list(let element): [element]

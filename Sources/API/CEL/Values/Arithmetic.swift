@@ -83,8 +83,9 @@ enum Arithmetic {
 }
 
 extension CELList {
-    /// Evaluates `a + b`. Sets and keyed lists are merged as by server-side apply: an element replaces the one with the
-    /// same key.
+    /// Evaluates `a + b`. If `a` is JSON data (`.data`) whose `x-kubernetes-list-type` (`identity`) is `set` or `map`,
+    /// the lists are merged as by server-side apply: an element replaces the one with the same key. Other lists are
+    /// concatenated.
     func joined(_ other: CELList) throws(CELFailure) -> CELList {
         if case .data(let elements, let schema) = self, case .list(_, let identity) = schema.shape, identity != .ordered
         {

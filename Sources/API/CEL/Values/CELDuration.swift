@@ -5,6 +5,7 @@ package struct CELDuration: Sendable, Hashable {
 
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
+    /// U+00B5 is the micro sign, and U+03BC the Greek letter mu.
     private static let units: [(name: String, nanoseconds: Int64)] = [
         ("ns", 1), ("us", 1_000), ("\u{B5}s", 1_000), ("\u{3BC}s", 1_000), ("ms", 1_000_000), ("s", 1_000_000_000),
         ("m", 60_000_000_000), ("h", 3_600_000_000_000)
@@ -27,6 +28,7 @@ package struct CELDuration: Sendable, Hashable {
         while !rest.isEmpty {
             guard let component = Self.parseComponent(&rest) else { return nil }
             total += component
+            // The magnitude of `Int64.min` is one more than `Int64.max`.
             if total > Int128(Int64.max) + 1 { return nil }
         }
         guard let exact = Int64(exactly: isNegative ? -total : total) else { return nil }

@@ -3,7 +3,9 @@
 import API
 
 package enum CELMap: Sendable {
+    /// A map that was built in memory, for example by a map literal.
     indirect case entries(CELEntries)
+    /// A JSON object with its schema.
     case data(JSONObject, CELSchema)
 
     var count: Int {
@@ -13,7 +15,8 @@ package enum CELMap: Sendable {
         }
     }
 
-    /// The keys that an expression can see.
+    /// The keys that an expression can see. If the schema declares properties, these are the escaped names
+    /// (`a__dash__b` for `a-b`) of the declared ones.
     var keys: [CELValue] {
         switch self {
         case .entries(let entries): return entries.keys
@@ -72,6 +75,7 @@ package struct CELEntries: Sendable {
 
     private(set) var keys: [CELValue] = []
     private(set) var values: [CELValue] = []
+    /// `keys` in the form in which they are compared, in the same order.
     private var normalizedKeys: [CELKey] = []
     /// Filled only when there are more than `unindexedMembersMax` keys.
     private var indexByKey: [CELKey: Int] = [:]

@@ -3,6 +3,7 @@
 import API
 
 package struct CELTimestamp: Sendable {
+    /// Seconds since 1970 in UTC.
     package let seconds: Int64
     package let nanoseconds: Int32
     /// The zone's offset east of UTC.
@@ -58,6 +59,7 @@ package struct CELTimestamp: Sendable {
         return text + (offsetMinutes < 0 ? "-" : "+") + pad(hours) + ":" + pad(minutes)
     }
 
+    /// `duration` is in nanoseconds.
     func adding(_ duration: Int128) throws(CELFailure) -> CELTimestamp {
         let total = Int128(seconds) * Self.nanosecondsPerSecond + Int128(nanoseconds) + duration
         var wholeSeconds = total / Self.nanosecondsPerSecond

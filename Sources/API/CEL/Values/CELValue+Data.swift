@@ -1,10 +1,13 @@
 // Converts JSON to CEL values according to a schema, and CEL values back to JSON. The latter turns the result of a
 // mutating policy into a patch.
+//
+// A list or map of the case `.data` wraps JSON with its schema; `.values` and `.entries` hold computed values.
 import API
 
 extension CELValue {
     /// Reads one value of an object's data. Parts of lists and objects are read when an expression needs them.
     static func read(_ json: JSON, _ schema: CELSchema) throws(CELFailure) -> CELValue {
+        // These schemas do not describe the JSON, so its own types are used.
         if schema.isDynamic || schema.isExternal { return readDynamic(json) }
         switch (json, schema.shape) {
         case (.null, _):
@@ -100,6 +103,7 @@ extension CELValue {
             return .array(elements)
         case .map(.entries(let entries)): return try Self.jsonObject(entries)
         case .structure(let structure):
+            // `MemberTable` builds a JSON object. If a field is written twice, the last value wins.
             var object = MemberTable()
             for field in structure.fields { object[field.name] = try field.value.json() }
             return .object(object.object)

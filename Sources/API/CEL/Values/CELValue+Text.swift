@@ -53,6 +53,8 @@ extension CELValue: CustomStringConvertible {
         return "\\" + String(repeating: "0", count: 3 - digits.count) + digits
     }
 
+    /// Printing cannot fail: here and in `printableEntries`, the error message replaces JSON data that does not fit its
+    /// schema.
     private static func printableElements(_ list: CELList) -> [CELValue] {
         do { return try list.allElements() } catch { return [.string(error.message)] }
     }

@@ -1,5 +1,7 @@
 // Ordering and equality of CEL values. Numbers of different types are compared by value. Values of other different
 // types are unequal, which is not an error. Comparing large values counts steps, so that no expression runs forever.
+//
+// A list or map of the case `.data` wraps JSON with its schema; the other cases hold computed values.
 import API
 
 /// The number of elementary steps that an evaluation may still take.
@@ -98,7 +100,8 @@ enum Comparison {
         return true
     }
 
-    /// Compares sets and keyed lists, whose order is irrelevant.
+    /// Compares lists whose `x-kubernetes-list-type` (`identity`) is `set` or `map`, so that their order is irrelevant.
+    /// `identity.key` is the element itself for a set, and the values of its key fields for a map.
     private static func unorderedListsEqual(
         _ elements: [JSON], _ schema: CELSchema, _ identity: CELSchema.ListIdentity, _ other: CELList,
         _ budget: inout StepBudget
@@ -131,6 +134,7 @@ enum Comparison {
         return true
     }
 
+    /// Compares two JSON objects with the same schema and number of members. `MemberTable` makes the look-ups fast.
     private static func objectsEqual(
         _ left: JSONObject, _ right: JSONObject, _ schema: CELSchema, _ budget: inout StepBudget
     ) throws(CELFailure) -> Bool {
@@ -138,6 +142,7 @@ enum Comparison {
         for member in left.members {
             guard let other = rightEntries[member.key] else { return false }
             let valueSchema = schema.memberSchema(member.key)
+            // Nulls are compared directly, because reading one fails unless its schema is nullable.
             if member.value.isNull || other.isNull {
                 if member.value.isNull != other.isNull { return false }
             } else if !(try equals(CELValue.read(member.value, valueSchema), CELValue.read(other, valueSchema), &budget))
@@ -157,6 +162,7 @@ extension CELSchema {
 }
 
 extension CELMap {
+    /// All keys and values. The members of JSON data are converted now, and keep their unescaped names.
     func entries() throws(CELFailure) -> CELEntries {
         guard case .data(let object, let schema) = self else {
             if case .entries(let entries) = self { return entries }

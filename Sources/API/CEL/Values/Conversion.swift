@@ -111,6 +111,7 @@ enum Conversion {
             return time
         case .string(let text):
             if let time = CELTimestamp(text) { return time }
+            // The text is valid RFC 3339, but outside the years 1 to 9999.
             if Timestamp.parts(text) != nil { throw CELFailure("timestamp overflow") }
         default: break
         }

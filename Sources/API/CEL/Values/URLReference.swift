@@ -12,7 +12,9 @@ package struct URLReference: Sendable, Hashable {
     private var opaque = ""
     private var userInfo = ""
     private var fragment = ""
+    /// Whether the text has `//` after the scheme, even if the host is empty.
     private var hasAuthority = false
+    /// Whether the text has a `?`, even if the query is empty.
     private var hasQuery = false
 
     private struct ParseError: Error { let message: String }
@@ -120,6 +122,7 @@ package struct URLReference: Sendable, Hashable {
         return try Self.decoded(String(host), isHost: true)
     }
 
+    /// `text` is the part after the host name: empty, or a colon with any number of digits.
     private func checkPort(_ text: Substring) throws(ParseError) {
         if text.isEmpty || (text.first == ":" && text.dropFirst().utf8.allSatisfy({ $0.isASCIIDigit })) { return }
         throw ParseError(message: "invalid port \(Go.quote(String(text))) after host")
@@ -184,7 +187,8 @@ package struct URLReference: Sendable, Hashable {
         return digits.utf8.allSatisfy { $0.isASCIIDigit } ? String(digits) : nil
     }
 
-    /// The names in the query in their order, each with its values. Parts with an invalid encoding are left out.
+    /// The names in the query in their order, each with its values. As in Go, parts with a semicolon or an invalid
+    /// encoding are left out.
     var parameters: [(name: String, values: [String])] {
         var parameters: [(name: String, values: [String])] = []
         var indexByName: [String: Int] = [:]
