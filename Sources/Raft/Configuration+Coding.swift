@@ -42,6 +42,7 @@ extension Configuration {
         }
         self.init(voters: voters, outgoing: outgoing, learners: learners, witness: witnesses.first)
         former = formerMembers
+        // The initializer drops a witness that is in none of the lists; such bytes are malformed.
         guard rest.isEmpty, witness == witnesses.first else { return nil }
     }
 

@@ -33,6 +33,7 @@ package struct Configuration: Hashable, Sendable {
         self.witness = contains(witness) ? witness : nil
     }
 
+    /// The configuration of a peer that is joining a cluster and does not know the members yet.
     package static let empty = Configuration(voters: [])
 
     package var isJoint: Bool { !outgoing.isEmpty }
@@ -49,6 +50,7 @@ package struct Configuration: Hashable, Sendable {
     package func contains(_ peer: PeerID) -> Bool { isVoter(peer) || learners.contains(peer) }
     /// All members, sorted and without repeats.
     package var peers: [PeerID] { Configuration.sortedUnique(voters + outgoing + learners) }
+    /// `voters` and `outgoing` together.
     package var allVoters: [PeerID] { Configuration.sortedUnique(voters + outgoing) }
 
     /// Returns this configuration as the successor of `previous`: the members that it drops are added to `former`.

@@ -9,14 +9,16 @@ package struct Entry: Hashable, Sendable {
         case configuration
         /// The first entry of a new leader; applying it has no effect.
         case empty
-        /// A command without its bytes, as a witness stores it. No other peer may receive one.
+        /// A command without its bytes, as stored by a witness (a member that votes but keeps no data). No other peer
+        /// may receive one.
         case stripped
     }
     package var term: Term
     package var index: LogIndex
     package var kind: Kind
     package var data: [UInt8]
-    /// The leader's term at the time when the command was proposed; nil for an unconditional entry. See `isFenced`.
+    /// The term in which the command must be appended to take effect; nil for an unconditional entry. A leader sets it
+    /// to its own term, so that its late commands do nothing once it is deposed. See `isFenced`.
     package var fence: Term?
 
     package init(term: Term, index: LogIndex, kind: Kind = .normal, data: [UInt8] = [], fence: Term? = nil) {
@@ -42,7 +44,7 @@ package struct Entry: Hashable, Sendable {
     package static let overheadBytes = 32
 }
 
-/// A command that the shell asks to append.
+/// A command that the caller asks the leader to append. `data` and `fence` become those of the `Entry`.
 package struct Proposal: Hashable, Sendable {
     package var data: [UInt8]
     package var fence: Term?

@@ -41,14 +41,15 @@ package struct PeerID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     package var description: String { String(rawValue) }
 }
 
-/// Identifies one `Save`. The IDs increase while the process runs, and begin again after a restart.
+/// Identifies one `Save`, a request to make Raft's state durable. The IDs increase while the process runs, and begin
+/// again after a restart.
 package struct SaveID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
     package static func < (left: SaveID, right: SaveID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Identifies a linearizable read. The shell chooses an ID that is unique while the process runs.
+/// Identifies a linearizable read. The caller chooses an ID that is unique while the process runs.
 package struct ReadID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -57,11 +57,13 @@ struct Log: Sendable {
         return entries[start...end].reduce(0) { $0 + $1.cost }
     }
 
+    /// Calls `body` with each entry after `low` that is not compacted.
     func forEach(after low: LogIndex, _ body: (Entry) -> Void) {
         guard let start = offset(of: max(low, base.index).next) else { return }
         for entry in entries[start...] { body(entry) }
     }
 
+    /// The position of an entry in `entries`; nil if it is compacted or does not exist.
     private func offset(of index: LogIndex) -> Int? {
         guard index > base.index, index <= last.index else { return nil }
         return Int(index.distance(after: base.index)) - 1

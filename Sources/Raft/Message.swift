@@ -1,5 +1,5 @@
 // The Raft messages between peers. The transport may lose, repeat, delay and reorder them. A received message may be
-// malformed, so `isWellFormed` is checked first.
+// malformed, so `isWellFormed` is checked first. The shell is the caller that does the I/O.
 
 /// A message between two peers. `term` is the sender's term. In a pre-vote request and its grant, it is the term in
 /// which the candidate would campaign.
@@ -18,15 +18,18 @@ package struct Message: Hashable, Sendable {
 
     package enum Body: Hashable, Sendable {
         /// "Would you vote for me?" Changes nothing at the receiver (Raft thesis §9.6).
+        /// `last` is the last entry of the candidate's log, here and in `vote`.
         case preVote(last: EntryID)
         case preVoteResponse(granted: Bool)
-        /// `isTransfer` means that the leader asked for this campaign, so leader stickiness does not apply.
+        /// `isTransfer` means that the leader asked for this campaign, so the receiver may vote even if it has heard
+        /// from that leader recently.
         case vote(last: EntryID, isTransfer: Bool)
         case voteResponse(granted: Bool)
         case append(Append)
         case appendResponse(AppendResponse)
         /// Keeps followers from campaigning. `commit` never exceeds the index that the receiver acknowledged. The
-        /// response echoes `round` (ReadIndex).
+        /// response echoes `round`, which tells the leader which heartbeat was answered and so which reads are
+        /// confirmed.
         case heartbeat(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// Announces a new commit index between heartbeats. It has no response.

@@ -9,7 +9,7 @@ struct Progress: Sendable {
         case probe(isSent: Bool)
         /// The logs match. The leader advances `next` as it sends entries, without waiting for responses.
         case replicate(Inflights)
-        /// The shell is streaming a snapshot that covers at least the index `pending`.
+        /// A snapshot that covers at least the index `pending` is being sent.
         case snapshot(pending: LogIndex)
     }
     let id: PeerID
@@ -22,7 +22,7 @@ struct Progress: Sendable {
     var isWitness = false
     /// Whether the peer was heard from since the last quorum check.
     var isActive: Bool
-    /// The latest ReadIndex round that the peer has answered.
+    /// The number of the latest round of heartbeats that the peer has answered. Rounds confirm reads (ReadIndex).
     var round: UInt64 = 0
     /// The time on the leader's clock until which the follower has promised not to campaign or to vote for another
     /// peer. Used for lease reads.
@@ -31,13 +31,14 @@ struct Progress: Sendable {
     var commitSent = LogIndex.zero
     /// Whether the peer's log was damaged, so that its acknowledgements do not count.
     var hasLostItsLog = false
-    /// The tick at which the leader last asked whether entries in flight had arrived.
+    /// The tick at which a heartbeat response last made the leader probe this peer or send it an empty append.
     var lastProbeTick: UInt64?
     /// The ticks since the peer was last heard from; counted only if the cluster has a witness.
     var silentTicks = 0
-    /// The value of `LeaderState.elapsed` when the peer was last heard from.
+    /// When the peer was last heard from, in ticks since the leader was elected (`LeaderState.elapsed`).
     var lastHeardAt = 0
-    /// The ticks in which the peer acknowledged nothing new although entries were outstanding.
+    /// The ticks in which the peer acknowledged nothing new although entries were outstanding; counted only if the
+    /// cluster has a witness.
     var stalledTicks = 0
 
     init(id: PeerID, next: LogIndex, isActive: Bool) {
@@ -78,13 +79,16 @@ extension Progress {
             inflights.free(through: index)
             state = .replicate(inflights)
         case .snapshot:
+            // The leader's log has all entries that the peer still lacks, so it need not wait for the snapshot.
             if match >= base { state = .replicate(Inflights()) }
         }
     }
 
     /// Handles a rejected append: the entry at `index` did not match, and the logs may match up to `hint`. A stale
     /// rejection changes nothing. If the rejection gives no new information, the next probe waits for a heartbeat.
+    /// `committed` is the leader's commit index.
     mutating func reject(_ index: LogIndex, hint: LogIndex, hasLostItsLog: Bool, committed: LogIndex) {
+        // The peer reports that it lost entries, so its earlier acknowledgements are void.
         if hasLostItsLog && hint < match { match = .zero }
         switch state {
         case .snapshot: return

@@ -1,4 +1,9 @@
 // Raft elections: PreVote, voting, campaigning and role changes (Raft §5.2, §5.4.1).
+//
+// Leader stickiness means that a peer votes for no candidate while it has a recent leader. `leaseAllowsVoting()` is
+// false while this peer has promised a leader, for lease reads, not to vote. A peer with `hasLostItsLog` may have
+// forgotten entries that it acknowledged, so it does not vote. `isApplyingSuspended` means that the state machine's
+// state is wrong or not loaded yet.
 
 extension RaftCore {
     mutating func stepElection(_ message: Message) {
@@ -7,6 +12,7 @@ extension RaftCore {
         case .vote(let last, let isTransfer): if isTransfer || leaseAllowsVoting() { handleVote(message, last: last) }
         case .preVoteResponse(let granted): handlePreVoteResponse(message, granted: granted)
         case .voteResponse(let granted): handleVoteResponse(message, granted: granted)
+        // The leader is transferring leadership to this peer.
         case .timeoutNow:
             if case .follower = role, mayCampaign, !isApplyingSuspended { campaign(isTransfer: true) }
         default: break
@@ -56,11 +62,13 @@ extension RaftCore {
         if vote != message.from { isHardStateDirty = true }
         vote = message.from
         electionElapsed = 0
+        // Postpone a campaign that `connectionLost` scheduled, so that this candidate has time to win.
         earlyCampaignDelay = earlyCampaignDelay.map { max($0, settings.electionTicksMin) }
         sendWhenSaved(to: message.from, .voteResponse(granted: true))
     }
 
     private mutating func handlePreVoteResponse(_ message: Message, granted: Bool) {
+        // A grant carries the term that the pre-vote asked about; one with another term answers an older request.
         guard case .preCandidate(var ballot) = role, !granted || message.term == term.next else { return }
         ballot.record(granted, from: message.from)
         role = .preCandidate(ballot)
@@ -158,6 +166,7 @@ extension RaftCore {
         vote = id
         isHardStateDirty = true
         role = .candidate(Ballot(isTransfer: isTransfer))
+        // The candidate addresses its own vote to itself, and counts it when the save is done.
         for peer in configuration.allVoters {
             sendWhenSaved(
                 to: peer, peer == id ? .voteResponse(granted: true) : .vote(last: log.last, isTransfer: isTransfer))
@@ -202,6 +211,7 @@ extension RaftCore {
         let progress = configuration.peers.filter { $0 != id }.map { peer in
             var progress = Progress(id: peer, next: next, isActive: true)
             progress.isWitness = configuration.witness == peer
+            // A peer that has not answered the vote request counts as unreachable, so a witness may stand in for it.
             progress.silentTicks = answered[peer] == nil ? settings.electionTicksMin : 0
             return progress
         }
@@ -227,6 +237,7 @@ extension RaftCore {
             peerUnreachable(peer)
             return markUnreachable(peer)
         }
+        // `promiseUnitsLeft` is the remaining time of a lease promise not to campaign.
         guard leader == peer, settings.usesConnectionLossHint, promiseUnitsLeft == 0 else { return }
         failReads()
         role = .follower(FollowerState())
@@ -242,8 +253,8 @@ extension RaftCore {
         if rank == 0 { campaignEarly() } else { earlyCampaignDelay = rank }
     }
 
-    /// Asks for pre-votes and schedules a retry, with a delay that differs from peer to peer. After eight attempts only
-    /// the election timeout starts campaigns.
+    /// Asks for pre-votes after the connection-loss hint and schedules a retry, with a delay in ticks that differs from
+    /// peer to peer. After eight attempts only the election timeout starts campaigns.
     mutating func campaignEarly() {
         let voters = configuration.allVoters
         earlyCampaignAttempts += 1

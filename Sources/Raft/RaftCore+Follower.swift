@@ -1,4 +1,8 @@
 // A follower's handling of its leader's messages: append, learn the commit index, install a snapshot (Raft §5.3, §7).
+//
+// A follower may have forgotten entries that it acknowledged: its log is known to lack them (`lostThroughIndex`), or it
+// started with an empty disk (`mayHaveLostItsDisk`). `hasLostItsLog` is true in both cases, until it has caught up.
+// Setting `fault` stops this peer for good.
 
 extension RaftCore {
     mutating func stepFollower(_ message: Message) {
@@ -7,7 +11,8 @@ extension RaftCore {
         case .append(let append): handleAppend(append, from: message.from)
         case .heartbeat(let commit, let round):
             learnCommit(commit)
-            // Round 0 confirms no read and gives no lease promise.
+            // The response echoes the round; with lease reads `givePromise` adds a promise not to vote for others.
+            // Round 0 confirms no read and gives no promise.
             send(to: message.from, .heartbeatResponse(round: hasLostItsLog ? 0 : givePromise(round)))
             if hasLostItsLog && commit > log.last.index { reportLostEntries(commit, to: message.from) }
         case .commit(let commit): learnCommit(commit)
@@ -43,10 +48,12 @@ extension RaftCore {
         raiseCommit(to: index)
         guard mayHaveLostItsDisk else { return }
         endRecoveryIfCaughtUp()
+        // Tell the leader that this peer's acknowledgements count again.
         if !mayHaveLostItsDisk, let leader { acknowledge(commitIndex, to: leader) }
     }
 
     private mutating func handleAppend(_ append: Message.Append, from leader: PeerID) {
+        // Only a witness, which votes but keeps no data, may receive commands without their bytes (`.stripped`).
         guard settings.isWitness || !append.entries.contains(where: { $0.kind == .stripped }) else {
             return fault = "a command without its bytes came from \(leader): it takes this peer for a witness"
         }
@@ -73,6 +80,7 @@ extension RaftCore {
         return true
     }
 
+    /// Tells the leader that the logs match up to `index`, once that is durable.
     private mutating func acknowledge(_ index: LogIndex, to leader: PeerID) {
         sendWhenSaved(to: leader, .appendResponse(.init(index: index, hasLostItsLog: hasLostItsLog)))
     }
@@ -96,6 +104,8 @@ extension RaftCore {
         return EntryID(index: index, term: log.term(at: index) ?? log.base.term)
     }
 
+    /// Handles a completely received snapshot. It replaces the log and the state only if the log cannot be used to
+    /// reach the snapshot's last entry.
     private mutating func handleSnapshot(_ metadata: SnapshotMetadata, from leader: PeerID) {
         guard metadata.index > commitIndex else { return acknowledge(commitIndex, to: leader) }
         if log.contains(metadata.id) && !hasLostItsLog {
@@ -103,8 +113,10 @@ extension RaftCore {
             return acknowledge(metadata.index, to: leader)
         }
         log.reset(to: metadata.id)
+        // The running saves wrote the discarded log, so they make no entry of the new one durable.
         for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]
+        // Sets `fault` if the new configuration and the settings disagree on whether this peer is a witness.
         guard verifyWitnessRole() else { return }
         installingSnapshot = metadata
         commitIndex = metadata.index

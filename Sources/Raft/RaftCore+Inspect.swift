@@ -10,7 +10,7 @@ extension RaftCore {
     /// Hands every entry after `index` to `body`, in order.
     package func forEachEntry(after index: LogIndex, _ body: (Entry) -> Void) { log.forEach(after: index, body) }
 
-    /// The ticks until the next timeout if no input comes before; 1 during an election or a transfer. The shell may
+    /// The ticks until the next timeout if no input comes before; 1 during an election or a transfer. The caller may
     /// deliver these ticks late, all at once.
     package var ticksUntilNextTimeout: Int {
         guard fault == nil, earlyCampaignDelay == nil else { return 1 }
@@ -23,7 +23,8 @@ extension RaftCore {
         }
     }
 
-    /// The remaining time, in clock units, of this peer's lease promise not to campaign or vote.
+    /// The remaining time of this peer's promise not to campaign or vote (lease reads), in the units of
+    /// `update(clock:)`.
     package var remainingPromiseUnits: Int64 { promiseUnitsLeft }
 
     /// The state that must be durable.
@@ -31,11 +32,14 @@ extension RaftCore {
 
     /// A leader's view of one follower.
     package struct FollowerStatus: Hashable, Sendable {
+        /// `probe`: the leader is searching for the point where the logs match. `replicate`: it streams entries.
+        /// `snapshot`: it is sending a snapshot.
         package enum State: UInt8, Sendable { case probe, replicate, snapshot }
         package var id: PeerID
         package var match: LogIndex
         package var next: LogIndex
         package var state: State
+        /// Whether the follower was heard from since the last quorum check.
         package var isActive: Bool
     }
 

@@ -1,6 +1,7 @@
 // The leader's side of replication: append, send, count answers, commit (Raft §5.3, §5.4). Sending happens once per
-// `takeReady`, so that everything queued since the last one goes out as one batch. A `position` is a
-// follower's index in `leaderState.progress`.
+// `takeReady`, so that everything queued since the last one goes out as one batch. A `position` is a follower's index
+// in `leaderState.progress`. The shell is the caller that does the I/O. A witness is a member that votes but stores no
+// commands.
 
 extension RaftCore {
     /// Appends all of the commands, or throws and appends none. A command has been committed when its entry appears in
@@ -45,6 +46,7 @@ extension RaftCore {
 
     private mutating func handleAppendResponse(_ response: Message.AppendResponse, at position: Int) {
         leaderState.progress[position].hasLostItsLog = response.hasLostItsLog
+        // A rejection names the last entry of the follower's log that may still match.
         if let hint = response.rejection {
             let possibleMatch = lastPossibleMatch(with: hint)
             leaderState.progress[position].reject(
@@ -67,6 +69,8 @@ extension RaftCore {
         return index
     }
 
+    /// Counts the response toward pending reads, and resumes replication to a follower that is behind. `response` packs
+    /// the number of the heartbeat round and a lease promise, if the follower gave one (see `ReadRound`).
     private mutating func handleHeartbeatResponse(round response: UInt64, at position: Int) {
         let last = log.last.index, round = ReadRound.number(response)
         if round <= leaderState.reads.round {
@@ -111,6 +115,7 @@ extension RaftCore {
     /// committed with them (Raft §5.4.2, figure 8).
     mutating func advanceCommitIndex() {
         guard isLeader else { return }
+        // A witness's acknowledgements count only while it is engaged, because a voter with data is unreachable.
         let reached = quorumIndex(witness: leaderState.isWitnessEngaged ? nil : .zero)
         guard let index = reached, index > commitIndex else { return }
         guard log.term(at: index) == term else { return }
@@ -151,8 +156,10 @@ extension RaftCore {
         return hasSent
     }
 
+    /// Sends one append, or starts a snapshot if the needed entries are compacted. Returns false if it sent nothing.
     private mutating func sendAppend(at position: Int) -> Bool {
         let progress = leaderState.progress[position]
+        // The end of the log, except for a witness, which must not get ahead of the peers with data.
         let limit = sendLimit(progress)
         switch progress.state {
         case .snapshot, .probe(isSent: true): return false
@@ -186,7 +193,7 @@ extension RaftCore {
         }
     }
 
-    /// Asks the shell to stream a snapshot, once the follower is known to be reachable.
+    /// Asks the shell to stream a snapshot, once the follower is known to be reachable. A removed peer gets none.
     private mutating func sendSnapshot(at position: Int) -> Bool {
         guard leaderState.progress[position].isActive, !leaderState.isLeaving(leaderState.progress[position].id) else {
             return false

@@ -4,6 +4,8 @@
 // leader sends the heartbeat. It is shorter than the promises, to allow for clock drift (`leaseDriftPercent`) and for a
 // follower that counts its promise down too early (`leaseMarginTicks`).
 //
+// Times are in the units of `update(clock:)`, which the shell (the caller that does the I/O) reports.
+//
 // Invariants:
 // - A later term, a lost pre-vote or a restart does not end a promise.
 // - A leader that has asked a peer to campaign relies on no promise for the rest of its term.
@@ -47,6 +49,7 @@ extension RaftSettings {
         Int64(electionTicksMin - leaseMarginTicks) * Int64(tickUnits) * Int64(100 - leaseDriftPercent) / 100
     }
 
+    /// The most that one clock report takes off a follower's promise.
     var marginUnits: Int64 { Int64(leaseMarginTicks) * Int64(tickUnits) }
 
     /// Whether the lease settings are consistent: heartbeats must renew a lease before it ends, and the connection-loss
@@ -67,10 +70,12 @@ extension RaftCore {
     package mutating func update(clock now: Int64) {
         guard settings.leaseReads || promiseUnitsLeft > 0 else { return }
         if isLeader { leaderState.reads.countAtLastClockReport = leaderState.reads.pending.count }
+        // The first report has nothing to compare with, and an unchanged clock takes nothing off the promise.
         guard let last = clock, now != last else { return clock = now }
         clock = now
         guard now > last else { return forgetPromises() }
         let (passed, didOverflow) = now.subtractingReportingOverflow(last)
+        // At most `marginUnits` count, so that a jump of the clock cannot end the promise too early.
         promiseUnitsLeft -= min(promiseUnitsLeft, settings.marginUnits, didOverflow ? .max : passed)
     }
 
@@ -85,6 +90,7 @@ extension RaftCore {
     /// The time on the leader's clock before which no other peer can be elected; nil if this peer cannot have a lease.
     /// Only promises from the current configuration count, and a joint phase needs both quorums.
     package var leaseEnd: Int64? {
+        // `termStart` is the leader's first entry. The commit index may be out of date until that is committed.
         guard settings.leaseReads, case .leader(let state) = role, !state.hasAskedToCampaign,
             commitIndex >= state.termStart
         else { return nil }
@@ -110,8 +116,10 @@ extension RaftCore {
     mutating func givePromise(_ round: UInt64) -> UInt64 {
         let length = ReadRound.length(round)
         guard settings.leaseReads, clock != nil, length > 0, length <= settings.promiseUnits else {
+            // Echo the round with the promise bit cleared.
             return round & ~ReadRound.grantingPromise(0)
         }
+        // One unit more, because the clock is reported in whole units.
         promiseUnitsLeft = max(promiseUnitsLeft, length + 1)
         return ReadRound.grantingPromise(round)
     }

@@ -1,9 +1,13 @@
 // Membership changes and leadership transfer: joint consensus (Raft §6), learners, and transfer (Raft thesis §3.10). A
 // configuration takes effect when it is appended, and is reverted if its entry is truncated.
+//
+// `leaderState.progress` has the leader's replication state for each follower, and `leaderState.termStart` is the index
+// of the leader's first entry. A witness is a member that votes but stores no commands.
 
 extension RaftCore {
     /// The configuration in force: the latest one in the log, committed or not.
     package var configuration: Configuration { configurations[configurations.count - 1].value }
+    /// The index from which `configuration` applies.
     package var configurationIndex: LogIndex { configurations[configurations.count - 1].index }
 
     /// The configuration at an index; nil if that part of the log is compacted.
@@ -76,6 +80,7 @@ extension RaftCore {
             leaderState.leaving.append(LeavingPeer(peer: progress.id, index: configurationIndex))
         }
         leaderState.leaving.removeAll { members.contains($0.peer) }
+        // A new peer is probed with the last entry, which is the configuration that added it.
         let next = log.last.index
         leaderState.isWitnessEngaged = leaderState.isWitnessEngaged && configuration.witness != nil
         leaderState.progress = (members + leaderState.leaving.map(\.peer)).sorted().filter { $0 != id }.map { peer in
@@ -110,6 +115,7 @@ extension RaftCore {
         log.append(settings.isWitness ? entry.stripped : entry)
         guard entry.kind == .configuration, let value = Configuration(decoding: entry.data) else { return }
         configurations.append((entry.index, value))
+        // Sets `fault` if the new configuration and the settings disagree on whether this peer is a witness.
         guard verifyWitnessRole() else { return }
         updateProgressList()
     }
@@ -117,12 +123,14 @@ extension RaftCore {
     /// Drops the entries from `index` on, and reverts the configurations among them.
     mutating func truncate(from index: LogIndex) {
         log.truncate(from: index)
+        // A running save makes durable only those of its entries that are still in the log.
         for position in pendingSaves.indices {
             pendingSaves[position].through = pendingSaves[position].through.map { min($0, index.previous) }
         }
         while configurations.count > 1, configurationIndex >= index { configurations.removeLast() }
     }
 
+    /// At startup: adds the configuration entries after `index` to `configurations`.
     mutating func readConfigurations(after index: LogIndex) {
         var decoded: [(index: LogIndex, value: Configuration)] = []
         log.forEach(after: index) { entry in
@@ -174,7 +182,8 @@ extension RaftCore {
         askToCampaign(target)
     }
 
-    /// Tells the target to campaign now. Such a campaign overrides leader stickiness and lease promises.
+    /// Tells the target to campaign now. The others vote in such a campaign even if they have a recent leader or have
+    /// promised, for lease reads, not to vote.
     private mutating func askToCampaign(_ target: PeerID) {
         if hasLease { leaseCounters.endedByTransfer += 1 }
         leaderState.hasAskedToCampaign = true

@@ -22,16 +22,18 @@ extension RaftCore {
     /// The limit is one tick lower, because this count may lag by a tick.
     mutating func advanceLeaderTime(by ticks: Int) {
         leaderState.elapsed += ticks
-        // Already set. Count again, because a new configuration, such as a single voter, may need no more
-        // responses.
+        // `mayBeDeposed` is already set. `confirmReads` counts the responses again and may clear it, because a new
+        // configuration, such as a single voter, may need no more of them.
         guard leaderState.confirmationRound == nil else { return confirmReads() }
         let cutoff = leaderState.elapsed - max(settings.heartbeatTicks + 1, settings.electionTicksMin - 1)
         guard !hasQuorum(where: { $0.lastHeardAt > cutoff }) else { return }
+        // Ask for a new round of heartbeats, as a read does. `mayBeDeposed` holds until a quorum answers it.
         leaderState.confirmationRound = leaderState.reads.round + 1
         leaderState.reads.needsNewRound = true
     }
 
-    /// Steps down if no quorum was heard since the last check (CheckQuorum). Returns whether this peer still leads.
+    /// Steps down if no quorum was heard since the last check (CheckQuorum). Returns whether this peer still leads. A
+    /// follower's `isActive` is set by each of its responses and cleared here.
     mutating func checkQuorum() -> Bool {
         guard leaderState.quorumElapsed >= settings.electionTicksMax + extraTimeoutTicks else { return true }
         guard hasQuorum(where: \.isActive) else {

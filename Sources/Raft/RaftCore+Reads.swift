@@ -20,7 +20,7 @@ enum ReadContext {
 
 extension RaftCore {
     /// Asks for a read index; the answer comes in `Ready.reads`. While messages are lost and leadership does not
-    /// change, no answer comes: the shell needs a timeout.
+    /// change, no answer comes: the caller needs a timeout.
     package mutating func readIndex(_ read: ReadID) throws(ReadRefusal) {
         guard leader != nil, fault == nil else { throw .noLeader }
         if isLeader {
@@ -32,6 +32,8 @@ extension RaftCore {
         }
     }
 
+    /// On the leader: starts a read of its own or of a follower. A follower's request above the limit is dropped, and
+    /// the follower repeats it. `termStart` is the index of the leader's first entry.
     mutating func beginRead(_ origin: LeaderReads.Origin) {
         guard leaderState.reads.count < settings.readsMax else { return }
         guard commitIndex >= leaderState.termStart else { return leaderState.reads.beforeFirstCommit.append(origin) }
@@ -59,7 +61,8 @@ extension RaftCore {
         for origin in beforeFirstCommit { beginRead(origin) }
     }
 
-    /// Starts one round of heartbeats for all reads that arrived since the previous round.
+    /// Starts one round of heartbeats for all reads that arrived since the previous round. It waits while
+    /// `readRoundsMax` rounds are unconfirmed.
     mutating func beginReadRound() {
         let reads = leaderState.reads
         guard reads.needsNewRound, reads.round - reads.confirmed < UInt64(settings.readRoundsMax) else { return }
@@ -83,6 +86,7 @@ extension RaftCore {
         }
         let ready = leaderState.reads.pending.prefix { $0.round <= reached }
         leaderState.reads.pending.removeFirst(ready.count)
+        // For lease reads: this counts reads at the front of `pending`, so it shrinks with them.
         leaderState.reads.countAtLastClockReport = max(0, leaderState.reads.countAtLastClockReport - ready.count)
         for read in ready { answer(read.origin, index: read.index) }
     }
@@ -128,7 +132,7 @@ extension RaftCore {
         if forwardedReads.silentTicks >= settings.readRetryTicks { forwardedReads.needsRetry = true }
     }
 
-    /// Ends the waiting reads without an index after a change of leadership. The shell may ask again.
+    /// Ends the waiting reads without an index after a change of leadership. The caller may ask again.
     mutating func failReads() {
         for read in forwardedReads.waiting { readResults.append(ReadResult(id: read)) }
         for batch in forwardedReads.sent {

@@ -36,9 +36,12 @@ extension RaftCore {
             return fault = "this peer leads without entry \(metadata.index), which its own state has applied"
         }
         log.reset(to: metadata.id)
+        // The running saves wrote the discarded log, so they make no entry of the new one durable.
         for position in pendingSaves.indices { pendingSaves[position].through = nil }
         configurations = [(metadata.index, metadata.configuration)]
+        // Sets `fault` if the configuration and the settings disagree on whether this peer stores data.
         guard verifyWitnessRole() else { return }
+        // The state is treated like a received snapshot: applying begins when the next save is done.
         installingSnapshot = metadata
         commitIndex = metadata.index
         endRecoveryIfCaughtUp()

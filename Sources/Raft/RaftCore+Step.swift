@@ -9,10 +9,11 @@ extension RaftCore {
         // A peer that is the only voter in its own log accepts a non-member with a later term. Its log may be an old
         // copy from before the others joined, and as its own leader it would never notice that otherwise.
         guard configuration.allVoters != [id] || message.term <= term else { return stepUnchecked(message) }
+        // Ignore a non-member's claim to lead while this peer hears from another leader.
         guard !message.isLeaderMessage || leader == message.from || !hasRecentLeader else { return }
         let before = self
         stepUnchecked(message)
-        // A message from a non-member must not set `fault`: roll back.
+        // `fault` stops this peer for good, so a message from a non-member must not set it: roll back.
         if fault != nil { self = before }
     }
 
@@ -38,7 +39,9 @@ extension RaftCore {
         }
     }
 
-    /// Handles the later term of a message. Returns false if the message must be ignored.
+    /// Handles the later term of a message. Returns false if the message must be ignored. A pre-vote and its grant only
+    /// name a future term, which is not adopted. `leaseAllowsVoting()` is false while this peer has promised a leader,
+    /// for lease reads, not to vote.
     private mutating func adoptTerm(of message: Message) -> Bool {
         switch message.body {
         case .preVote:
@@ -76,6 +79,7 @@ extension RaftCore {
         switch message.body {
         case .preVote: send(to: message.from, .preVoteResponse(granted: false))
         case .vote: send(to: message.from, .voteResponse(granted: false))
+        // The response only carries the term to the old leader; round 0 confirms no read.
         case .append, .heartbeat, .installSnapshot: send(to: message.from, .heartbeatResponse(round: 0))
         default: break
         }

@@ -66,12 +66,14 @@ extension RaftCore {
         return true
     }
 
+    /// Resumes applying after a snapshot was saved, unless a newer one has arrived meanwhile.
     private mutating func finishInstall(_ metadata: SnapshotMetadata) {
         guard let current = installingSnapshot, current == metadata else { return }
         installingSnapshot = nil
         beginApplying(after: metadata)
     }
 
+    /// Sends messages that waited for a save. A message to this peer itself is its own vote as a candidate.
     private mutating func release(_ messages: [Message]) {
         for message in messages {
             if message.to == id { stepUnchecked(message) } else { outbox.append(message) }
@@ -83,6 +85,7 @@ extension RaftCore {
     /// Returns the next save, or nil if there is nothing to save. The held messages are sent when that save is done. If
     /// there is no new save, they are sent when the last running save is done.
     mutating func takeSave() -> Save? {
+        // True if no snapshot needs a new save: there is none, or a running save already carries it.
         let isInstalled = installingSnapshot == nil || pendingSaves.contains { $0.snapshot == installingSnapshot }
         guard isHardStateDirty || log.hasUnsaved || !isInstalled else {
             releaseHeldMessages()

@@ -21,10 +21,12 @@ extension RaftCore {
             if electionElapsed % settings.heartbeatTicks == 0 { resendVoteRequests() }
         }
         tickForwardedReads()
+        // Set after the leader's process was reported gone: this peer then campaigns before its election timeout.
         if let delay = earlyCampaignDelay {
             earlyCampaignDelay = delay - 1
             if delay <= 1 { return campaignEarly() }
         }
+        // `promiseUnitsLeft` is the remaining time of a promise not to campaign, given to a leader for lease reads.
         if electionElapsed >= electionTimeout + extraTimeoutTicks, promiseUnitsLeft == 0 { preCampaign() }
     }
 
@@ -38,9 +40,11 @@ extension RaftCore {
         guard checkDisk(), checkQuorum() else { return }
         advanceLeaderTime(by: 1)
         tickTransfer()
+        // Stop tracking removed peers, and decide whether a witness must stand in for an unreachable voter.
         tickLeaving()
         tickWitness()
         guard isLeader else { return }
+        // A leader whose state machine is wrong or not loaded yet cannot serve requests.
         if isApplyingSuspended { transferLeadershipAtOnce() }
         if leaderState.heartbeatElapsed >= settings.heartbeatTicks {
             broadcastHeartbeat()
@@ -59,6 +63,7 @@ extension RaftCore {
         return false
     }
 
+    /// Gives up a leadership transfer that has not finished within `electionTicksMin` ticks.
     private mutating func tickTransfer() {
         guard leaderState.transfer != nil else { return }
         leaderState.transfer?.elapsed += 1

@@ -11,7 +11,7 @@ extension RaftCore {
     }
 
     /// Checks that this peer's settings and the cluster's configuration agree on whether it is a witness. If not, sets
-    /// `fault` and returns false, because commands would be lost or would wrongly count as stored.
+    /// `fault`, which stops this peer, and returns false: commands would be lost or would wrongly count as stored.
     mutating func verifyWitnessRole() -> Bool {
         guard configuration.contains(id), settings.isWitness != (configuration.witness == id) else { return true }
         fault =
@@ -39,6 +39,7 @@ extension RaftCore {
     func sendLimit(_ peer: Progress) -> LogIndex {
         guard peer.isWitness else { return log.last.index }
         guard leaderState.isWitnessEngaged else { return commitIndex }
+        // The index that a quorum would hold if the witness had the whole log.
         return max(commitIndex, quorumIndex(witness: log.last.index) ?? .zero)
     }
 }

@@ -22,6 +22,7 @@ package struct RaftCore: Sendable {
     /// The configurations, each with the index from which it applies, in ascending order. Never empty.
     var configurations: [(index: LogIndex, value: Configuration)]
     var generator: SeededGenerator
+    /// The number of `tick` calls so far.
     var ticks: UInt64 = 0
     /// The shell's monotonic clock, as last reported.
     var clock: Int64?
@@ -56,6 +57,7 @@ package struct RaftCore: Sendable {
     /// The saves that the shell has not reported as done, oldest first.
     var pendingSaves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)
+    /// Whether the term or the vote has changed since the last `Save`.
     var isHardStateDirty = false
     /// The snapshot that is being installed, until its save is done.
     var installingSnapshot: SnapshotMetadata?
@@ -70,6 +72,7 @@ package struct RaftCore: Sendable {
     var campaignsSkipped = 0
     /// The last index that was handed to the shell in `Ready.committed`.
     var handedToApply: LogIndex
+    /// On a follower: the reads that wait for a read index from the leader.
     var forwardedReads: ForwardedReads
     var readResults: [ReadResult] = []
     /// The leadership that was last reported in a `Ready`.
@@ -93,6 +96,7 @@ package struct RaftCore: Sendable {
         handedToApply = snapshot.index
         commitIndex = max(snapshot.index, min(restored.hardState.commit, log.last.index))
         configurations = [(snapshot.index, snapshot.configuration)]
+        // Promises are not saved, so assume the longest one that this peer may have given before the restart.
         promiseUnitsLeft = settings.leaseReads || settings.mayHavePromised ? settings.promiseUnits + 1 : 0
         generator = SeededGenerator(seed: seed)
         // The shift clears the top bit, which `ReadContext` uses as a flag.
@@ -109,11 +113,13 @@ package struct RaftCore: Sendable {
 /// A save in progress.
 struct PendingSave: Sendable {
     var id: SaveID
-    /// The last entry that it makes durable; lowered when the log is truncated meanwhile.
+    /// The last entry that it makes durable; lowered when the log is truncated meanwhile. Nil if it has no entries, or
+    /// if a snapshot has replaced the log since.
     var through: LogIndex?
     var snapshot: SnapshotMetadata?
     /// The messages that are sent when this save is done.
     var messages: [Message]
+    /// The value of `RaftCore.ticks` when the save was handed out.
     var startTick: UInt64
 
     /// Adds a message to send after this save. Of several acknowledgements to one leader only the highest is kept,

@@ -13,7 +13,7 @@
 ///    then reported by `applied(to:)`. A fenced entry (`Entry.isFenced`) and an empty one have no effect.
 /// 4. **reads** with an index are served once that index is applied; those without one may be asked again.
 /// 5. **leadership** reports a change of leader or role; a leader may act only after its entry `termStart` is applied
-/// locally.
+///    locally.
 ///
 /// Then the shell calls `takeReady` again, until it returns nil.
 package struct Ready: Hashable, Sendable {
@@ -121,6 +121,7 @@ package struct Restored: Hashable, Sendable {
 }
 
 /// Why a proposal was not appended.
+/// The payload of `notLeader`, here and in the refusals below, is the leader if this peer knows it.
 package enum ProposeRefusal: Error, Hashable, Sendable {
     case notLeader(PeerID?)
     /// Leadership is being handed over.

@@ -27,7 +27,7 @@ struct Ballot: Sendable {
 struct LeaderState: Sendable {
     /// The first entry of this leader.
     let termStart: LogIndex
-    /// All other members and the peers in `leaving`, ordered by ID.
+    /// The replication state of all other members and of the peers in `leaving`, ordered by ID.
     var progress: [Progress]
     var leaving: [LeavingPeer] = []
     /// The ticks since the last heartbeat.
@@ -39,12 +39,14 @@ struct LeaderState: Sendable {
     /// The read round whose confirmation will prove that this peer still leads; nil if that is not in doubt.
     var confirmationRound: UInt64?
     var transfer: Transfer?
+    /// The size of the entries after the commit index, as the sum of `Entry.cost`.
     var uncommittedBytes: Int
     var reads = LeaderReads()
-    /// Whether the witness's acknowledgements count, which they do while a voter with data is unreachable.
+    /// Whether the acknowledgements of the witness (a voter that stores no commands) count, which they do while a voter
+    /// with data is unreachable.
     var isWitnessEngaged = false
-    /// Whether this leader has asked a peer to campaign. That campaign may begin at any time and overrides lease
-    /// promises.
+    /// Whether this leader has asked a peer to campaign. That campaign may begin at any time, and the followers vote in
+    /// it despite their lease promises (see `RaftCore+Lease.swift`).
     var hasAskedToCampaign = false
 
     func position(of peer: PeerID) -> Int? { progress.firstIndex { $0.id == peer } }
@@ -62,6 +64,7 @@ struct LeavingPeer: Sendable {
 /// A leadership transfer in progress.
 struct Transfer: Sendable {
     var target: PeerID
+    /// The ticks since the transfer began.
     var elapsed = 0
 }
 
@@ -70,8 +73,10 @@ struct Transfer: Sendable {
 struct LeaderReads: Sendable {
     enum Origin: Sendable {
         case local(ReadID)
+        /// A follower's request. `context` identifies it, and the response echoes it.
         case peer(PeerID, context: UInt64)
     }
+    /// A read that is answered with `index` once a quorum has answered `round`.
     struct Pending: Sendable {
         var origin: Origin
         var index: LogIndex
@@ -98,6 +103,7 @@ struct LeaderReads: Sendable {
 
 /// The reads for which a follower asks its leader for a read index.
 struct ForwardedReads: Sendable {
+    /// The reads of one request. `context` is the number of the request, which the leader echoes.
     struct Batch: Sendable {
         var context: UInt64
         var ids: [ReadID]

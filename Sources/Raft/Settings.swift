@@ -26,6 +26,7 @@ package struct RaftSettings: Hashable, Sendable {
     /// The limit on the bytes that the leader has appended but not committed. It does not apply to a batch of proposals
     /// that arrives while everything is committed.
     package var uncommittedBytesMax = 64 << 20
+    /// The size limit of one proposal.
     package var entryBytesMax = 32 << 20
     /// The size limit of the entries that one `Ready` hands out to apply.
     package var applyBytesMax = 8 << 20

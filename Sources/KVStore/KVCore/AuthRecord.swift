@@ -29,6 +29,7 @@ package struct AuthRecord: Hashable, Sendable {
 extension StateMachine {
     /// Stores the record if it is the successor of the current one.
     mutating func set(_ record: AuthRecord) -> Outcome {
+        // Refused until the cluster has agreed on an entry format version in which all members enforce the record.
         guard clusterVersion >= EntryFormat.auth else { return .refused(.unsupportedVersion(EntryFormat.auth)) }
         guard record.bytes.count <= AuthRecord.bytesMax else { return .refused(.malformed) }
         guard record.version == (auth?.version ?? 0) &+ 1 else { return .refused(.authChanged) }

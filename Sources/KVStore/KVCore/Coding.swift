@@ -34,6 +34,7 @@ package struct ByteWriter: Sendable {
         for shift in stride(from: UInt64(0), to: 64, by: 8) { bytes.append(UInt8(truncatingIfNeeded: value >> shift)) }
     }
 
+    /// Writes the length, then the bytes. `ByteReader.data()` reads them.
     package mutating func put(_ data: [UInt8]) {
         put(count: data.count)
         bytes.append(contentsOf: data)
@@ -60,6 +61,7 @@ func varint(_ byte: () throws(DecodeError) -> UInt8) throws(DecodeError) -> UInt
     while shift < 64 {
         let next = try byte()
         let bits = UInt64(next & 0x7f)
+        // The tenth byte has room for only one bit.
         if shift == 63, bits > 1 { throw DecodeError() }
         value |= bits << shift
         if next & 0x80 == 0 { return value }
@@ -106,7 +108,8 @@ package struct ByteReader: Sendable {
         return Int64(bitPattern: raw >> 1) ^ -Int64(bitPattern: raw & 1)
     }
 
-    /// Reads the element count of a list whose elements take at least one byte each.
+    /// Reads a length, or the element count of a list whose elements take at least one byte each. Throws if it exceeds
+    /// the remaining bytes.
     package mutating func count() throws(DecodeError) -> Int {
         let raw = try unsigned()
         guard raw <= UInt64(remaining) else { throw DecodeError() }

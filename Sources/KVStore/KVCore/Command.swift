@@ -19,6 +19,7 @@ package enum Command: Hashable, Sendable {
     case expireSessions([ClientID], idleMilliseconds: Int64)
     /// A command that only advances log time.
     case tick
+    /// Records a member's name and addresses. Like `removeMember`, it does not change Raft's configuration.
     case setMember(Member)
     case removeMember(PeerID)
     /// Proposed by the leader: raises the entry format version, starting with this entry.
@@ -43,9 +44,9 @@ package struct ClientProposal: Hashable, Sendable {
 /// The layout of an entry's data: format version, log time, then the encoded proposal.
 package enum EntryFormat {
     package static let oldest: UInt8 = 1
-    /// From this version on, masters may store values compressed. Older masters could not read such values.
+    /// From this version on, API servers may store values compressed. Older ones could not read such values.
     package static let compressedValues: UInt8 = 2
-    /// Masters encrypt values from this version on, if they are configured to.
+    /// API servers encrypt values from this version on, if they are configured to.
     package static let encryptedValues: UInt8 = 3
     /// `tern kv` can have users and roles from this version on: older members would not enforce them.
     package static let auth: UInt8 = 4

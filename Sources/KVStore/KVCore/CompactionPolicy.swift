@@ -12,7 +12,7 @@ package enum CompactionPolicy: Hashable, Sendable {
 
     static let hourMilliseconds: Int64 = 3_600_000
     static let revisionsPeriodMilliseconds: Int64 = 300_000
-    /// The number of points in time that are remembered for `age`.
+    /// The maximum number of samples that `RevisionSamples` has to keep for `age`.
     static let samplesMax: Int64 = 64
 
     /// The time between two compactions. For `age` it is the age itself, capped at an hour. It is longer only if the

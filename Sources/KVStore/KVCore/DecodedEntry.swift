@@ -7,12 +7,14 @@ struct DecodedEntry: Sendable {
     enum Content: Sendable {
         /// The entry has no command, for example because it is a configuration.
         case noCommand
+        /// The entry could not be decoded. Applying it has this refusal as its outcome.
         case refused(Refusal)
         case proposal(ClientProposal)
     }
     let entry: Entry
     private(set) var content = Content.noCommand
-    /// The log time that the leader recorded in the entry.
+    /// The log time (the store's replicated clock, in milliseconds) that the leader recorded in the entry; nil if the
+    /// entry has none.
     private(set) var logTime: Int64?
 
     /// True for an entry that only records log time.
@@ -39,10 +41,12 @@ struct DecodedEntry: Sendable {
 
 extension StateMachine {
     /// An upper bound on the keys that the entry deletes or visits through ranges and leases. Single keys do not count.
+    /// The result is 0 for an entry that will have no effect: an invalid transaction, or one that is fenced because the
+    /// term changed after it was proposed.
     func estimatedWork(_ decoded: DecodedEntry) -> Int {
         guard case .proposal(let proposal) = decoded.content, !decoded.entry.isFenced else { return 0 }
         switch proposal.command {
-        // Nearly all transactions name their keys, and need no further estimate.
+        // Nearly all transactions name single keys, so `keys` is 0 and they need no validation here.
         case .txn(let txn), .authorizedTxn(let txn, _):
             let keys = estimatedWork(txn)
             return keys > 0 && TxnValidator.check(txn) == nil ? keys : 0

@@ -2,6 +2,9 @@
 // with enough space are not a quorum, the leader tells all members to refuse proposals that grow the state. Committed
 // entries are always applied, so that the members stay identical. A leader that is low on space transfers leadership.
 // The reports are not in the Raft log; each expires after three seconds.
+//
+// Times are milliseconds of the replica's monotonic clock, and `.min` stands for "long ago". A witness stores no data,
+// so its disk is left out (`withoutWitness`).
 import Raft
 
 /// Tracks which members are low on disk space, as far as this member knows.
@@ -23,12 +26,14 @@ struct DiskShortage: Sendable {
     /// The last report that was sent, and when.
     var lastSent = false
     var lastSentAt: Int64 = .min
+    /// The earliest time at which a leader that is low on space tries to transfer leadership.
     var nextTransferAt: Int64 = .min
 
     mutating func record(_ isLow: Bool, from peer: PeerID, at now: Int64) {
         reportExpiries[peer] = isLow ? now + Self.reportLifetimeMilliseconds : nil
     }
 
+    /// Whether `peer` is low on space. `own` is this member's ID.
     func isLow(_ peer: PeerID, own: PeerID, at now: Int64) -> Bool {
         peer == own ? isLow : reportExpiries[peer].map { now < $0 } ?? false
     }
@@ -45,7 +50,7 @@ struct DiskShortage: Sendable {
 }
 
 extension ReplicaCore {
-    /// Called by the shell to report whether this member's disk is low on space.
+    /// Reports whether this member's disk is low on space.
     package mutating func diskSpaceChanged(isLow: Bool) {
         diskShortage.isLow = isLow
         diskShortage.nextTransferAt = max(diskShortage.nextTransferAt, now + DiskShortage.transferDelayMilliseconds)
@@ -58,7 +63,8 @@ extension ReplicaCore {
             || (raft.isLeader && lacksQuorumWithSpace)
     }
 
-    /// On the leader: whether the members with enough space are fewer than a quorum.
+    /// On the leader: whether the members with enough space are fewer than a quorum. It is counted like an election in
+    /// which they vote yes.
     private var lacksQuorumWithSpace: Bool {
         diskShortage.isAnyLow
             && raft.configuration.withoutWitness.outcome { !diskShortage.isLow($0, own: id, at: now) } != .won

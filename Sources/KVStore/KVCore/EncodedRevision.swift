@@ -28,7 +28,7 @@ package struct EventView {
 /// The encoded changes of one revision, in one or more parts. Every part has been validated.
 package struct EncodedRevision: Sendable {
     package let revision: Revision
-    /// The range of the bytes that follow the changes in the last part.
+    /// The positions, in the last part, of the bytes that follow the changes. They are left for the caller to decode.
     package private(set) var rest: Range<Int>
     private var parts: [[UInt8]]
 
@@ -57,6 +57,7 @@ package struct EncodedRevision: Sendable {
         }
     }
 
+    /// Decodes one part and calls `body` with each change. Returns the revision and the range of the remaining bytes.
     @inline(__always)
     private static func walk(_ part: [UInt8], _ body: (EventView) throws -> Void) throws -> (Revision, Range<Int>) {
         try part.withUnsafeBytes { bytes in

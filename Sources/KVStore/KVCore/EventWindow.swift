@@ -62,6 +62,7 @@ extension KeyValue {
 package struct EventWindow: Sendable {
     package static let revisionsMaxDefault = 32_768
     package static let bytesMaxDefault = 16 << 20
+    /// The number of revisions in a full block.
     static let blockMax = 128
     private var revisionsMax = EventWindow.revisionsMaxDefault
     private var bytesMax = EventWindow.bytesMaxDefault
@@ -72,7 +73,8 @@ package struct EventWindow: Sendable {
     private var blocks: [[RevisionEvents]] = []
     /// The number of revisions at the start of the first block that were dropped.
     private var head = 0
-    /// Blocks that a compaction dropped, freed one by one: freeing them all at once takes longer than a write may wait.
+    /// Blocks that a compaction dropped. Each `append` frees one: freeing them all at once takes longer than a write
+    /// may wait.
     private var retired: [[RevisionEvents]] = []
 
     package init(floor: Revision) { self.floor = floor }
@@ -99,6 +101,7 @@ package struct EventWindow: Sendable {
         trim()
     }
 
+    /// Drops the oldest revisions beyond the limits. The newest one always stays, however large it is.
     private mutating func trim() {
         while count > 1, count > revisionsMax || bytes > bytesMax { dropFirst() }
     }

@@ -29,7 +29,8 @@ package struct FoundingQuestion: Hashable, Sendable {
 package enum FoundingAnswer: Hashable, Sendable {
     /// The answering member has no data either.
     case nothing(directory: UInt64)
-    /// The answering member has data, and founded its cluster together with these directories.
+    /// The answering member has data, and founded its cluster together with these directories. The asking member may
+    /// start only if its current directory is among them.
     case founded(Founders)
     /// The answering member has data, and a majority confirms that the asking member never voted and never stored an
     /// entry.
@@ -83,6 +84,7 @@ package struct FoundingDecision: Hashable, Sendable {
     /// that round with the same directory ID, the cluster may be bootstrapped.
     private mutating func note(_ directory: UInt64, of peer: PeerID, asked: Int) {
         guard others.contains(peer) else { return }
+        // True for the peer's first answer, and when its directory ID has changed.
         if emptyMembers.updateValue(directory, forKey: peer) != directory {
             guard emptyMembers.count == others.count else { return }
             // A directory that is still empty in the next round was also empty at this moment.
@@ -97,7 +99,8 @@ package struct FoundingDecision: Hashable, Sendable {
     }
 
     /// Whether the member must ask before it starts. A witness never asks: it may safely lose its disk, because it does
-    /// not count until it has caught up.
+    /// not count until it has caught up. `restored` is the Raft data on its disk, and `members` the size of the
+    /// cluster.
     package static func mustAsk(_ restored: Restored, isWitness: Bool, members: Int, joins: Bool) -> Bool {
         restored.isBlank && !isWitness && (joins || members > 1)
     }
@@ -106,9 +109,11 @@ package struct FoundingDecision: Hashable, Sendable {
 extension ReplicaCore {
     /// Returns the answer of a member with data to a member with an empty disk. Nil means that the caller must do a
     /// linearizable read and call again; if the result is still nil, the answer is `isUnknown`. `hasJoined` means that
-    /// this member was added to a running cluster and so does not know its founders.
+    /// this member was added to a running cluster and so does not know its founders. The read proves that this member's
+    /// view of the cluster is current.
     package func answer(_ question: FoundingQuestion, founders: Founders, hasJoined: Bool) -> FoundingAnswer? {
         let members = raft.configuration
+        // `former` lists the IDs of removed members.
         if members.former.contains(question.member) { return .tookPart }
         // A learner has no vote, so after losing its disk it can simply fetch everything again.
         if question.joins { return members.isVoter(question.member) ? .tookPart : nil }

@@ -4,6 +4,7 @@
 /// The store at one revision.
 package struct KVView: Sendable {
     package var revision: Revision
+    /// The oldest revision that can still be read.
     package var compactRevision: Revision
     /// Whether all members can read compressed values.
     package var allowsCompressedValues = false
@@ -42,7 +43,8 @@ package struct KVView: Sendable {
     package func count(_ range: KeyRange) -> Int { tree.count(range) }
 
     /// Serves a range request at this view's revision, ignoring `request.revision`. As in etcd, the result's `count`
-    /// covers the whole range, regardless of the revision filters and the limit.
+    /// covers the whole range, regardless of the revision filters and the limit. Values are returned as stored: unlike
+    /// `get` and `forEach`, this does not use `opener`.
     package func range(_ request: RangeRequest) -> RangeResult {
         let total = Int64(tree.count(request.range))
         if request.countOnly { return RangeResult(items: [], more: false, count: total) }
@@ -56,6 +58,7 @@ package struct KVView: Sendable {
 
     /// An upper bound on the records that a request visits. Computing it costs one tree search.
     package func visits(_ request: RangeRequest) -> Int {
+        // `single` is the key of a range that holds only one key.
         if request.countOnly || request.range.single != nil { return 1 }
         let total = tree.count(request.range)
         let stopsEarly = !request.isSorted && !request.isFiltered && request.limit > 0
@@ -143,6 +146,7 @@ extension RangeRequest {
 
     var isFiltered: Bool { modRevisions != nil || createRevisions != nil }
 
+    /// Whether `a` precedes `b` in the requested order. Records with equal sort values are ordered by key.
     func isBefore(_ a: KeyValue, _ b: KeyValue) -> Bool {
         let isDescending = sortOrder == .descending
         switch order(a, b) {
@@ -157,7 +161,7 @@ extension RangeRequest {
             && (createRevisions.map { $0.contains(item.createRevision.rawValue) } ?? true)
     }
 
-    /// Compares two records by the sort target: negative if `a` comes first, 0 if they are equal, otherwise positive.
+    /// Compares two records by the sort target: negative if `a` is smaller, 0 if they are equal, otherwise positive.
     func order(_ a: KeyValue, _ b: KeyValue) -> Int {
         func compare<T: Comparable>(_ x: T, _ y: T) -> Int { x < y ? -1 : (y < x ? 1 : 0) }
         switch sortTarget {
@@ -165,6 +169,7 @@ extension RangeRequest {
         case .version: return compare(a.version, b.version)
         case .createRevision: return compare(a.createRevision, b.createRevision)
         case .modRevision: return compare(a.modRevision, b.modRevision)
+        // `Key` serves only to compare the bytes.
         case .value: return compare(Key(a.value), Key(b.value))
         }
     }

@@ -34,7 +34,7 @@ extension Lease {
 package struct LeaseTable: Sendable {
     package static let leasesMax = 100_000
     package private(set) var leases: [LeaseID: Lease] = [:]
-    /// The sum of the hashes of all leases, updated incrementally.
+    /// The sum of the hashes of all leases, updated incrementally. Members compare it as part of the state hash.
     private(set) var hash: UInt64 = 0
     /// Leases that changed since the last write to disk.
     var dirty: Set<LeaseID> = []

@@ -43,6 +43,7 @@ extension StateMachine {
         return .done(revision)
     }
 
+    /// Recomputes `membersHash`, a part of the hash by which members compare their states.
     mutating func hashMembers() {
         var writer = ByteWriter()
         for member in sortedMembers { writer.put(member) }

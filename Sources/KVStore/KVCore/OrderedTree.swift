@@ -12,7 +12,8 @@ final class TreeNode: @unchecked Sendable {
     var children: [TreeNode]
     /// The number of records in this subtree.
     var count: Int
-    /// The Bloom filters of a leaf's records. Empty until the first search after the leaf changed.
+    /// The Bloom filters of a leaf's records, a cache for searches by content (see `Signature.swift`). Empty until the
+    /// first such search after the leaf changed.
     let signatures = Mutex<[Signature]>([])
 
     init(records: [KeyValue]) {
@@ -43,6 +44,7 @@ package struct OrderedTree: Sendable {
     /// The maximum width of a node. While readers hold a snapshot, a write copies one node of each level, so narrow
     /// nodes keep writes cheap.
     static let widthMax = 16
+    /// A narrower node is merged with a neighbour if both fit into one.
     static let widthMin = 4
     var root = TreeNode(records: [])
 
@@ -64,7 +66,7 @@ package struct OrderedTree: Sendable {
         return put(&record) { _, _ in }
     }
 
-    /// Like `put`, but if the key exists, `carryOver` can update the new record from the old one in the same descent.
+    /// Like `put`, but if the key exists, `carryOver(&new, old)` can update the new record in the same descent.
     mutating func put(_ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void) -> KeyValue? {
         let (previous, split) = Self.put(&root, &record, carryOver)
         if let split { grow(split) }
@@ -79,6 +81,7 @@ package struct OrderedTree: Sendable {
         return previous
     }
 
+    /// Adds a level after the root was split.
     private mutating func grow(_ split: Split) {
         root = TreeNode(
             separators: [split.separator], children: [root, split.right], count: root.count + split.right.count)
@@ -103,6 +106,7 @@ extension OrderedTree {
         }
     }
 
+    /// The index of the child whose subtree would hold `key`.
     static func childIndex(_ separators: [Key], _ key: Key) -> Int {
         separators.withUnsafeBufferPointer { separators in
             key.bytes.withUnsafeBytes { bytes in
@@ -152,6 +156,7 @@ extension OrderedTree {
         _ = try Self.visit(root, from: range.lower, upTo: range.upper, body)
     }
 
+    /// Returns false once the walk must stop, because `body` said so or `upper` was reached. A nil bound is no bound.
     private static func visit(
         _ node: TreeNode, from lower: Key?, upTo upper: Key?, _ body: (KeyValue) throws -> Bool
     ) rethrows -> Bool {
@@ -176,11 +181,13 @@ extension OrderedTree {
 // MARK: Change
 
 extension OrderedTree {
+    /// The result of splitting a node: its new right sibling, and the lower bound of the keys in that sibling.
     struct Split {
         var separator: Key
         var right: TreeNode
     }
 
+    /// Stores the record in a subtree. Returns the previous record, and the split if `node` became too wide.
     private static func put(
         _ node: inout TreeNode, _ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {

@@ -1,5 +1,6 @@
 // Binary encoding of records, events, leases, sessions and outcomes: in `state.sqlite`, in snapshots and between peers.
-// A result that contains records is never stored in full (see `Outcome.storedForm`); it is encoded as `txnSettled`.
+// A transaction result that contains records is never stored in full (see `Outcome.storedForm`); it is encoded as
+// `txnSettled`, which keeps only its success and its revision.
 
 extension ByteWriter {
     package mutating func put(_ record: KeyValue) {
@@ -30,6 +31,7 @@ extension ByteWriter {
         put(session.floor)
         put(list: session.outcomes.keys.sorted()) { writer, serial in
             writer.put(serial)
+            // The fallback is never used, because `serial` is a key of the dictionary.
             writer.put(session.outcomes[serial] ?? .refused(.malformed))
         }
     }
@@ -50,7 +52,7 @@ extension ByteWriter {
         put(flag: result.succeeded)
         put(result.revision.rawValue)
         put(list: result.results) { writer, opResult in
-            // A delete is stored as its count + 1, and a put as 0.
+            // `storedForm` leaves only deletes and puts. A delete is stored as its count + 1, and a put as 0.
             if case .delete(let count, _) = opResult { writer.put(count &+ 1) } else { writer.put(Int64(0)) }
         }
     }

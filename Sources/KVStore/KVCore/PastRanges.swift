@@ -12,6 +12,7 @@ extension Txn {
         func isRead(_ op: Op) -> Bool {
             switch op {
             case .range(let request): request.readsPastRevision
+            // A nested transaction is not inspected; `pastRanges` gives the exact answer.
             case .txn: true
             case .put, .delete: false
             }

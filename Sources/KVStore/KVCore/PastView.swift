@@ -5,6 +5,7 @@
 /// Builds the view of a past revision from the changes since then.
 package struct PastView: Sendable {
     package let revision: Revision
+    /// The current state, and an in-memory window with all changes after the revision `window.floor`.
     private let snapshot: StoreSnapshot
     private let range: KeyRange
     /// For each key that changed after `revision`, its record at `revision`; nil if the key did not exist then.
@@ -36,6 +37,7 @@ package struct PastView: Sendable {
     private mutating func recordPreviousValues(_ item: RevisionEvents) {
         for event in item.events where range.contains(event.current.key) && recordsAtRevision[event.current.key] == nil
         {
+            // `.some` stores a nil `previous` as a value, meaning that the key did not exist.
             recordsAtRevision[event.current.key] = .some(event.previous)
         }
     }

@@ -4,7 +4,9 @@ import Raft
 
 /// A proposal that a follower forwards to the leader.
 package struct ForwardedProposal: Hashable, Sendable {
+    /// The proposal's number in its sender's session. `proposeRefused` echoes it.
     package var serial: UInt64
+    /// If set, the command takes effect only if it is appended in this term.
     package var fence: Term?
     /// An encoded `ClientProposal`.
     package var data: [UInt8]
@@ -19,6 +21,7 @@ package struct ForwardedProposal: Hashable, Sendable {
 package struct SnapshotChunk: Hashable, Sendable {
     /// Identifies the transfer to which this chunk belongs.
     package var transfer: UInt64
+    /// The number of this chunk within its transfer, from 0.
     package var sequence: UInt64
     package var data: [UInt8]
     package var message: Message?
@@ -39,6 +42,7 @@ package struct SnapshotChunk: Hashable, Sendable {
 /// The body of one message between replicas.
 package enum PeerMessage: Hashable, Sendable {
     case raft(Message)
+    /// To the leader: a follower's proposals, to be appended to the log.
     case propose([ForwardedProposal])
     /// The proposals with these serial numbers were not appended: the sender is not the leader, or its log is full.
     case proposeRefused([UInt64])

@@ -1,5 +1,5 @@
-// Reads a large key range in chunks of limited size, all from one snapshot. Each chunk is read on demand. A sort order
-// other than by key needs the whole range before the first chunk.
+// Reads a large key range in pieces of limited size, all from one snapshot. Each piece is read on demand. A sort order
+// other than by key needs the whole range before the first piece.
 
 /// A cursor over a range. It stays valid while the store changes.
 package struct RangePieces: Sendable {
@@ -9,14 +9,16 @@ package struct RangePieces: Sendable {
         /// Whether the request's limit left records out. Like `count`, it describes the whole range and is set only in
         /// the last piece.
         package var more = false
+        /// The number of keys in the range, regardless of filters and limit.
         package var count: Int64 = 0
     }
 
-    /// The maximum number of records that are examined for one chunk. A chunk may be empty if none of them matches.
+    /// The maximum number of records that are examined for one piece. A piece may be empty if none of them matches.
     package static let visitsMax = 10_000
     private let view: KVView
     private let request: RangeRequest
     private let bytesMax: Int
+    /// The key at which the next piece begins.
     private var next: Key
     /// The number of records that the limit still allows.
     private var limitLeft: Int64

@@ -44,6 +44,7 @@ package struct ReadTxn: Sendable {
     private static func evaluateComparisons(
         _ txn: Txn, _ view: KVView, _ decisions: inout [Bool], _ visited: inout Int
     ) throws(Refusal) {
+        // `visits` is an upper bound on the records that a comparison or a range request reads.
         for compare in txn.compares { visited += view.tree.visits(compare) }
         guard visited <= StateMachine.visitedRecordsMax else { throw .tooManyOperations }
         let succeeded = txn.compares.allSatisfy { view.tree.satisfies($0) }

@@ -1,10 +1,11 @@
 // Applies committed entries to the state, in order. An expensive command, such as the deletion of a million keys, runs
 // on another thread, on a copy-on-write copy of the state. Meanwhile the replica keeps leading or following and serves
-// the previous state; later entries wait.
+// the previous state; later entries wait. The shell is the event loop that does the I/O.
 import Raft
 
 /// A command to be executed on another thread.
 package struct Execution: Sendable {
+    /// Identifies this execution, so that an outdated result can be recognized.
     let number: UInt64
     let state: StateMachine
     let entry: DecodedEntry
@@ -50,12 +51,15 @@ extension ReplicaCore {
     /// `takeOutput` continues with them.
     package var hasMoreToApply: Bool { committed.execution == nil && !committed.entries.isEmpty }
 
+    /// Applies entries until the work limit of one output (`applyWorkMax`) is reached, or until an expensive command is
+    /// handed to another thread.
     mutating func applyCommitted() {
         guard hasMoreToApply else { return }
         let membersBefore = state.members
         var done = 0
         for entry in committed.entries {
             guard appliedWork < max(1, limits.applyWorkMax) else { break }
+            // False if the entry's format is too new for this binary; the replica then stops.
             guard understands(entry) else { return committed.drop() }
             let decoded = DecodedEntry(entry), keys = state.estimatedWork(decoded)
             if keys > limits.applyKeysMax {
@@ -67,7 +71,8 @@ extension ReplicaCore {
             publish(applied, entry, isTick: decoded.isTick)
             appliedWork += 1 + keys + applied.events.count + output.notices.count - noticesBefore
             done += 1
-            // Applying the entry may have triggered a state comparison that quarantined this replica.
+            // Applying the entry may have triggered a comparison with the other members that found this state wrong.
+            // Nothing more is applied then.
             if isQuarantined { break }
         }
         committed.entries.removeFirst(min(done, committed.entries.count))
@@ -91,6 +96,8 @@ extension ReplicaCore {
         executed(Executed(number: committed.execution ?? done.number, state: done.state, applied: done.applied))
     }
 
+    /// Passes on the effects of an applied entry: the state hash to the leader if it is due, the events to watchers,
+    /// and the outcome to the proposer. `isTick` marks an entry that only advances the replicated clock.
     private mutating func publish(_ applied: Applied, _ entry: Entry, isTick: Bool = false) {
         reportStateHash(after: entry, isTick: isTick)
         changes.record(applied.events)

@@ -26,6 +26,7 @@ extension ReplicaCore {
         let isLarge = raft.logBytes > limits.logBytesMax
         let tailLength = isLarge ? min(limits.logTailEntries, Self.shortTailEntries) : limits.logTailEntries
         let tail = applyLogHolds(LogIndex(index.rawValue > tailLength ? index.rawValue - tailLength : 0))
+        // Compact in batches: a log that is not large waits until a whole tail length can be dropped.
         guard isLarge || tail.distance(after: raft.compactIndex) >= limits.logTailEntries else { return }
         let before = raft.compactIndex
         let after = raft.compact(to: tail)
@@ -46,8 +47,9 @@ extension ReplicaCore {
         return logHolds.reduce(tail) { min($0, $1.index) }
     }
 
-    /// Advances the hold on the log to the peer's progress. Returns nil once the peer has caught up or has stopped
-    /// making progress.
+    /// Advances the hold to `match`, the last index that the peer has acknowledged. `tail` is the index up to which the
+    /// log would be compacted without holds. Returns nil once the peer has reached `tail` or has stopped making
+    /// progress.
     private func advanced(_ hold: LogHold, to match: LogIndex, tail: LogIndex) -> LogHold? {
         var hold = hold
         guard let until = hold.until else { return hold }

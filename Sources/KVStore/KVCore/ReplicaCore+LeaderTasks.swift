@@ -25,6 +25,7 @@ struct LeaderTasks: Sendable {
     var nextCompaction: Int64
     var nextLogTimeEntry: Int64
     var nextDirectory: Int64
+    /// The revisions that were current at earlier times, for compaction by age.
     var revisions = RevisionSamples()
     /// When watchers were last sent a progress notice.
     var progressSentAt: Int64 = 0
@@ -52,7 +53,7 @@ struct LeaderTasks: Sendable {
         self.term = term
     }
 
-    /// The log time of an entry that is appended now.
+    /// The log time of an entry that is appended now. `logTime` is that of the applied state, and a lower bound.
     func currentLogTime(_ logTime: Int64, now: Int64) -> Int64 {
         max(logTime, logTimeAtTermStart &+ max(0, now - clockAtTermStart))
     }
@@ -65,6 +66,7 @@ extension ReplicaCore {
             leaderTasks.progressSentAt = now
             output.notices += watchHub.progress(state.revision)
         }
+        // `reportedRole` is `.leading` only once this leader has applied all entries of earlier leaders.
         guard raft.isLeader, case .leading? = reportedRole, now >= leaderTasks.nextRound else { return }
         leaderTasks.nextRound = now + LeaderTasks.periodMilliseconds
         let currentLogTime = leaderTasks.currentLogTime(state.logTime, now: now)
@@ -74,9 +76,11 @@ extension ReplicaCore {
         proposeStateComparison()
         compactHistory()
         registerInitialMembers()
+        // Proposes a newer entry format version if all members support it.
         raiseVersion()
         if now >= leaderTasks.nextDirectory {
             leaderTasks.nextDirectory = now + LeaderTasks.logTimeIntervalMilliseconds
+            // A witness stores no commands, so it cannot learn the members' addresses from the log.
             sendDirectoryToWitness()
         }
     }
@@ -97,7 +101,8 @@ extension ReplicaCore {
         proposeLeaderTask(.expireSessions(ids, idleMilliseconds: idle))
     }
 
-    /// While leases exist, records log time in the log regularly, so that a new leader resumes close to this value.
+    /// While leases exist, regularly proposes `.tick`, a command that only records log time, so that a new leader
+    /// resumes close to this value.
     private mutating func recordLogTime(_ currentLogTime: Int64) {
         guard now >= leaderTasks.nextLogTimeEntry else { return }
         leaderTasks.nextLogTimeEntry = now + LeaderTasks.logTimeIntervalMilliseconds

@@ -5,7 +5,7 @@ import Raft
 
 /// The immediate answer to a requested change.
 package enum MemberChangeAnswer: Hashable, Sendable {
-    /// This replica leads and has started the change.
+    /// This replica leads and has started the change, or the change is already in effect.
     case begun
     /// The request was forwarded to the leader.
     case forwarded
@@ -57,6 +57,7 @@ extension ReplicaCore {
         }.map(\.id)
     }
 
+    /// The configuration after the change; nil for a transfer, and for the promotion of a peer that is no member.
     private func target(of change: MemberChange) -> Configuration? {
         let current = raft.configuration
         switch change {
@@ -67,6 +68,7 @@ extension ReplicaCore {
             return Configuration(voters: current.voters, learners: current.learners + [peer], witness: peer)
         case .promote(let peer):
             guard current.contains(peer) else { return nil }
+            // The same change removes the voters that this peer replaces.
             let replaced = replaced(by: peer)
             return Configuration(
                 voters: current.voters.filter { !replaced.contains($0) } + [peer],

@@ -5,6 +5,7 @@ import Raft
 extension ReplicaCore {
     /// The work to do now; nil when there is none. Call it until it returns nil after every batch of inputs.
     package mutating func takeOutput() -> ReplicaOutput? {
+        // A replica whose binary is too old for the log does nothing more.
         guard versionAgreement.fault == nil else { return nil }
         appliedWork = 0
         dispatchProposals()
@@ -31,10 +32,12 @@ extension ReplicaCore {
     }
 
     private mutating func send(_ message: Message) {
+        // Raft's message only asks for a snapshot. The state is sent in chunks, and the last one carries the message.
         if case .installSnapshot = message.body { return beginSnapshot(to: message.to) }
         output.messages.append(Envelope(to: message.to, .raft(message)))
     }
 
+    /// Hands a save to the event loop. If it installs a snapshot, the received state (`stagedState`) goes with it.
     private mutating func submit(_ save: Save) {
         output.save = ReplicaSave(raft: save, state: save.snapshot == nil ? nil : stagedState)
         if save.snapshot != nil { installSaveID = save.id }
@@ -48,6 +51,7 @@ extension ReplicaCore {
             leaderlessSince = nil
         }
         leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        // State hashes, versions, disk space and wrong states are reported to the leader, so all are collected anew.
         stateAgreement.forgetReports()
         versionAgreement.forget()
         diskShortage.forget(at: now)
@@ -63,6 +67,7 @@ extension ReplicaCore {
         let leadership = raft.leadership
         var role = ActingRole.following(leader: leadership.leader == id ? nil : leadership.leader)
         if leadership.role == .leader, let start = leadership.termStart, state.appliedIndex >= start {
+            // Writes that carry this term as their fence have no effect once another leader is elected.
             role = .leading(fence: leadership.term)
         }
         guard role != reportedRole else { return }
@@ -81,10 +86,12 @@ extension ReplicaCore {
         statesInstalled += 1
         stateAgreement.reset()
         indexHandedToDatabase = state.appliedIndex
+        // On a witness: the new state's member addresses replace an older list that another member had sent.
         if let directory = reportedMembers, directory.index < state.appliedIndex { reportedMembers = nil }
         output.notices += watchHub.reset()
         output.hasNewState = true
         output.hasNewMembers = true
+        // The snapshot may cover this replica's pending proposals; their outcomes are then in its session.
         completeFromSession()
         releaseAppliedReads()
     }

@@ -14,6 +14,7 @@ enum ProposalStage: Hashable, Sendable {
 
 struct PendingProposal: Sendable {
     var command: Command
+    /// If set, the command takes effect only if it is appended in this term.
     var fence: Term?
     /// The callers that wait for the outcome. A batch of keep-alives has several.
     var waiters: [Ticket]
@@ -43,6 +44,7 @@ struct ProposalTable: Sendable {
     var openStage: ProposalStage = .waiting
     /// The earliest time to try again after opening the session was refused, because the session table was full.
     var openNotBefore: Int64 = 0
+    /// The keep-alives that are not yet combined into a proposal.
     var keepAlives: [(ticket: Ticket, lease: LeaseID)] = []
     /// A lower bound of the time at which the next proposal expires.
     var nextExpiry = Int64.min
@@ -59,6 +61,7 @@ struct ProposalTable: Sendable {
         nextSerial += 1
     }
 
+    /// The ID under which a proposal is sent. Its `settledBelow` lets the session forget the outcomes of lower serials.
     mutating func id(of serial: UInt64) -> ProposalID {
         while lowest < nextSerial, pending[lowest] == nil { lowest += 1 }
         return ProposalID(client: client, serial: serial, settledBelow: lowest)
@@ -199,10 +202,12 @@ extension ReplicaCore {
     /// Timestamps an encoded proposal and appends it to the log. Returns nil on success. `minimumVersion` is the lowest
     /// format version that the entry needs.
     private mutating func append(_ data: [UInt8], fence: Term?, minimumVersion: UInt8 = 0) -> ProposeRefusal? {
-        // An entry needs log time and version from the state.
+        // An entry needs log time (the replicated clock) and the format version from the state. `.transferring` makes
+        // the caller keep the proposal for a later attempt.
         guard !isLoadingState else { return .transferring }
         // The state database is far behind, and the log cannot be compacted until it has caught up.
         guard raft.logBytes <= limits.logBytesHardMax else { return .overloaded }
+        // Raft may have made this replica leader since the last output. The call does nothing if the term is known.
         leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
         let entry = EntryFormat.entry(
             logTime: leaderTasks.currentLogTime(state.logTime, now: now), proposal: data,
@@ -331,6 +336,7 @@ extension ReplicaCore {
         if id.serial == ProposalTable.openSerial { return handleOpenSessionOutcome(outcome) }
         switch outcome {
         case .refused(.sessionExpired): proposals.renew()
+        // In the next two cases the entry was a resent copy, and the session no longer has the result of the first.
         case .refused(.serialTooOld): finish(id.serial, .failure(.unknownOutcome))
         case .txnSettled: finish(id.serial, .failure(.unknownOutcome))
         default: finish(id.serial, .success(outcome))
@@ -344,7 +350,7 @@ extension ReplicaCore {
     }
 
     /// Settles pending proposals after a snapshot replaced the state. Their entries were never applied here, but the
-    /// snapshot has their outcomes in this client's session.
+    /// snapshot has their outcomes in this client's session. Outcomes below the session's `floor` are forgotten.
     mutating func completeFromSession() {
         guard let session = state.sessions[proposals.client] else { return renewAfterSnapshot() }
         proposals.markOpen()
@@ -386,6 +392,7 @@ extension ReplicaCore {
         min(limits.requestTimeoutMilliseconds, raft.leader == nil ? limits.holdMilliseconds : .max)
     }
 
+    /// Fails an overdue proposal if its timeout has passed. Otherwise only its resend is due, and it is queued again.
     private mutating func expire(_ serial: UInt64) {
         guard let proposal = proposals.pending[serial] else { return }
         if now - proposal.since >= requestTimeout {

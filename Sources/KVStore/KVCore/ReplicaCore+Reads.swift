@@ -14,6 +14,7 @@ struct ReadTable: Sendable {
     var requested: [ReadID: [Waiting]] = [:]
     /// The reads that were confirmed at an index that is not applied yet.
     var confirmed: [(index: LogIndex, waiting: [Waiting])] = []
+    /// The ID of the last ReadIndex request.
     var lastID: UInt64 = 0
     /// The number of reads in all three stages.
     var count = 0
@@ -54,7 +55,8 @@ extension ReplicaCore {
     /// The limit on pending reads.
     package static var readsMax: Int { 65_536 }
 
-    /// Requests a notification when the local state is current enough for a linearizable read.
+    /// Requests a notification when the local state is current enough for a linearizable read. The ticket then appears
+    /// in `output.reads`, with nil for success or with a failure. A witness stores no data and refuses all reads.
     package mutating func read(_ ticket: Ticket) {
         guard !raft.settings.isWitness else { return output.reads.append((ticket, .noLeader)) }
         guard reads.count < Self.readsMax else { return output.reads.append((ticket, .overloaded)) }
@@ -77,7 +79,9 @@ extension ReplicaCore {
 
     mutating func handleReadResult(_ result: ReadResult) {
         guard let waiting = reads.requested.removeValue(forKey: result.id) else { return }
+        // No index means that leadership changed, so the reads are requested again.
         guard let index = result.index else { return reads.unsent += waiting }
+        // `lacksState` is true while the state is still being loaded or is known to be wrong.
         if index <= state.appliedIndex, !lacksState { return releaseReads(waiting) }
         reads.confirmed.append((index, waiting))
     }

@@ -1,6 +1,6 @@
 // Transfers snapshots between replicas in chunks. The receiver requests each chunk, and requests a lost one again. The
 // sender reads from an immutable state. The receiver informs Raft once it has all chunks, and switches to the new state
-// once that is on disk.
+// once that is on disk. Until then it is kept in `stagedState`. A witness is a member that votes but stores no data.
 import Raft
 
 /// An outgoing transfer. `chunk` is the last one sent, and is resent until the receiver asks for the next.
@@ -46,6 +46,7 @@ extension ReplicaCore {
         // A replica that joined recently may not have applied enough to know the members at its applied index.
         guard !lacksState, let configuration = raft.configuration(at: state.appliedIndex), !configuration.voters.isEmpty
         else {
+            // Nil tells Raft that the transfer failed.
             return raft.snapshotSent(to: peer, through: nil)
         }
         lastTransferID &+= 1
@@ -60,6 +61,7 @@ extension ReplicaCore {
             chunk: SnapshotChunk(transfer: lastTransferID, sequence: 0, data: []), sentAt: now, lastHeardAt: now)
         loadChunk(&sender, 0)
         snapshotSenders.append(sender)
+        // Keep the log after the snapshot from being compacted, because the follower needs those entries next.
         if !isRepair { hold(for: peer, after: metadata.index) }
         output.messages.append(Envelope(to: peer, .snapshotChunk(sender.chunk)))
     }
@@ -77,6 +79,7 @@ extension ReplicaCore {
         guard let next else { return finishSending(i, succeeded: false) }
         snapshotSenders[i].lastHeardAt = now
         if next == snapshotSenders[i].chunk.sequence &+ 1 {
+            // Only the last chunk has a message.
             if snapshotSenders[i].chunk.message != nil { return finishSending(i, succeeded: true) }
             loadChunk(&snapshotSenders[i], next)
         } else if next != snapshotSenders[i].chunk.sequence {
@@ -88,6 +91,7 @@ extension ReplicaCore {
 
     private mutating func finishSending(_ i: Int, succeeded: Bool) {
         let sender = snapshotSenders.remove(at: i)
+        // Raft did not ask for a repair, and no log was held for it.
         guard !sender.isRepair else { return }
         raft.snapshotSent(to: sender.peer, through: succeeded ? sender.metadata.index : nil)
         if succeeded { startHoldTimeout(for: sender.peer) } else { releaseLogHold(sender.peer) }
@@ -160,16 +164,19 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: peer, .snapshotAnswer(transfer: chunk.transfer, next: nil)))
     }
 
-    /// Passes a completely received snapshot to Raft, which may still find that it is not needed.
+    /// Passes a completely received snapshot to Raft, which may still find that it is not needed. It is dropped if it
+    /// comes from a non-member (`isStranger`) other than the leader, or does not end at the announced entry.
     private mutating func finishReceiving(_ receiver: SnapshotReceiver, _ message: Message, isRepair: Bool) {
         self.snapshotReceiver = nil
         guard case .installSnapshot(let metadata) = message.body, message.from == receiver.peer,
             !raft.isStranger(receiver.peer) || raft.leader == receiver.peer, let state = receiver.sink.finish(),
             state.counters.applied == metadata.id
         else { return }
+        // Sets `fault` if the state's format is too new for this binary.
         checkVersion(of: state)
         guard versionAgreement.fault == nil else { return }
         if isRepair {
+            // `isQuarantined` means that this replica's own state is still known to be wrong.
             if isQuarantined, raft.replaceState(with: metadata) { stagedState = state }
             return
         }

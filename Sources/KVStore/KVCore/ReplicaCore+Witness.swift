@@ -1,6 +1,7 @@
-// How a witness learns the other members' addresses. Addresses change through commands, which a witness does not store.
-// So each member sends the list when it connects or applies a change, and the leader also sends it periodically. The
-// witness keeps the list only in memory: a candidate must connect, and so resend it, before it can get a vote.
+// How a witness (a member that votes but stores no commands) learns the other members' addresses, which change through
+// commands. Each member sends it the list when it connects or applies a change, and the leader also sends it
+// periodically. The witness keeps the list only in memory: a candidate must connect, and so resend it, before it can
+// get a vote.
 import Raft
 
 extension ReplicaCore {

@@ -19,6 +19,7 @@ package enum ReplicaFailure: Error, Hashable, Sendable {
     case unknownOutcome
     case tooLarge(bytes: Int)
     case overloaded
+    /// The command may grow the state, and the state is at its size limit or too many disks are nearly full.
     case noSpace
     case stopped
 }
@@ -32,6 +33,7 @@ package struct ReplicaOutput: Sendable {
     /// The finished reads. Without a failure, the read may now be served from the current state.
     package var reads: [(ticket: Ticket, failure: ReplicaFailure?)] = []
     package var notices: [WatchNotice] = []
+    /// The new role; nil if it has not changed.
     package var leadership: ActingRole?
     /// `view` has changed since the last output.
     package var hasNewState = false
@@ -66,7 +68,7 @@ package struct ReplicaSave: Sendable {
 /// Whether the controllers on this machine may act. They act only on the leader.
 package enum ActingRole: Hashable, Sendable {
     /// This replica leads, and has applied all entries of earlier leaders. The controllers attach `fence` to their
-    /// writes.
+    /// writes, which then have no effect once the term has changed.
     case leading(fence: Term)
     case following(leader: PeerID?)
 }
@@ -81,12 +83,15 @@ package struct ReplicaLimits: Hashable, Sendable {
     /// The time after which an unanswered forwarded proposal is resent.
     package var resendMilliseconds: Int64 = 1000
     package var proposalBytesMax = 8 << 20
+    /// The limit on the proposals that wait for their outcome.
     package var pendingMax = 65_536
+    /// Above this size of keys and values, proposals that may grow the state are refused.
     package var stateBytesMax = 2 << 30
     /// The limit of the in-memory window of recent changes.
     package var windowRevisionsMax = EventWindow.revisionsMaxDefault
     package var windowBytesMax = EventWindow.bytesMaxDefault
     package var compaction = CompactionPolicy.age(milliseconds: 300_000)
+    /// The idle time after which a session ends. A session deduplicates the resent proposals of one process.
     package var sessionIdleMilliseconds: Int64 = 3_600_000
     /// The idle time after which a session ends while the session table is full. Must exceed
     /// `requestTimeoutMilliseconds`, or sessions with waiting proposals could end.
@@ -144,8 +149,9 @@ package struct ReplicaCore: Sendable {
     var watchHub = WatchHub()
     /// The last reported value of the shell's monotonic clock.
     private var lastClockReport: Int64
-    /// Milliseconds that this process has run, for all timeouts and for log time.
+    /// Milliseconds that this process has run, for all timeouts and for log time (the replicated clock).
     var now: Int64
+    /// The value of `now` at which the last delivered Raft tick was due.
     var lastTick: Int64
     /// The ticks that an idle shell may sleep through; 1 when it is not idle.
     private var plannedSleepTicks = 1
@@ -157,6 +163,7 @@ package struct ReplicaCore: Sendable {
     var reads = ReadTable()
     var leaderTasks: LeaderTasks
     var snapshotSenders: [SnapshotSender] = []
+    /// The log positions that must not be compacted, because followers need them after a snapshot.
     var logHolds: [LogHold] = []
     var snapshotReceiver: SnapshotReceiver?
     /// A received state that was handed to Raft, until its save is done.
@@ -168,6 +175,7 @@ package struct ReplicaCore: Sendable {
     var appliedWork = 0
     /// The ID of the last snapshot transfer that this replica started.
     var lastTransferID: UInt64
+    /// Compares state hashes between members. A state that differs is quarantined: not served until it is replaced.
     var stateAgreement = StateAgreement()
     /// The number of snapshots that have replaced this replica's state.
     package internal(set) var statesInstalled = 0
@@ -183,6 +191,7 @@ package struct ReplicaCore: Sendable {
     /// On a witness: the members' addresses as other members reported them, and the log index of that list.
     var reportedMembers: (index: LogIndex, members: [Member])?
     var diskShortage = DiskShortage()
+    /// The reports on which members have a wrong state.
     var troubleReports = TroubleReports()
     package internal(set) var changes = ChangeCounts()
     /// True while the state is still being loaded from disk, until `stateLoaded` is called.
@@ -231,7 +240,7 @@ package struct ReplicaCore: Sendable {
         if raft.configuration.allVoters == [id] { campaignAsOnlyVoter() }
     }
 
-    /// Campaigns without waiting for the election timeout. For a member that is the only one that can lead.
+    /// Campaigns at once, by delivering the ticks of a whole election timeout. For a member that is the only voter.
     private mutating func campaignAsOnlyVoter() {
         for _ in 0...raft.settings.electionTicksMax where raft.leadership.role == .follower { raft.tick() }
     }
@@ -284,6 +293,7 @@ package struct ReplicaCore: Sendable {
     /// Why this replica has stopped.
     package var fault: String? { raft.fault ?? versionAgreement.fault }
     package var pendingCount: Int { proposals.count + reads.count }
+    /// `view` with the recent history, for reads at past revisions. It is unrelated to Raft snapshots.
     package var snapshot: StoreSnapshot { state.snapshot }
     package var clientID: ClientID { proposals.client }
 
@@ -311,7 +321,8 @@ package struct ReplicaCore: Sendable {
     /// The number of ticks for which the shell may sleep; 1 while any work is pending.
     private var idleTicks: Int {
         guard pendingCount == 0, snapshotSenders.isEmpty, snapshotReceiver == nil, !isQuarantined else { return 1 }
-        // A long gap between clock reports counts only in part toward the expiry of a promise.
+        // With lease reads, one clock report takes at most `leaseMarginTicks` off the promise not to campaign or vote,
+        // so a longer sleep would prolong that promise.
         return raft.settings.leaseReads
             ? min(raft.ticksUntilNextTimeout, raft.settings.leaseMarginTicks) : raft.ticksUntilNextTimeout
     }
@@ -391,6 +402,7 @@ package struct ReplicaCore: Sendable {
         switch message {
         case .raft(let message):
             guard message.from == peer else { return }
+            // This message is valid only inside the last chunk of a snapshot.
             if case .installSnapshot = message.body { return }
             raft.step(message)
         case .propose(let list): receiveForwarded(list, from: peer)
@@ -428,6 +440,7 @@ package struct ReplicaCore: Sendable {
     /// Reports that the transport dropped messages to this peer.
     package mutating func unreachable(_ peer: PeerID) { raft.peerUnreachable(peer) }
 
+    /// Whether entries were applied since the last `takeStateChanges`.
     package var hasUnsavedState: Bool { state.appliedIndex > indexHandedToDatabase }
 
     /// Returns the changes that the state database lacks, with the configuration at the applied index. Nil if they
@@ -444,6 +457,7 @@ package struct ReplicaCore: Sendable {
         return changes
     }
 
+    /// Starts a watch for the changes after the revision `after`, or from now on if that is nil.
     package mutating func watch(_ watch: WatchID, _ range: KeyRange, after: Revision?) {
         output.notices += watchHub.add(watch, range, after: after, state)
     }

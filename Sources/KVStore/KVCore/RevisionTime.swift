@@ -1,7 +1,7 @@
 // Maps wall-clock time to revisions, so that a snapshot can be restored to a point in time. Each member uses its own
 // clock; the replicated state never depends on it.
 
-/// The first revision that this member applied within one second of its wall clock, and the time of that.
+/// The first revision that this member applied in a given second of its wall clock, and the time at which it did so.
 package struct RevisionTime: Hashable, Sendable {
     package var revision: Revision
     package var unixMilliseconds: Int64
@@ -18,8 +18,10 @@ package struct RevisionTimes: Sendable {
     /// The limit on the marks that are kept in memory, whether or not they were written to disk.
     package static let keptMax = 64
     package private(set) var kept: [RevisionTime] = []
+    /// The newest revision that `note` has seen.
     private var last: Revision
     private var lastSecond: Int64?
+    /// The revision of the newest mark that `take` has returned.
     private var lastTaken = Revision.zero
 
     /// `revision` is the state's current revision.

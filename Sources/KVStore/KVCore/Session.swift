@@ -1,6 +1,6 @@
 // Client sessions, which make a retried proposal execute only once. Each client (one run of one member) numbers its
 // proposals, and a replicated table records the executed numbers with their outcomes. A proposal with an unknown or
-// expired session is refused.
+// expired session is refused. Log time is the store's replicated clock, in milliseconds.
 
 /// Identifies one run of a proposing process.
 package struct ClientID: RawRepresentable, Hashable, Comparable, Sendable {
@@ -28,7 +28,7 @@ package enum Outcome: Hashable, Sendable {
     case txnSettled(succeeded: Bool, revision: Revision)
     /// A lease was granted.
     case lease(LeaseID, ttlMilliseconds: Int64)
-    /// The remaining lifetimes of the leases, in the order of the request; 0 for an unknown lease.
+    /// The result of a keep-alive: the lifetime of each lease in milliseconds, in request order; 0 if it is unknown.
     case kept([Int64])
     /// The command succeeded and has no result other than the store's revision.
     case done(Revision)
@@ -41,7 +41,9 @@ package enum Outcome: Hashable, Sendable {
 package enum Refusal: Error, Hashable, Sendable {
     case malformed
     case unsupportedVersion(UInt8)
+    /// The requested revision is compacted. The payload is the compaction revision.
     case compacted(Revision)
+    /// The requested revision does not exist yet. The payload is the current revision.
     case future(Revision)
     case leaseNotFound
     case leaseExists
@@ -103,6 +105,7 @@ package struct Session: Hashable, Sendable {
     /// Forgets the outcomes below `serial`, which the client no longer waits for.
     mutating func settle(below serial: UInt64) {
         guard serial > floor else { return }
+        // Both branches forget the same outcomes; the shorter loop is chosen.
         if serial - floor <= UInt64(outcomes.count) {
             for old in floor..<serial { forget(old) }
         } else {

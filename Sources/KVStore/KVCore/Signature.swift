@@ -40,6 +40,7 @@ extension KVView {
                 return cached
             }
             for position in positions where signatures[position].mayContain(wanted) {
+                // `opened` decrypts the value.
                 if !body(opened(leaf.records[position])) { return false }
             }
             return true

@@ -23,6 +23,7 @@ package struct SnapshotSource: Sendable {
     private var cursor: Key?
     private var leases: ArraySlice<Lease>
     private var sessions: ArraySlice<Session>
+    /// The recent changes that are still to be sent. They follow the last record.
     private var history: ArraySlice<RevisionEvents>
     private var hasWrittenHeader = false
     package private(set) var isDone = false
@@ -60,6 +61,7 @@ package struct SnapshotSource: Sendable {
         hasWrittenHeader = true
         writer.put(byte: ItemTag.counters)
         writer.put(state.counters)
+        // The entry format version is left out while it is the oldest, which the receiver assumes by default.
         if state.clusterVersion != EntryFormat.oldest {
             writer.put(byte: ItemTag.clusterVersion); writer.put(byte: state.clusterVersion)
         }
@@ -110,6 +112,7 @@ package struct SnapshotSink: Sendable {
             case ItemTag.lease: leases.append(try reader.lease())
             case ItemTag.session: sessions.append(try reader.session())
             case ItemTag.member: members.append(try reader.member())
+            // A large revision arrives in parts, which `join` merges.
             case ItemTag.revisionEvents: history.join(try reader.revisionEvents())
             case ItemTag.clusterVersion: clusterVersion = try reader.byte()
             case ItemTag.auth: auth = try reader.authRecord()

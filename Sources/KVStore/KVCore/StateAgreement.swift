@@ -5,6 +5,9 @@
 // The majority's hash counts as correct. A replica with another hash is quarantined: it stops applying, serving and
 // leading, and fetches the leader's state. If no hash has a majority, only an alarm is raised, until a later comparison
 // finds one.
+//
+// Log time is the store's replicated clock, and an entry that only records it is called a tick. A witness stores no
+// data, so it takes no part. The shell is the event loop that does the I/O. A time of `.min` means "never".
 import Raft
 
 /// A problem with the replicated state, which the shell logs and reports.
@@ -17,6 +20,7 @@ package enum StateAlarm: Hashable, Sendable {
 
 /// The hashes after the last few compared entries.
 struct StateAgreement: Sendable {
+    /// The number of compared entries whose hashes are kept.
     static let checkpointsMax = 16
     /// This replica's own hashes.
     private var own: [(index: LogIndex, hash: UInt64)] = []
@@ -55,6 +59,7 @@ struct StateAgreement: Sendable {
         reports[position].hashes[peer] = hash
         let hashes = reports[position].hashes
         let candidates = Set(members.allVoters.compactMap { hashes[$0] }).sorted()
+        // Count each distinct hash like an election, in which a member votes yes if it reported that hash.
         let outcomes = candidates.map { candidate in members.outcome { hashes[$0].map { $0 == candidate } } }
         if let winner = outcomes.firstIndex(of: .won) {
             let majorityHash = candidates[winner]
@@ -69,6 +74,7 @@ struct StateAgreement: Sendable {
         return .noMajority(members.allVoters.map { hashes[$0] ?? 0 })
     }
 
+    /// The position of `index` in `reports`, where it is added if needed. Nil if the list is full of later indexes.
     private mutating func position(of index: LogIndex) -> Int? {
         if let existing = reports.firstIndex(where: { $0.index == index }) { return existing }
         if reports.count >= Self.checkpointsMax {
@@ -111,10 +117,12 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: leader, .stateReport(index, hash: hash)))
     }
 
+    /// Whether all replicas report their hash after this entry. An `.empty` entry is a leader's first.
     private func isCompared(_ entry: Entry, isTick: Bool) -> Bool {
         entry.index.rawValue % limits.entriesPerStateHash == 0 || entry.kind == .empty || isTick
     }
 
+    /// The same for an index. The entry is looked up in the log, and decoded only if it is small enough to be a tick.
     private func isCompared(_ index: LogIndex) -> Bool {
         guard index.rawValue % limits.entriesPerStateHash != 0 else { return true }
         guard let entry = raft.entry(at: index), entry.data.count <= Self.tickBytesMax else { return false }
@@ -143,6 +151,7 @@ extension ReplicaCore {
         let members = raft.configuration.withoutWitness
         guard raft.isLeader, members.contains(peer) else { return }
         raft.peersWithoutState.remove(peer)
+        // A report at any other index is a request for a comparison (see `requestComparisonIfNeeded`).
         guard isCompared(index) else {
             leaderTasks.needsStateComparison = true
             return
@@ -201,6 +210,7 @@ extension ReplicaCore {
         output.messages.append(Envelope(to: leader, .stateWanted))
     }
 
+    /// On the leader: sends its state to a quarantined member that asked for it.
     mutating func sendState(to peer: PeerID) {
         guard raft.isLeader, !lacksState, raft.configuration.contains(peer),
             !snapshotSenders.contains(where: { $0.peer == peer })

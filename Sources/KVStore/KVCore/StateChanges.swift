@@ -9,14 +9,16 @@ package struct StateChanges: Sendable {
     package var events: [RevisionEvents] = []
     /// The changed leases; `lease` is nil for one that ended.
     package var leases: [(id: LeaseID, lease: Lease?)] = []
+    /// The changed sessions; `session` is nil for one that ended.
     package var sessions: [(client: ClientID, session: Session?)] = []
+    /// The names and addresses of all members, changed or not.
     package var members: [Member] = []
     /// The wall-clock times of the revisions in `events`.
     package var times: [RevisionTime] = []
     package var counters = StateCounters()
     /// The hash of the state with these changes; a state that is read back must match it.
     package var hash: UInt64?
-    /// The members at `counters.applied`.
+    /// Raft's configuration at `counters.applied`.
     package var configuration = Configuration.empty
     package init() {}
 }
@@ -26,8 +28,11 @@ package struct StateCounters: Hashable, Sendable {
     package var applied = EntryID.zero
     package var revision = Revision(1)
     package var compactRevision = Revision.zero
+    /// The replicated clock, in milliseconds.
     package var logTime: Int64 = 0
+    /// The entry format version that the cluster uses.
     package var clusterVersion = EntryFormat.oldest
+    /// The users and roles.
     package var auth: AuthRecord?
     package init() {}
 
@@ -100,6 +105,7 @@ extension StateMachine {
         hashMembers()
         tree = records
         records.forEach(.all) { record in
+            // Adds the record to the state's size and hash.
             account(added: record, removed: nil)
             self.leases.attach(record.key, to: record.lease)
             return true

@@ -15,6 +15,7 @@ extension StateMachine {
         var hash = Hash64()
         for word in [recordsHash, leases.hash, sessions.hash, membersHash] { hash.add(word) }
         for word in [revision.rawValue, compactRevision.rawValue, logTime] { hash.add(UInt64(bitPattern: word)) }
+        // The entry format version counts only once it was raised, so that binaries without versions get the same hash.
         if clusterVersion != EntryFormat.oldest { hash.add(UInt64(clusterVersion)) }
         if let auth { hash.add(auth.hash64) }
         return hash.value
@@ -41,6 +42,7 @@ package struct StoreSnapshot: Sendable {
         if target == view.revision { return view }
         if target > view.revision { throw .future(view.revision) }
         if target < view.compactRevision { throw .compacted(view.compactRevision) }
+        // A revision that is older than the in-memory window is reported as compacted, although the disk may have it.
         guard let past = past(target) else { throw .compacted(max(window.floor, view.compactRevision)) }
         return past
     }

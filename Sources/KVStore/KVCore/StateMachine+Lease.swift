@@ -1,5 +1,6 @@
 // Applies lease commands. Deadlines use only log time, the store's replicated clock. An expiry command checks each
-// lease again when it is applied, so a keep-alive that was committed first wins.
+// lease again when it is applied, so a keep-alive that was committed first wins. A `Change` collects the events of one
+// command; its revision becomes the store's only if there are any.
 
 extension StateMachine {
     /// etcd's `MaxLeaseTTL`: 9,000,000,000 seconds.
@@ -28,6 +29,7 @@ extension StateMachine {
         return .done(change.events.isEmpty ? revision : change.revision)
     }
 
+    /// Renews the leases. The outcome has the lifetime of each in milliseconds, or 0 for an unknown lease.
     mutating func keepAlive(_ ids: [LeaseID]) -> Outcome {
         .kept(
             ids.map { id in

@@ -9,6 +9,7 @@ extension StateMachine {
     /// The limit on the records that the comparisons and ranges of one transaction visit.
     static let visitedRecordsMax = 1_000_000
 
+    /// Executes a transaction. `change` collects its events, and has the revision that its writes get.
     mutating func transact(_ txn: Txn, _ change: inout Change) -> Outcome {
         var decisions: [Bool] = []
         if let refusal = TxnValidator.check(txn) { return .refused(refusal) }
@@ -69,6 +70,8 @@ extension StateMachine {
         return TxnResult(succeeded: succeeded, revision: after, results: results)
     }
 
+    /// Returns the previous record. The new record is built as for a new key; the closure corrects it if the key
+    /// exists.
     private mutating func write(_ request: PutRequest, _ change: inout Change) -> KeyValue? {
         let record = KeyValue(
             key: request.key, value: request.keepsValue ? [] : request.value, createRevision: change.revision,
@@ -123,6 +126,7 @@ extension OrderedTree {
         case .value(let value):
             // As in etcd, every comparison with the value of an absent key fails, even `!=`.
             guard let record else { return false }
+            // `Key` serves only to compare the bytes.
             return holds(compare.relation, Key(record.value), Key(value))
         }
     }

@@ -1,6 +1,6 @@
 // The replicated state machine: keys, leases and sessions, changed only by applying entries in log order. `apply` is
 // deterministic: it uses no clock, randomness or dictionary order. An invalid command has a refusal as its outcome. No
-// entry may cause a trap, or every master would crash on it at every start.
+// entry may cause a trap, or every member would crash on it at every start.
 import Raft
 
 /// The result of applying one entry.
@@ -15,6 +15,7 @@ package struct Applied: Hashable, Sendable {
 
 /// The store as a value.
 package struct StateMachine: Sendable {
+    /// The limit on the comparisons and operations of one transaction, including nested ones.
     package static let operationsMax = 4096
 
     package internal(set) var tree = OrderedTree()
@@ -25,10 +26,12 @@ package struct StateMachine: Sendable {
     /// The replicated clock, in milliseconds.
     package internal(set) var logTime: Int64 = 0
     package internal(set) var leases = LeaseTable()
+    /// The outcomes of recent proposals by proposer, so that a resent proposal is executed only once.
     package internal(set) var sessions = SessionTable()
     package internal(set) var members: [PeerID: Member] = [:]
     /// The users and roles; nil if the store never had any.
     package internal(set) var auth: AuthRecord?
+    /// The most recent changes, for watches and for reads at past revisions.
     package internal(set) var window = EventWindow(floor: Revision(1))
     package internal(set) var appliedIndex = LogIndex.zero
     package internal(set) var appliedTerm = Term.zero
@@ -40,6 +43,7 @@ package struct StateMachine: Sendable {
     var membersHash: UInt64 = 0
     /// The changes that the state database lacks.
     var unsaved = StateChanges()
+    /// The size of the events in `unsaved`.
     package internal(set) var unsavedBytes = 0
 
     package init() {}
@@ -73,7 +77,9 @@ package struct StateMachine: Sendable {
     }
 
     private mutating func apply(_ proposal: ClientProposal, of entry: Entry) -> Applied {
+        // A fence is the term in which the command had to be appended. `isFenced` means that the term was another.
         if entry.isFenced { return Applied(index: entry.index, id: proposal.id, outcome: .fenced, events: []) }
+        // The leader's own tasks always carry a fence.
         if case .expireSessions = proposal.command, entry.fence != nil {
             return expireWithoutSession(proposal, at: entry.index)
         }
@@ -101,8 +107,10 @@ package struct StateMachine: Sendable {
         return Applied(index: index, id: id, outcome: outcome, events: change.events)
     }
 
+    /// `seed` is the index of the entry, from which all members derive the same ID for a new lease.
     private mutating func perform(_ command: Command, _ change: inout Change, seed: LogIndex) -> Outcome {
         switch command {
+        // While users and roles are enforced, a transaction must name the version of them that permitted it.
         case .txn(let txn): return auth?.isEnforced == true ? .refused(.authChanged) : transact(txn, &change)
         case .authorizedTxn(let txn, let version):
             return auth?.version == version ? transact(txn, &change) : .refused(.authChanged)
@@ -137,6 +145,7 @@ package struct StateMachine: Sendable {
         guard target > compactRevision else { return .refused(.compacted(compactRevision)) }
         guard target <= revision else { return .refused(.future(revision)) }
         compactRevision = target
+        // As in etcd, a watch may still start at `target`, so its events stay.
         window.drop(through: Revision(target.rawValue - 1))
         return .done(revision)
     }

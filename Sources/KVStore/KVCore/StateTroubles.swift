@@ -68,6 +68,7 @@ extension ReplicaCore {
             ? StateTroubles(
                 wrong: troubleReports.wrongFollowers(at: now), isUndecided: stateAgreement.undecidedAt != nil)
             : troubleReports.fromLeader(at: now)
+        // `isQuarantined` means that this member knows its own state to be wrong.
         known.set(id, isWrong: isQuarantined)
         return known
     }

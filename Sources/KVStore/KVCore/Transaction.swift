@@ -30,7 +30,7 @@ package struct KeyRange: Hashable, Sendable {
         self.upper = upper
     }
 
-    /// One key.
+    /// Exactly one key, like `init(_:)`. The key followed by a zero byte is the smallest key above it.
     package static func only(_ key: Key) -> KeyRange { KeyRange(lower: key, upper: Key(key.bytes + [0])) }
 }
 

@@ -5,6 +5,7 @@
 enum TxnValidator {
     static let depthMax = 8
 
+    /// Returns the reason to refuse the transaction; nil if it is valid.
     static func check(_ txn: Txn) -> Refusal? {
         var total = 0
         if let refusal = checkLimits(txn, depth: 0, &total) { return refusal }
@@ -22,6 +23,7 @@ enum TxnValidator {
         return true
     }
 
+    /// `total` counts the comparisons and operations of all nesting levels.
     private static func checkLimits(_ txn: Txn, depth: Int, _ total: inout Int) -> Refusal? {
         guard depth < depthMax else { return .nestedTooDeep }
         total += txn.compares.count + txn.success.count + txn.failure.count
@@ -43,7 +45,8 @@ enum TxnValidator {
         func deletes(_ key: Key) -> Bool { deletes.contains { $0.contains(key) } }
     }
 
-    /// The keys that the operations write; nil if a key is written twice.
+    /// The keys that the operations write; nil if a key is put twice, or is put after a delete of it was collected.
+    /// Deletes may overlap each other.
     private static func writes(of ops: [Op]) -> Writes? {
         var all = Writes()
         for case .delete(let range, _) in ops { all.deletes.append(range) }

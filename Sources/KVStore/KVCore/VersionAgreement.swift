@@ -11,7 +11,9 @@ struct VersionAgreement: Sendable {
     let wanted: UInt8
     /// On the leader: the versions that other members reported.
     private var reports: [PeerID: (version: UInt8, at: Int64)] = [:]
+    /// When this member last sent its report; `.min` if it has sent none to the current leader.
     var lastSentAt: Int64 = .min
+    /// Set, with the reason, once this member has met a version that is too new. The replica then stops.
     var fault: String?
 
     init(understands: UInt8, wanted: UInt8) {
@@ -27,8 +29,8 @@ struct VersionAgreement: Sendable {
         lastSentAt = .min
     }
 
-    /// The newest version that all of these members support. Nil if a member has not reported since `cutoff`, because
-    /// its binary may have been replaced.
+    /// The newest version that all of these members want. `own` is this member, which counts with `wanted`. Nil if a
+    /// member has not reported since `cutoff`, because its binary may have been replaced.
     func common(_ peers: [PeerID], except own: PeerID, since cutoff: Int64) -> UInt8? {
         var version = wanted
         for peer in peers where peer != own {

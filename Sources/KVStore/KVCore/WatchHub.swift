@@ -62,6 +62,7 @@ package struct WatchHub: Sendable {
         var ids: [WatchID] = []
         var cancelled = 0
     }
+    /// All active watches, of both kinds.
     private var watches: [WatchID: Watch] = [:]
     /// The revision that `progress` last reported.
     private var lastProgress = Revision.zero
@@ -78,6 +79,7 @@ package struct WatchHub: Sendable {
         -> [WatchNotice]
     {
         guard watches.count < Self.watchesMax else { return [WatchNotice(watch: id, delivery: .tooMany)] }
+        // `window` holds the recent changes in memory, and gives nil if it does not reach back that far.
         guard let backlog = state.window.after(after ?? state.revision) else {
             let floor = Revision(max(state.window.floor.rawValue, state.compactRevision.rawValue))
             return [WatchNotice(watch: id, delivery: .compacted(floor))]
@@ -138,6 +140,7 @@ package struct WatchHub: Sendable {
     package func notices(_ revision: Revision, _ events: [KVEvent]) -> [WatchNotice] {
         guard !watches.isEmpty else { return [] }
         var notices: [WatchNotice] = []
+        // The previous watch's range and its events, reused if the next watch has the same range.
         var last: (range: KeyRange, hits: [KVEvent])?
         for watch in rangeWatches where revision > watch.after && !watch.isCancelled {
             let hits: [KVEvent]
