@@ -8,6 +8,7 @@ import Synchronization
 package final class ControllerGroup: Sendable {
     private struct Term {
         var task: Task<Void, Never>?
+        /// Incremented at each change of leadership, so that a task can tell that it is outdated. Not the Raft term.
         var number = 0
     }
     /// The controllers' caches. Other tasks of the leading master read them too.
@@ -46,6 +47,7 @@ package final class ControllerGroup: Sendable {
     /// Starts the controllers in the background when this master becomes the leader. They write through `client`, whose
     /// writes are valid only in the current Raft term.
     package func activate(client: any ObjectClient) {
+        // Each loop replaces the empty `component` with its own name.
         let leader = ActingLeader(
             client: client, recorder: recorder, component: "", now: options.now, measure: options.measure)
         // The Lease `cloud-controller-manager` shows which master runs the cloud controller.
@@ -69,6 +71,8 @@ package final class ControllerGroup: Sendable {
         }
     }
 
+    /// Runs term `number`: waits until the caches show the previous leader's writes, starts the loops, and renews the
+    /// Leases until the task is cancelled.
     private func run(_ leader: ActingLeader, _ leases: [LeaderLease], _ number: Int) async {
         await leader.client.bringUpToDate(caches.copies)
         let isCurrent = term.withLock { term in

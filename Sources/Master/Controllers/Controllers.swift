@@ -21,6 +21,8 @@ final class Controllers: Sendable {
         self.collector = collector
         let setup = ControllerSetup(caches, collector, options)
         areas = Self.areas.map { $0.init(setup) }
+        // Each loop registers with `setup` when it is created. `garbageLoop` is created after this copy, because it is
+        // activated separately.
         loops = setup.loops
         garbageLoop = Loop("garbage-collector-controller", setup, width: 16, seed: { collector.keys }) {
             await collector.reconcile($0, $1)
@@ -44,6 +46,7 @@ final class Controllers: Sendable {
 
     /// The garbage collector starts once its graph holds every object, which may take longer than filling the other
     /// caches.
+    /// `isCurrent` says whether the leader's term still lasts.
     func activateGarbageCollector(_ leader: ActingLeader, _ isCurrent: @Sendable () -> Bool) async {
         await collector.waitForSync()
         if isCurrent() { garbageLoop.activate(leader) }

@@ -59,6 +59,7 @@ private struct CloudRound {
         let nodes = caches.nodes.all
         for node in nodes { total.merge(await syncNode(node)) }
         let services = caches.services.all.filter(CloudPlan.mayHaveLoadBalancer)
+        // `seen` has the addresses in each Service's status. `taken` adds those that are assigned but not visible yet.
         let seen = Dictionary(services.map { ($0.key, CloudPlan.addresses(of: $0)) }, uniquingKeysWith: { $1 })
         var taken = CloudPlan.taken(seen: seen, given: assigned.withLock { $0 })
         for service in services { total.merge(await syncLoadBalancer(service, nodes.map(\.name), &taken)) }
@@ -89,11 +90,13 @@ private struct CloudRound {
         await leader.perform([.event(NewEvent(node.reference, warning: true, reason, message))])
     }
 
+    /// Creates, updates or deletes a Service's load balancer, and updates `taken`, the addresses in use by Service key.
     private func syncLoadBalancer(
         _ service: JSON, _ nodes: [String], _ taken: inout [String: [String]]
     ) async -> ReconcileResult {
         do throws(CloudError) {
             if CloudPlan.needsLoadBalancer(service) {
+                // The result is nil if the provider has no load balancers.
                 guard let addresses = try await provider.ensureLoadBalancer(service, nodes: nodes, taken: taken) else {
                     return ReconcileResult()
                 }

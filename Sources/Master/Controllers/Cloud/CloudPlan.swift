@@ -9,6 +9,7 @@ package enum CloudPlan {
     /// The finalizer that keeps a Service until its load balancer has been deleted.
     static let finalizer = "service.kubernetes.io/load-balancer-cleanup"
 
+    /// Plans a node from the provider's answer about its machine. A Node that is Ready is never deleted.
     package static func node(_ node: NodeView, _ answer: InstanceLookup) -> [Change] {
         switch answer {
         case .notManaged: return []
@@ -26,6 +27,8 @@ package enum CloudPlan {
         ]
     }
 
+    /// Sets the labels, the provider ID and the shutdown taint, and removes the taint `uninitialized`. Returns nil if
+    /// nothing changes.
     private static func nodePatch(_ node: NodeView, _ instance: CloudInstance) -> Change? {
         var labels: JSON = [:]
         for (key, value) in [

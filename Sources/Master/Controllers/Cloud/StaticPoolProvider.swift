@@ -46,6 +46,7 @@ package struct StaticPoolProvider: CloudProvider {
         return providerID.isEmpty || providerID == staticID ? .found(CloudInstance(providerID: staticID)) : .notManaged
     }
 
+    /// Chooses the Service's addresses. `taken` holds the addresses of all Services, by `namespace/name`.
     package func ensureLoadBalancer(
         _ service: JSON, nodes: [String], taken: [String: [String]]
     )
@@ -93,7 +94,9 @@ package struct StaticPoolProvider: CloudProvider {
         return free
     }
 
+    /// Does nothing: an address is free as soon as the caller no longer lists it in `taken`.
     package func deleteLoadBalancer(namespace: String, name: String, uid: String) async throws(CloudError) {}
 
+    /// Returns false, which means that this provider manages no routes.
     package func ensureRoutes(_ routes: [CloudRoute]) async throws(CloudError) -> Bool { false }
 }

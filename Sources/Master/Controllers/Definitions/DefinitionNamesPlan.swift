@@ -28,6 +28,7 @@ package enum DefinitionNamesPlan {
         return changes
     }
 
+    /// The names that one definition gets, given the accepted names of the `others` in its group.
     private struct Decision {
         var names: DefinitionView.Names
         /// The reason why a name is not accepted. If several names conflict, only the last conflict is reported.
@@ -66,6 +67,8 @@ package enum DefinitionNamesPlan {
             }
         }
 
+        /// Returns `NamesAccepted` and, until it is true once, `Established`. `isTrusted` is false if the conversion
+        /// webhook has an unusable `caBundle`.
         func conditions(_ definition: DefinitionView, isTrusted: Bool, now: Int64) -> [JSON] {
             var list = [
                 Conditions.make(

@@ -38,6 +38,8 @@ package enum DeviceClaimPlan {
         return changes + reservations(pod, known)
     }
 
+    /// Whether an entry with a template needs no new claim: the pod's status says that none is needed, or it names a
+    /// claim that exists and that the pod owns.
     private static func hasClaim(_ entry: PodDeviceClaims.Entry, _ pod: PodView, _ known: [String: JSON]) -> Bool {
         guard entry.isResolved, let name = entry.claim else { return entry.isResolved }
         return known[name]?.controllerReference?["uid"]?.string == pod.uid

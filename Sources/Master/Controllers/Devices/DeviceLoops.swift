@@ -5,7 +5,9 @@ import API
 
 struct DeviceLoops: ControllerArea {
     private let caches: Caches
+    /// Creates and reserves the claims of a pod. Its queue keys are pods.
     private let pods: Loop
+    /// Releases a claim that its pods no longer need. Its queue keys are claims.
     private let claims: Loop
 
     init(_ setup: ControllerSetup) {
@@ -47,6 +49,7 @@ struct DeviceLoops: ControllerArea {
         }
         caches.devices.claims.onChange { [self] key, old, new in
             if new != nil { claims.enqueue(key) }
+            // Pods are indexed by the claims (`devices:`) and templates (`devicetemplate:`) that they name.
             for pod in caches.pods.values("devices:\(key)") { pods.enqueue(pod.key) }
             if let claim = new ?? old, let owner = claim.controllerReference, owner["kind"] == "Pod" {
                 pods.enqueue("\(claim.namespace)/\(owner["name"]?.string ?? "")")

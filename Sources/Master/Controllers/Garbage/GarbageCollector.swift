@@ -6,6 +6,7 @@ import API
 
 /// Deletes objects whose owners are gone, and completes foreground and orphan deletions.
 package final class GarbageCollector: Sendable {
+    /// One informer for each served resource. They supply the metadata for `graph`.
     private let sources: OwnershipSources
     private let graph: Locked<OwnerGraph>
     private let handlers: Locked<Handlers>
@@ -27,6 +28,7 @@ package final class GarbageCollector: Sendable {
         }
     }
 
+    /// Starts the informers. `enqueue` receives the UID of each object that must be reconciled.
     func start(enqueue: @escaping @Sendable (String) -> Void) {
         handlers.withLock { $0.enqueue = enqueue }
         // When a new kind is served, recheck the objects that have an owner of that kind. Until now, such an owner was
@@ -80,6 +82,7 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Evaluates an object as freshly read from the API server.
+    /// Owners that the graph lacks are looked up in the API server, and the graph then decides again.
     private func evaluate(_ object: OwnedObject, _ leader: ActingLeader) async -> ReconcileResult {
         var lookups: OwnerLookups = [:]
         while true {
@@ -108,6 +111,7 @@ package final class GarbageCollector: Sendable {
     {
         let kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
         guard let served = sources.resource(of: kind) else { return true }
+        // A cluster-scoped object cannot have a namespaced owner. As in Kubernetes, such an object is never collected.
         if served.isNamespaced && object.target.namespace.isEmpty { return true }
         do throws(StatusError) {
             let storedOwner = try await leader.client.get(
@@ -197,6 +201,7 @@ package final class GarbageCollector: Sendable {
         await rewriteOwners(objects, leader) { owners.contains($0["uid"]?.string ?? "") ? JSON?.none : $0 }
     }
 
+    /// Applies `change` to each owner reference of the objects, as `patchMetadataList` describes.
     private func rewriteOwners(
         _ objects: [OwnedObject], _ leader: ActingLeader, _ change: @escaping @Sendable (JSON) -> JSON?
     ) async -> ReconcileResult {
@@ -242,6 +247,7 @@ package final class GarbageCollector: Sendable {
                 guard result.failures.contains(where: \.error.isConflict) else { return result }
             } catch {
                 if error.isNotFound { return ReconcileResult() }
+                // A failure must name a change, so the failed read is reported as an empty patch.
                 let change = Change.patch(object.resource, object.target, .merge, [:])
                 return ReconcileResult(failures: [.init(change: change, error: error)])
             }

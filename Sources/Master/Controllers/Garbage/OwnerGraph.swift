@@ -61,6 +61,7 @@ package typealias OwnerLookups = [String: Bool]
 /// All objects and their owner references, by UID.
 package struct OwnerGraph: Sendable {
     private var objects: [String: OwnedObject] = [:]
+    /// The UIDs of each owner's dependents, by the owner's UID. The owner itself need not be in `objects`.
     private var dependents: [String: Set<String>] = [:]
 
     package init() {}
@@ -124,6 +125,8 @@ package struct OwnerGraph: Sendable {
     package func verdict(_ object: OwnedObject, _ lookups: OwnerLookups = [:]) -> OwnerVerdict {
         guard !object.isBeingDeleted, !object.owners.isEmpty else { return .keep }
         let uid = object.target.uid
+        // The owners by state: `live` ones exist, `dangling` ones do not, `waiting` ones are in foreground deletion,
+        // and `unknown` ones must be looked up.
         var live: [String] = []
         var dangling: [String] = []
         var waiting: [String] = []
@@ -173,6 +176,7 @@ package struct OwnerGraph: Sendable {
         }
     }
 
+    /// The owners that are in foreground deletion and that this object blocks.
     private func waitingOwners(of uid: String) -> [String] {
         Self.blockedOwners(objects[uid]).sorted().filter { objects[$0]?.waitsForDependents == true }
     }

@@ -75,6 +75,8 @@ final class OwnershipSources: Sendable {
             for wantedResource in wanted {
                 var source = unmatched.removeValue(forKey: wantedResource.resource.groupResource)
                 if source?.served != wantedResource {
+                    // The resource has changed, for example its version: put the old informer back, so that it is
+                    // retired.
                     if let source { unmatched[wantedResource.resource.groupResource] = source }
                     let newSource = self.makeSource(wantedResource)
                     started.append(newSource)

@@ -30,6 +30,7 @@ package struct PodGarbagePlan: Sendable {
         }
         for pod in pods {
             if let since = missingSince[pod.nodeName], since &+ Self.quarantineMilliseconds <= now {
+                // With the empty UID, the API server must confirm that no Node at all has this name.
                 let node = Target(namespace: "", name: pod.nodeName, uid: "")
                 changes.append(
                     [.require(.missing(.nodes, node))] + markFailed(pod, Self.nodeGoneCondition(now)) + [
@@ -66,10 +67,13 @@ package struct PodGarbagePlan: Sendable {
 
 /// Tracks how long each node has been missing while pods are still bound to it, by the monotonic clock. No I/O.
 package struct MissingNodes: Sendable {
+    /// The time in milliseconds at which each node was first found missing, by node name.
     package private(set) var since: [String: Int64] = [:]
 
     package init() {}
 
+    /// `named` holds the `nodeName` of each pod, which is "" for an unscheduled one. `existing` holds the names of the
+    /// Nodes.
     package mutating func update(named: Set<String>, existing: Set<String>, now: Int64) {
         let missing = named.subtracting(existing).subtracting([""])
         since = since.filter { missing.contains($0.key) }
@@ -77,5 +81,6 @@ package struct MissingNodes: Sendable {
     }
 
     /// The same times as the wall clock shows them now, so that a jump of that clock does not shorten the quarantine.
+    /// `steady` and `wall` are the current readings of the monotonic clock and the wall clock.
     package func wallTimes(steady: Int64, wall: Int64) -> [String: Int64] { since.mapValues { wall &- steady &+ $0 } }
 }

@@ -22,6 +22,7 @@ package enum AccountTokenPlan {
 
     /// Returns the Secret with its missing data added. `headers` holds the JWT headers of the trusted signing keys; a
     /// token with any other header is replaced.
+    /// `authority` is the cluster's CA as PEM; if it is empty, `ca.crt` is left alone.
     package static func filled(
         _ secret: JSON, account: Target, authority: String, headers: Set<String> = [], sign: (JSON) throws -> String
     ) rethrows -> JSON {
@@ -85,14 +86,17 @@ struct AccountTokenLoop: ControllerArea {
     }
 }
 
-/// The controller loop. Its cache may lag, so it rereads a Secret from the API server before deleting or filling it.
+/// Reconciles one token Secret. The caches may lag, so it asks the API server for a missing ServiceAccount before
+/// deleting the Secret, and for the Secret before filling it.
 struct AccountTokenController: Sendable {
     /// The prefix of the queue key for a deleted Secret: `gone:namespace/account/secret`.
     static let deletedKeyPrefix = "gone:"
     private static let retryMilliseconds: Int64 = 1000
 
     let caches: Caches
+    /// The cluster's CA as PEM.
     let authority: String
+    /// The JWT headers of the trusted signing keys; if empty, any token is accepted.
     let headers: Set<String>
     let sign: @Sendable (_ claims: JSON) throws -> String
 
@@ -112,6 +116,7 @@ struct AccountTokenController: Sendable {
         }
     }
 
+    /// The Secret's ServiceAccount; nil if it does not exist or has another UID than the Secret records.
     private func account(of token: AccountToken, _ leader: ActingLeader) async throws(StatusError) -> Target? {
         func matchesToken(_ account: Target) -> Bool { token.accountUID.isEmpty || token.accountUID == account.uid }
         if let cached = caches.serviceAccounts.get("\(token.target.namespace)/\(token.account)"), matchesToken(cached) {
@@ -144,6 +149,7 @@ struct AccountTokenController: Sendable {
         return await leader.perform([.update(.secrets, filled)])
     }
 
+    /// Removes a deleted Secret from its ServiceAccount's `secrets`. `key` is `namespace/account/secret`.
     private func removeSecretReference(
         _ key: Substring, _ leader: ActingLeader
     ) async throws(StatusError) -> ReconcileResult {

@@ -23,6 +23,8 @@ package enum CertificatePlan {
     /// Decides a request automatically. Returns nil if the request is already decided or is left to an administrator.
     /// `nodesAt` returns the live nodes that have an address, starting with the address's owner. `isJoining` is true if
     /// the requesting node is not registered yet.
+    /// `identity` is the parsed `spec.request`, or nil if that is invalid. `approvesServing` enables the approval of
+    /// serving certificates. `taken` holds the names and addresses of masters and Services.
     package static func approval(
         _ request: JSON, _ identity: RequestedIdentity?, approvesServing: Bool, taken: TakenNames = TakenNames(),
         isJoining: Bool = false, nodesAt: (_ address: String) -> [String] = { _ in [] }
@@ -66,6 +68,7 @@ package enum CertificatePlan {
         return nil
     }
 
+    /// The node name in a common name `system:node:NAME`.
     private static func node(_ identity: RequestedIdentity) -> String {
         String(identity.commonName.dropFirst(SignerRules.nodePrefix.count))
     }
@@ -143,6 +146,7 @@ struct CertificateController: Sendable {
     private static let recheckMilliseconds: Int64 = 60_000
 
     let authority: CertificateAuthority
+    /// The further checks for a joining machine: its token, and whether its name and addresses are free.
     let joins: JoinReview
 
     func reconcile(_ request: JSON, _ leader: ActingLeader) async -> ReconcileResult {

@@ -12,7 +12,9 @@ struct JoinReview: Sendable {
     private static let pendingMilliseconds: Int64 = 60_000
 
     let caches: Caches
+    /// The last heartbeat of each node.
     let health: Locked<NodeHealth>
+    /// The node names that recently got a certificate or are being decided now.
     let names = Locked(GrantedNames())
 
     init(_ setup: ControllerSetup) {
@@ -33,6 +35,7 @@ struct JoinReview: Sendable {
     }
 
     /// Whether the node that asks for a certificate has a Node object.
+    /// The result is meaningful only for a request from a user `system:node:NAME`.
     func isRegistered(_ request: JSON) -> Bool {
         let user = request["spec", "username"]?.string ?? ""
         return caches.nodes.get(String(user.dropFirst(SignerRules.nodePrefix.count))) != nil
@@ -60,6 +63,7 @@ struct JoinReview: Sendable {
     }
 
     /// Approves or denies the request of a machine for the client certificate of the node `name`.
+    /// `message` is the message of the Approved condition.
     func decide(
         _ request: JSON, _ name: String, _ authority: CertificateAuthority, _ message: String, _ leader: ActingLeader
     ) async -> ReconcileResult {
@@ -113,6 +117,7 @@ struct JoinReview: Sendable {
     ) async throws(StatusError) -> String? {
         guard let id = Self.token(of: request) else { return nil }
         guard let secret = try await secret("bootstrap-token-\(id)", leader) else { return "the token was deleted" }
+        // The Secret that `masterTicket` names exists only for a token with which masters join.
         if try await self.secret(authority.masterTicket(id), leader) != nil {
             return "the token is for masters: 'tern token create --join worker' on a master prints a worker's command"
         }

@@ -22,6 +22,7 @@ package enum RootCAPublisher {
         + "the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of "
         + "Kubernetes clusters."
 
+    /// Creates or corrects the namespace's ConfigMap with the CA. `existing` is the cached ConfigMap, and `ca` is PEM.
     package static func changes(_ namespace: JSON?, existing: JSON?, ca: String) -> [Change] {
         guard let namespace, !namespace.isBeingDeleted else { return [] }
         guard var map = existing else {

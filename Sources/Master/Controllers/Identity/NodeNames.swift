@@ -36,7 +36,9 @@ package struct GrantedNames: Sendable {
     package struct Grant: Sendable, Hashable {
         /// The name of the certificate request.
         package var request: String
+        /// The UID of the certificate request.
         package var uid: String
+        /// When the certificate was granted, in milliseconds since 1970.
         package var at: Int64
 
         package init(_ request: JSON, at: Int64) {
@@ -75,6 +77,7 @@ package struct GrantedNames: Sendable {
 
     /// Frees the name of a deleted node.
     package mutating func forget(node: String) { grants[node] = nil }
+    /// Frees the name that a deleted certificate request was granted.
     package mutating func forget(request uid: String) { grants = grants.filter { $0.value.uid != uid } }
 }
 
@@ -84,6 +87,7 @@ package enum NodeNamePlan {
 
     /// Returns the reason why the machine may not use `name`, or nil if it may. `grant` is the latest certificate for
     /// the name, whose Node may not be registered yet.
+    /// `node` is the existing node of that name. `taken` holds the names of masters and other servers.
     package static func refusal(
         _ name: String, for request: JSON, node: KnownNode?, grant: GrantedNames.Grant?, taken: TakenNames, now: Int64
     ) -> String? {

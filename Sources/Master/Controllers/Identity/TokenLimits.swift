@@ -5,6 +5,7 @@ import API
 
 package struct TokenLimits: Sendable, Hashable {
     private static let secretKeys = (node: "tern-node", uses: "tern-uses", users: "tern-used-by")
+    /// The highest number of uses that a new token may be given.
     package static let usesMax = 1000
 
     /// The only node that may join with the token; nil allows any node.

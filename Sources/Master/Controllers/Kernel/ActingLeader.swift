@@ -37,8 +37,11 @@ package struct ReconcileResult: Sendable {
 package struct ActingLeader: Sendable {
     package let client: any ObjectClient
     let recorder: EventRecorder
+    /// The controller that events name as their source.
     let component: String
+    /// The wall clock, in milliseconds since 1970.
     let now: @Sendable () -> Int64
+    /// Records a metric.
     let measure: @Sendable (MetricObservation) -> Void
 
     package init(
@@ -96,6 +99,7 @@ package struct ActingLeader: Sendable {
         return results
     }
 
+    /// Carries out one change. `versions` is explained at `write`.
     private func perform(_ change: Change, _ versions: inout [String: JSON]) async -> ReconcileResult {
         switch change {
         case .event(let event):
@@ -118,6 +122,7 @@ package struct ActingLeader: Sendable {
             return ReconcileResult(written: written)
         } catch {
             if error.isNotFound && change.ignoresNotFound { return ReconcileResult() }
+            // A terminating namespace accepts no new objects, so a retry would be useless.
             if case .create = change, error.isNamespaceTerminating { return ReconcileResult() }
             return ReconcileResult(failures: [.init(change: change, error: error)])
         }
@@ -126,6 +131,7 @@ package struct ActingLeader: Sendable {
     /// Waits until every earlier write of this leader has its final outcome and the caches show it. It does so by
     /// renewing the controllers' Lease: the log is ordered, so that write succeeds only after all earlier ones. A read
     /// would not do, because it does not wait for uncommitted entries.
+    /// `copies` are the caches that must catch up.
     func waitForPendingWrites(_ copies: [any InformerCache]) async {
         while true {
             let renewal: JSON = ["spec": ["renewTime": .string(Timestamp.microseconds(now()))]]
@@ -146,6 +152,7 @@ package struct ActingLeader: Sendable {
         do throws(StatusError) {
             let object = try await client.get(resource, namespace: target.scope, name: target.name)
             if case .alive = requirement, object.uid == target.uid, !object.isBeingDeleted { return ReconcileResult() }
+            // With an empty UID, `missing` requires that no object at all has the name.
             if case .missing = requirement, !target.uid.isEmpty, object.uid != target.uid { return ReconcileResult() }
             if case .hasFinalizer(_, _, let finalizer) = requirement, object.uid == target.uid,
                 object.finalizers.contains(finalizer)
@@ -161,6 +168,7 @@ package struct ActingLeader: Sendable {
 
     /// Sends one write to the API server. `versions` holds the resourceVersions that earlier writes of the same list
     /// returned, so that several writes to one object do not conflict with each other.
+    /// Returns what the caches must show afterwards, and the object's name, which the server may have generated.
     private func write(
         _ change: Change, _ versions: inout [String: JSON]
     ) async throws(StatusError) -> (

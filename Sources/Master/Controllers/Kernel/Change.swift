@@ -32,6 +32,7 @@ package enum Requirement: Sendable, Hashable {
     /// The object exists, has this uid and is not being deleted.
     case alive(GroupVersionResource, Target)
     /// No object has this name, or the object with this name has a different UID.
+    /// If the target's UID is "", no object at all may have the name.
     case missing(GroupVersionResource, Target)
     /// The object exists, has this uid and this finalizer.
     case hasFinalizer(GroupVersionResource, Target, finalizer: String)

@@ -6,7 +6,9 @@ import API
 
 /// A write that a cache may not show yet.
 package enum ExpectedWrite: Sendable, Hashable {
+    /// A creation, update or patch, with the store revision that it produced.
     case revision(GroupVersionResource, UInt64)
+    /// A deletion.
     case gone(GroupVersionResource, Target)
 }
 

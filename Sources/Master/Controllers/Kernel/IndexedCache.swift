@@ -36,6 +36,8 @@ package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
     private let informer: Informer<Value>
     private let identity: @Sendable (Value) -> (uid: String, isBeingDeleted: Bool)
 
+    /// `transform` reduces an object to the value that is cached. `identity` reads from a value what
+    /// `containsLiveObject` needs.
     init(
         _ registry: CacheRegistry, _ scope: InformerScope, transform: @escaping @Sendable (JSON) -> Value?,
         identity: @escaping @Sendable (Value) -> (uid: String, isBeingDeleted: Bool),

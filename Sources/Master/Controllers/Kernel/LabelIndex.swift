@@ -12,6 +12,7 @@ enum LabelIndex {
 
     /// The index entry for an object that has a selector. It is based on one label that the selector requires, if there
     /// is such a label. Returns nil if the selector matches nothing.
+    /// Without such a label the entry is `selects:NAMESPACE/`, which `maybeSelecting` includes in every lookup.
     static func entry(for selector: MatchSelector, in namespace: String) -> String? {
         guard let requirements = selector.requirements else { return nil }
         let label = requirements.first { $0.operation == .in && $0.values.count == 1 }

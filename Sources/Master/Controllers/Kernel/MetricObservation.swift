@@ -9,11 +9,14 @@ package struct MetricObservation: Sendable, Hashable {
         case jobCreationSkewSeconds, jobDeletionSeconds
     }
     package var name: Name
+    /// The label values, in the order of `name.labels`.
     package var labels: [String]
+    /// The increment of a counter, or the sample of a histogram.
     package var value: Double
 }
 
 extension MetricObservation.Name {
+    /// The name under which the metric is exported.
     package var text: String {
         switch self {
         case .jobSyncs: "job_controller_job_syncs_total"
@@ -42,6 +45,7 @@ extension MetricObservation.Name {
         }
     }
 
+    /// The names of the metric's labels.
     package var labels: [String] {
         switch self {
         case .jobSyncs, .jobSyncSeconds: ["completion_mode", "result", "action"]

@@ -63,6 +63,7 @@ enum Conditions {
     static func remove(_ list: inout [JSON], _ type: String) { list.removeAll { $0["type"]?.string == type } }
 
     /// Builds a condition. With `updated`, it also has a `lastUpdateTime`.
+    /// `now` is in milliseconds since 1970; `Timestamp.seconds` formats it to whole seconds.
     static func make(
         _ type: String, _ status: String, _ reason: String, _ message: String, now: Int64, updated: Bool = false
     ) -> JSON {
@@ -97,6 +98,7 @@ enum NameHash {
     private static let alphabet = Array("bcdfghjklmnpqrstvwxz2456789")
 
     /// Returns a short hash of a pod template. The order of the template's members does not affect the hash.
+    /// `collisions` is the owner's `status.collisionCount`, which gives the same template another hash.
     static func template(_ template: JSON, collisions: Int64?) -> String {
         var hash = fnvOffsetBasis
         mix(template.withoutEmptyFields, &hash)
@@ -109,6 +111,7 @@ enum NameHash {
         String(String(hash).utf8.map { alphabet[Int($0) % alphabet.count] })
     }
 
+    /// Adds a value to the hash. Type letters and terminators keep different values from producing the same bytes.
     private static func mix(_ json: JSON, _ hash: inout UInt32) {
         switch json {
         case .null: mix("n", &hash)

@@ -10,7 +10,9 @@ struct NamespaceLoops: ControllerArea {
     private let rootCAs: Loop
     private let clusterRoles: Loop
     private let certificates: Loop
+    /// The checks of joining machines, which the `certificates` loop uses.
     private let joins: JoinReview
+    /// Deletes expired bootstrap tokens.
     private let tokens: Loop
 
     init(_ setup: ControllerSetup) {

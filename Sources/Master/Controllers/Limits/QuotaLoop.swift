@@ -9,6 +9,7 @@ struct QuotaLoop: ControllerArea {
     private static let periodMilliseconds: Int64 = 300_000
     private let caches: Caches
     private let quotas: IndexedCache<JSON>
+    /// Used only to learn of deletions, because it watches every kind.
     private let collector: GarbageCollector
     private let loop: Loop
 

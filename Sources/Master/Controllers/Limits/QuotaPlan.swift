@@ -6,6 +6,7 @@ import API
 enum QuotaPlan {
     /// Returns the quota with a recounted status, or nil if the status is already correct. `objects` holds the
     /// namespace's objects by resource, and must have been listed after `quota` was read.
+    /// `now` is in seconds since 1970.
     static func changes(_ quota: JSON, _ objects: [GroupVersionResource: [JSON]], now: Double) -> JSON? {
         let hard = quota["spec", "hard"] ?? [:]
         let scopes = QuotaScopes(quota["spec"])
@@ -27,6 +28,7 @@ enum QuotaPlan {
         return changed
     }
 
+    /// Compares two statuses by the values of their quantities, so that `1Gi` equals `1024Mi`.
     private static func areEqual(_ old: JSON?, _ new: JSON) -> Bool {
         ["hard", "used"].allSatisfy { list in
             let (left, right) = (old?[list]?.object?.members ?? [], new[list] ?? [:])

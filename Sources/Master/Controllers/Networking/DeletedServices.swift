@@ -42,6 +42,7 @@ package struct DeletedServices: Sendable {
         if let uid = leftoverUIDs[endpoints.key] { return uid == endpoints.uid }
         guard let revision = deletionRevisions[endpoints.key], let endpointsRevision = UInt64(endpoints.resourceVersion)
         else { return false }
+        // Endpoints that were written after the Service's deletion are not leftovers.
         return endpointsRevision <= revision
     }
 }

@@ -158,6 +158,7 @@ struct AddressGroup {
         var byPort: [JSON: [String: Address]] = [:]
         for subset in subsets {
             let ports = subset["ports"]?.elements ?? []
+            // `.null` is the key for the addresses of a subset without ports.
             for port in ports.isEmpty ? [.null] : ports {
                 for (list, isReady) in [("addresses", true), ("notReadyAddresses", false)] {
                     for json in subset[list]?.elements ?? [] {
@@ -170,6 +171,7 @@ struct AddressGroup {
                 }
             }
         }
+        // Ports that have exactly the same addresses form one group.
         let groups = Dictionary(grouping: byPort.keys, by: { byPort[$0] ?? [:] })
         return groups.map { addresses, ports in
             AddressGroup(

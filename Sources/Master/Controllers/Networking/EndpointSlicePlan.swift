@@ -19,6 +19,8 @@ package enum EndpointSlicePlan {
         -> [Change]
     {
         let managedSlices = slices.filter { $0.labels[managedByLabel] == manager && !$0.isBeingDeleted }
+        // `ServiceEndpoints` is nil for an ExternalName Service or one without a selector. The slices of such a Service
+        // are left alone; they are deleted only with the Service.
         guard let service, !service.isBeingDeleted, ServiceEndpoints(service, pods: []) != nil else {
             guard service == nil || service?.isBeingDeleted == true else { return [] }
             return managedSlices.map { .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid)) }
@@ -127,6 +129,7 @@ package enum EndpointSlicePlan {
             queue = queue.dropFirst(more.count)
         }
         var changes: [Change] = []
+        // True until a slice is kept or created. It lets exactly one empty slice remain when there are no endpoints.
         var hasNoSliceYet = true
         for (slice, list) in contents {
             if list.isEmpty && !(hasNoSliceYet && endpoints.isEmpty) {
@@ -145,6 +148,7 @@ package enum EndpointSlicePlan {
         return changes
     }
 
+    /// The key by which an endpoint is recognized in an existing slice: its pod's UID and its address.
     private static func identity(_ endpoint: JSON) -> String {
         "\(endpoint["targetRef", "uid"]?.string ?? "") \(address(endpoint))"
     }

@@ -19,6 +19,7 @@ package enum EndpointsPlan {
             guard let existing, existing.labels[managedByLabel] != nil || (service == nil && isLeft) else { return [] }
             return [.delete(.endpoints, Target(existing), DeleteOptions(uid: existing.uid))]
         }
+        // Nil for an ExternalName Service or one without a selector, whose Endpoints are managed by users.
         guard let wanted = ServiceEndpoints(service, pods: pods) else { return [] }
         let (subsets, isTruncated) = subsets(wanted)
         var labels = service.labels

@@ -4,8 +4,11 @@ import API
 
 struct ServiceAddressLoops: ControllerArea {
     private let caches: Caches
+    /// Maintains the finalizer and the Ready condition of each ServiceCIDR.
     private let ranges: Loop
+    /// Gives each cluster IP of a Service its IPAddress.
     private let services: Loop
+    /// Deletes an IPAddress that no Service uses.
     private let addresses: Loop
 
     init(_ setup: ControllerSetup) {
@@ -50,6 +53,7 @@ struct ServiceAddressLoops: ControllerArea {
             if old?["spec"] != new?["spec"] { for key in caches.services.keys { services.enqueue(key) } }
         }
         caches.services.onChange { [services] key, old, new in
+            // `ServiceAddress.all` returns a Service's cluster IPs.
             if new != nil && ServiceAddress.all(of: old ?? [:]) != ServiceAddress.all(of: new ?? [:]) {
                 services.enqueue(key)
             }

@@ -9,9 +9,11 @@ enum ServiceAddressPlan {
     /// may show its object before the other does.
     static let minimumAgeMilliseconds: Int64 = 2000
 
-    /// The cached objects that the plan reads.
+    /// The cached objects that the plan reads, and the time in milliseconds since 1970.
     struct Snapshot {
+        /// The ranges of all ServiceCIDRs.
         var ranges: [CIDR]
+        /// Looks up an IPAddress by its name, which is the address.
         var address: (String) -> AddressView?
         /// Looks up a Service by `namespace/name`.
         var service: (String) -> JSON?
@@ -59,6 +61,8 @@ enum ServiceAddressPlan {
         .create(.ipAddresses, ServiceAddress.object(name, namespace: service.namespace, service: service.name))
     }
 
+    /// Replaces an existing IPAddress that has wrong labels or does not refer to `service`. If it refers to another
+    /// Service that has this address too, only warns.
     private static func repair(
         _ ipAddress: AddressView, _ family: String, _ service: JSON, _ snapshot: Snapshot,
         _ warning: (String, String) -> Change
@@ -79,6 +83,7 @@ enum ServiceAddressPlan {
 
     /// Deletes an IPAddress that its Service does not use.
     static func changes(of address: AddressView, _ snapshot: Snapshot) -> [Change] {
+        // Leave alone an IPAddress that another allocator manages.
         guard address.isAllocated else { return [] }
         let name = address.target.name
         func cleanUp(_ reason: String, _ text: String, after requirement: Requirement? = nil) -> [Change] {

@@ -7,6 +7,7 @@ import API
 struct EndpointPort: Sendable, Hashable {
     var name: String
     var number: Int64
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     var transport: String
     var appProtocol: String
 
@@ -83,6 +84,7 @@ struct ServiceEndpoints: Sendable {
 }
 
 extension ServiceBackend {
+    /// The endpoint's `targetRef`.
     var reference: JSON {
         ["kind": "Pod", "namespace": .string(pod.namespace), "name": .string(pod.name), "uid": .string(pod.uid)]
     }

@@ -4,6 +4,7 @@ import API
 
 struct ServiceLoops: ControllerArea {
     private let caches: Caches
+    /// Remembers which Endpoints a deleted Service left behind, so that they are deleted too.
     private let deletedServices = Locked(DeletedServices())
     private let endpoints: Loop
     private let endpointSlices: Loop
@@ -95,6 +96,7 @@ struct ServiceLoops: ControllerArea {
         caches.pods.onChange { [caches] _, old, new in
             if Self.isIrrelevantUpdate(old, new) { return }
             for pod in [old, new].compactMap({ $0 }) {
+                // `maybeSelecting` is an index lookup by one label, so the full selector must still be checked.
                 for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)
                 where LabelIndex.labelMapSelector(service["spec", "selector"]).matches(pod.labels) {
                     enqueueEndpointsAndSlices(service.key)

@@ -9,6 +9,7 @@ enum ServiceRangePlan {
     static let recheckMilliseconds: Int64 = 1000
 
     /// `addresses` are the addresses that Services use.
+    /// `others` are all ServiceCIDRs, and may include `object` itself.
     static func changes(_ object: JSON, others: [JSON], addresses: [IPAddress], now: Int64) -> [Change] {
         guard object.isBeingDeleted else { return ensureFinalizerAndReady(object, now) }
         guard object.finalizers.contains(finalizer) else { return [] }

@@ -15,6 +15,7 @@ package struct EvictionRateLimiter: Sendable {
     private struct Zone: Sendable {
         var health = ZoneHealth.normal
         var nodes = 0
+        /// When a node of the zone was last cleared for eviction, in milliseconds since 1970.
         var lastGrant: Int64?
     }
     private var zones: [String: Zone] = [:]

@@ -14,6 +14,7 @@ package enum NodeIPAMPlan {
         for node in nodes.sorted(by: { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }) {
             let families = node.podCIDRs.map { CIDR($0)?.family }
             let missing = pools.indices.filter { !families.contains(pools[$0].range.family) }
+            // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
             if missing.isEmpty || families.contains(nil) { continue }
             guard missing.allSatisfy({ pools[$0].advanceToFree() }) else {
                 changes.append(

@@ -128,6 +128,7 @@ package struct NodeLifecyclePlan: Sendable {
         return silence > (hasReported ? options.gracePeriodMilliseconds : options.startupGracePeriodMilliseconds)
     }
 
+    /// Sets the conditions that the kubelet reports to Unknown, unless they already are.
     private func markUnknown(_ node: NodeView) -> [Change] {
         let staleTypes = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"].filter {
             node.conditions[$0]?.status != "Unknown"
@@ -159,6 +160,7 @@ package struct NodeLifecyclePlan: Sendable {
             wanted.append(Taint(key: key, effect: "NoSchedule"))
         }
         if node.unschedulable { wanted.append(Taint(key: "node.kubernetes.io/unschedulable", effect: "NoSchedule")) }
+        // Keep the taints that this controller does not manage, and the wanted ones with their `timeAdded`.
         let kept = node.taints.filter { old in
             guard Self.managedTaintKeys.contains(old.taint.key), old.taint.effect != "PreferNoSchedule" else {
                 return true

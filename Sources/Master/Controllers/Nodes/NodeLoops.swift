@@ -15,8 +15,11 @@ struct NodeLoops: ControllerArea {
     private let health: Locked<NodeHealth>
     private let lifecycle: Loop
     private let eviction: Loop
+    /// The cluster CIDR of each IP family.
     private let podRanges: [PodRange]
+    /// Assigns pod CIDRs to nodes.
     private let ranges: Loop
+    /// Labels the nodes that are also masters as `control-plane`.
     private let roles: Loop
     private let podGC: Loop
 
@@ -45,7 +48,9 @@ struct NodeLoops: ControllerArea {
             let pods = caches.pods.all { $0.isFinished || $0.isBeingDeleted || !existing.contains($0.nodeName) }
             let (now, steady) = (leader.now(), MonotonicClock.milliseconds)
             let masters = options.masters()
+            // Pods that represent a master's components name the master as their node, which need not be a Node.
             let candidates = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
+            // Absence is measured by the monotonic clock (`steady`), and converted to wall-clock times for the plan.
             let since = missing.withLock { missing in
                 missing.update(named: Set(candidates.map(\.nodeName)), existing: existing, now: steady)
                 return missing.wallTimes(steady: steady, wall: now)
@@ -79,6 +84,8 @@ struct NodeLoops: ControllerArea {
             let nodes = caches.nodes.all
             let (now, steady) = (leader.now(), MonotonicClock.milliseconds)
             let silences = health.withLock { health in
+                // If the last round was this long ago, this master may have missed heartbeats: restart the grace
+                // period.
                 health.detectStall(now: steady, late: settings.gracePeriodMilliseconds / 2)
                 return Dictionary(
                     nodes.map { ($0.name, health.silence(of: $0.name, now: steady)) }, uniquingKeysWith: { $1 })
@@ -87,6 +94,7 @@ struct NodeLoops: ControllerArea {
                 NodeLifecyclePlan(settings, now: now).round(
                     nodes, &memory, silence: { silences[$0] ?? 0 }, pods: { caches.pods.values("node:\($0)") })
             }
+            // A node is ready again after none was, so all nodes get a new grace period, as under a new leader.
             if round.restartsGrace { health.withLock { $0.leadershipBegan(now: steady) } }
             var total = ReconcileResult()
             for (node, nodeResult) in zip(round.nodes, await leader.performEach(round.nodes.map(\.changes))) {

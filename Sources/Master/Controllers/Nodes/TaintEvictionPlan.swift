@@ -16,6 +16,7 @@ package struct TaintMemory: Sendable {
     var isEmpty: Bool { taintTimes.isEmpty && podsWithDeadline.isEmpty }
 
     /// The changes for the pods of the node.
+    /// Each inner list is carried out independently of the others. Times are in milliseconds since 1970.
     package mutating func changes(_ node: NodeView, _ pods: [PodView], now: Int64) -> [[Change]] {
         let taints = node.taints.filter { $0.taint.effect == "NoExecute" }
         // Ignore a `timeAdded` in the future, which comes from a clock that was ahead, and use the time at which the
@@ -60,6 +61,7 @@ enum TaintEvictionPlan {
         for (taint, since) in taints {
             // Only the first matching toleration counts.
             guard let i = pod.tolerations.firstIndex(where: { $0.tolerates(taint) }) else { return now }
+            // `tolerationSeconds` has one entry for each toleration; nil tolerates the taint forever.
             guard let seconds = pod.tolerationSeconds[i] else { continue }
             // For a pod that arrived after the taint, the toleration counts from its arrival.
             let arrival = pod.scheduledAt <= now &+ skewMillisecondsMax ? pod.scheduledAt : since

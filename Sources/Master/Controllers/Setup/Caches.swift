@@ -23,13 +23,16 @@ package final class Caches: Sendable {
     package let endpointSlices: IndexedCache<JSON>
     package let namespaces: IndexedCache<JSON>
     package let serviceAccounts: IndexedCache<Target>
+    /// The ConfigMaps named `rootCAName`.
     let rootCAs: IndexedCache<JSON>
     package let clusterRoles: IndexedCache<JSON>
     let signingRequests: IndexedCache<JSON>
     /// The ClusterTrustBundles that contain the API server's CA.
     let servingBundles: IndexedCache<JSON>
+    /// PodCertificateRequests.
     let podCertificates: IndexedCache<CreationTimeView>
     let bootstrapTokens: IndexedCache<BootstrapToken>
+    /// The Secrets that hold service account tokens.
     let accountTokens: IndexedCache<AccountToken>
     package let workloads: WorkloadCaches
     package let storage: StorageCaches
@@ -128,6 +131,7 @@ package final class Caches: Sendable {
 
     func start() { for cache in all { cache.start() } }
     func stop() { for cache in all { cache.stop() } }
+    /// The informers of all caches, as `ObjectClient.bringUpToDate` takes them.
     var copies: [any InformerCache] { all.map(\.copy) }
 
     /// Whether an expected write is visible in the cache. Always true for kinds without a complete cache.

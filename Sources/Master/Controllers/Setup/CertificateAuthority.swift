@@ -8,6 +8,7 @@ package struct RequestedIdentity: Sendable, Hashable {
     package var organizations: [String]
     package var dnsNames: [String]
     package var addresses: [String]
+    /// Whether the request has URIs among its subject alternative names.
     package var hasOtherNames: Bool
 
     package init(
@@ -73,6 +74,7 @@ package struct TakenNames: Sendable, Hashable {
     }
 
     /// Describes the owner of an address, for an error message. Returns nil if `node` may use the address.
+    /// The owner is "no machine" if `text` is not an address that a machine can have.
     func owner(of text: String, for node: String) -> String? {
         guard let address = IPAddress(text), !address.isLoopback, !address.isUnspecified, !address.isMulticast else {
             return "no machine"

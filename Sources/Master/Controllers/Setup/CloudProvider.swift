@@ -54,6 +54,7 @@ package protocol CloudProvider: Sendable {
     var name: String { get }
     /// Whether the workers must announce the addresses of load balancers on their network (ARP, neighbour discovery).
     var isAnnouncedByWorkers: Bool { get }
+    /// Looks up the machine of a node. `providerID` is the Node's `spec.providerID`, or "" if it has none yet.
     func instance(node: String, providerID: String) async throws(CloudError) -> InstanceLookup
     /// Creates or updates the load balancer of a Service and returns its addresses, or nil if the provider has no load
     /// balancers. `taken` holds the addresses of all Services, by `namespace/name`.

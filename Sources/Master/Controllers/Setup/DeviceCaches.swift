@@ -3,6 +3,7 @@
 import API
 
 package struct DeviceCaches: Sendable {
+    /// ResourceClaims, indexed by their controller as `owner:UID`.
     let claims: IndexedCache<JSON>
     let templates: IndexedCache<JSON>
 

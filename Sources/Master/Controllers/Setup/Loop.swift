@@ -11,7 +11,9 @@ package final class Loop: Sendable {
 
     private struct State {
         var queue = KeyQueue()
+        /// For each key, the writes that the caches must show before it is reconciled again.
         var expectations = Expectations()
+        /// The access to the API for the current term; nil while this master does not lead.
         var leader: ActingLeader?
         /// Incremented at each leadership change. Results and timers of an earlier term are ignored.
         var term = 0

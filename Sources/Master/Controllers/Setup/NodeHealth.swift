@@ -18,6 +18,7 @@ package struct NodeHealth: Sendable {
 
     package init() {}
 
+    /// Restarts the grace period of all nodes. Here and below, `now` is in milliseconds of the monotonic clock.
     package mutating func leadershipBegan(now: Int64) { graceStartedAt = now }
 
     /// Call this before each use of `silence`. If the previous call was at least `late` milliseconds ago, this master
@@ -33,6 +34,7 @@ package struct NodeHealth: Sendable {
         heartbeats[node] = Heartbeat(lease: lease, heartbeat: heartbeats[node]?.heartbeat ?? "", seenAt: now)
     }
 
+    /// Counts a changed `lastHeartbeatTime` of the Ready condition as a heartbeat.
     package mutating func observe(heartbeat: String, of node: String, now: Int64) {
         guard heartbeats[node]?.heartbeat != heartbeat else { return }
         heartbeats[node] = Heartbeat(lease: heartbeats[node]?.lease ?? "", heartbeat: heartbeat, seenAt: now)

@@ -4,12 +4,15 @@ import API
 
 /// Caches of volumes, claims and classes.
 package final class StorageCaches: Sendable {
+    /// Indexed by `class:CLASS` and, from the `claimRef`, by `claim:NAMESPACE/NAME`.
     let volumes: IndexedCache<JSON>
+    /// Indexed by `ns:NAMESPACE` and, unless the claim is Bound, by `unbound:CLASS`.
     let claims: IndexedCache<JSON>
     let classes: IndexedCache<JSON>
     let attributesClasses: IndexedCache<JSON>
     /// CSIDriver objects.
     let drivers: IndexedCache<JSON>
+    /// VolumeAttachments, indexed by `volume:NAME`.
     let attachments: IndexedCache<JSON>
 
     init(_ registry: CacheRegistry) {

@@ -5,6 +5,7 @@ import API
 struct AttachLoop: ControllerArea {
     private let caches: Caches
     private let volumes: Loop
+    /// Measures for how long each node has been unreachable, so that its volumes can be detached by force.
     private let silent: Locked<SilentNodes>
 
     init(_ setup: ControllerSetup) {

@@ -39,6 +39,7 @@ package enum AttachPlan {
         guard let source = inputs.volume["spec", "csi"], let driver = source["driver"]?.string,
             let handle = source["volumeHandle"]?.string
         else { return [] }
+        // An attachment belongs to this controller if it has the name that Kubernetes computes for it.
         let managedAttachments = inputs.attachments.filter { attachment in
             let node = attachment["spec", "nodeName"]?.string ?? ""
             return attachment.name == AttachedVolume.attachment(driver: driver, handle: handle, node: node)
@@ -55,6 +56,7 @@ package enum AttachPlan {
         }
         let attachedNodes = Set(managedAttachments.compactMap { $0["spec", "nodeName"]?.string })
         let unattachedNodes = wantedNodes.subtracting(attachedNodes)
+        // The number of further nodes to which the volume may be attached.
         let freeAttachments = planner.allowsMultiAttach ? Int.max : max(0, 1 - attachedNodes.count)
         let nodesToAttach = unattachedNodes.sorted().prefix(freeAttachments)
         let warnings = planner.multiAttachWarnings(
@@ -81,6 +83,7 @@ private struct AttachmentPlanner {
     var inputs: AttachInputs
     /// The volume's name in a Node's `volumesAttached` and `volumesInUse`.
     var key: String
+    /// The pods that need the volume attached to their node.
     var users: [PodView]
 
     /// Whether the volume may be attached to several nodes at once.

@@ -39,6 +39,7 @@ enum ClaimPlan {
             }
             return bind(volume, claim)
         }
+        // The scheduler sets the `selectedNode` annotation once it has chosen a node for the first pod.
         let waitsForConsumer =
             inputs.storageClass?["volumeBindingMode"] == "WaitForFirstConsumer"
             && claim.annotations[LocalStorage.selectedNode] == nil

@@ -73,6 +73,8 @@ enum ClaimProvision {
         if claim.annotations[LocalStorage.selectedNode] != nil && inputs.node == nil {
             return clearSelectedNode(claim)
         }
+        // `inputs.node` is the node that the scheduler selected, if any. `inputs.nodes` are all ready, schedulable
+        // nodes.
         guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes) else {
             return failure(claim, "no node can hold the volume")
         }

@@ -3,6 +3,7 @@
 import API
 
 enum ProtectionPlan {
+    /// Removes the protection finalizer of a terminating claim, unless one of `pods` uses the claim.
     static func claim(_ claim: JSON, pods: [PodView]) -> [Change] {
         let isUsed = pods.contains { pod in
             // Only scheduled pods can have the volume mounted. A pod that is shut down does not protect
@@ -22,6 +23,7 @@ enum ProtectionPlan {
             volume.annotations[ClaimProvision.provisionedByAnnotation] == LocalStorage.provisioner
             && volume["spec", "persistentVolumeReclaimPolicy"] == "Delete"
         if isDirectory, let node {
+            // The kubelet takes a volume off its Node's `removals` list once it has removed the directory.
             let isRemoved =
                 volume.annotations[LocalStorage.removalRequestedAnnotation] != nil
                 && !LocalStorage.removals(node).contains(volume.name)

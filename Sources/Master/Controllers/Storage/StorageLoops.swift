@@ -72,6 +72,7 @@ struct StorageLoops: ControllerArea {
         }
     }
 
+    /// The Node that has the volume's directory; nil if the volume is not such a directory or the Node is gone.
     private static func node(of volume: JSON, _ leader: ActingLeader) async throws(StatusError) -> JSON? {
         guard let name = volume.annotations[LocalStorage.node] else { return nil }
         do throws(StatusError) { return try await leader.client.get(.nodes, namespace: nil, name: name) } catch {
@@ -84,6 +85,7 @@ struct StorageLoops: ControllerArea {
 // Protection and ephemeral claims.
 extension StorageLoops {
     /// The keys of the protection loop have the forms `claim:NAMESPACE/NAME`, `volume:NAME` and `class:NAME`.
+    /// The class is a VolumeAttributesClass.
     private static func protectionKeys(_ storage: StorageCaches) -> [String] {
         storage.claims.all.filter(\.isBeingDeleted).map { "claim:\($0.key)" }
             + storage.volumes.all.filter(\.isBeingDeleted).map { "volume:\($0.name)" }
@@ -97,6 +99,7 @@ extension StorageLoops {
         let name = parts.last ?? ""
         switch parts.first {
         case "claim":
+            // Plan with the cached pods first. An empty plan means that the finalizer stays.
             guard let claim = storage.claims.get(name), claim.isBeingDeleted,
                 ProtectionPlan.claim(claim, pods: caches.pods.values("claim:\(name)")) != []
             else { return ReconcileResult() }
@@ -161,6 +164,7 @@ extension StorageLoops {
         storage.classes.onChange { [self] key, _, new in
             guard let new else { return }
             enqueueUnboundClaims(key)
+            // Claims without a class are indexed under "", and may now get the default class.
             if new.isDefaultStorageClass { enqueueUnboundClaims("") }
         }
         storage.attributesClasses.onChange { [protection] key, _, new in

@@ -8,9 +8,11 @@ enum VolumePlan {
     static func changes(_ volume: JSON, claim: JSON?, node: JSON?) -> [Change] {
         guard let reference = volume["spec", "claimRef"] else { return setPhase(volume, "Available") }
         let uid = reference["uid"]?.string ?? ""
+        // A `claimRef` without a UID only reserves the volume.
         if uid.isEmpty { return setPhase(volume, "Available") }
         if let claim, claim.uid == uid {
             let name = claim["spec", "volumeName"]?.string ?? ""
+            // A claim without a `volumeName` is still being bound; `ClaimPlan` completes that.
             if name.isEmpty || name == volume.name { return name.isEmpty ? [] : setPhase(volume, "Bound") }
             // The claim is bound to another volume. Unbind this volume, unless it was dynamically provisioned: then it
             // is released and reclaimed below.
@@ -30,6 +32,8 @@ enum VolumePlan {
         return [.updateStatus(.persistentVolumes, changed)]
     }
 
+    /// Removes a `claimRef` that the controller wrote. One that a user wrote loses only its UID, and so remains a
+    /// reservation.
     private static func unbind(_ volume: JSON) -> [Change] {
         var changed = volume
         if volume.annotations[ClaimPlan.boundByControllerAnnotation] != nil {

@@ -7,6 +7,7 @@ struct AccountToken: Sendable, Hashable {
     static let nameAnnotation = "kubernetes.io/service-account.name"
     static let uidAnnotation = "kubernetes.io/service-account.uid"
 
+    /// The Secret itself. `account` is the name of its ServiceAccount.
     var target: Target
     var account: String
     /// The UID of the ServiceAccount, from the annotation; "" if that is not set yet.
@@ -31,7 +32,9 @@ struct AccountToken: Sendable, Hashable {
     }
 
     var key: String { "\(target.namespace)/\(target.name)" }
+    /// The index entry under which the cache lists all token Secrets of this ServiceAccount.
     var accountKey: String { Self.accountKey("\(target.namespace)/\(account)") }
+    /// The index entry for a ServiceAccount's `namespace/name`.
     static func accountKey(_ key: String) -> String { "account:\(key)" }
 
     /// Whether the Secret has all its data, with the wanted CA and a token of a trusted key. `headers` holds the JWT

@@ -3,6 +3,7 @@
 import API
 
 package struct AddressView: Sendable, Hashable {
+    /// The object's name and UID. The name is the IP address.
     package var target: Target
     /// Milliseconds since 1970.
     package var createdAt: Int64

@@ -4,6 +4,7 @@ import API
 /// An object's identity and creation time.
 struct CreationTimeView: Sendable {
     var target: Target
+    /// Milliseconds since 1970.
     var createdAt: Int64
 
     init(_ object: JSON) { (target, createdAt) = (Target(object), object.createdAt) }

@@ -36,6 +36,7 @@ package struct DefinitionView: Sendable, Hashable {
 
     package var target: Target
     package var resourceVersion: String
+    /// The `creationTimestamp`, whose text sorts by time.
     package var created: String
     package var group: String
     /// The names in `spec.names`. `accepted` holds those in `status.acceptedNames`.

@@ -13,6 +13,7 @@ package final class JobPodView: Sendable {
         package var type: String
         package var status: String
     }
+    /// The key of both the label and the annotation that hold the completion index.
     static let indexKey = "batch.kubernetes.io/job-completion-index"
     static let failureCountAnnotation = "batch.kubernetes.io/job-index-failure-count"
     static let ignoredFailureCountAnnotation = "batch.kubernetes.io/job-index-ignored-failure-count"
@@ -21,6 +22,7 @@ package final class JobPodView: Sendable {
     package let index: Int64?
     /// Failures of the same index before this pod.
     package let failures: Int64
+    /// Earlier failures of the index that the pod failure policy ignored. They are not part of `failures`.
     let ignoredFailures: Int64
     /// The failed containers, with the regular containers before the init containers.
     package let exits: [Exit]
@@ -69,6 +71,7 @@ package final class JobPodView: Sendable {
             return since
         }
         if let deletion = Timestamp.milliseconds(pod["metadata", "deletionTimestamp"]?.string ?? "") {
+            // `deletionTimestamp` is the end of the grace period, not the time of the request.
             return deletion &- pod.number("metadata", "deletionGracePeriodSeconds") &* 1000
         }
         return pod.createdAt

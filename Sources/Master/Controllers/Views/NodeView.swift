@@ -59,7 +59,9 @@ package final class NodeView: Sendable {
     package let podCIDRs: [String]
     /// The machine's ID at the cloud provider; "" if it has none.
     package let providerID: String
+    /// The conditions by type.
     package let conditions: [String: NodeCondition]
+    /// Milliseconds since 1970.
     package let createdAt: Int64
     /// The node's `status.addresses`.
     package let statusAddresses: [NodeAddress]
@@ -98,6 +100,7 @@ package final class NodeView: Sendable {
     package var internalAddress: String { statusAddresses.first { $0.type == "InternalIP" }?.address ?? "" }
 
     /// The status of the Ready condition: `True`, `False` or `Unknown`.
+    /// A node without that condition counts as `Unknown`.
     package var ready: String { conditions["Ready"]?.status ?? "Unknown" }
 
     var target: Target { Target(namespace: "", name: name, uid: uid) }

@@ -7,6 +7,7 @@ package struct PodDeviceClaims: Sendable, Hashable {
         package var name: String
         /// The name of the claim, from the pod's spec or, for a generated claim, its status; nil if there is no claim.
         package var claim: String?
+        /// The ResourceClaimTemplate from which the claim is generated; nil if the spec names a claim.
         package var template: String?
         /// Whether the claim is determined: the spec names it, or the status names it or says that none is needed.
         package var isResolved: Bool
@@ -30,6 +31,7 @@ package struct PodDeviceClaims: Sendable, Hashable {
     package var isEmpty: Bool { entries.isEmpty }
 
     /// The index entries for looking up the pod by claim and by template.
+    /// `Caches` joins each pair to `KIND:NAMESPACE/NAME`.
     var indexes: [(kind: String, name: String)] {
         var all: [(kind: String, name: String)] = []
         for entry in entries {

@@ -61,6 +61,7 @@ package final class PodView: Sendable {
     let scheduledAt: Int64
     /// The highest restart count of any container.
     package let restarts: Int64
+    /// The pod's IP addresses, at most one for each family.
     package let addresses: [String]
     /// The pod's `spec.hostNetwork`.
     let isOnHostNetwork: Bool
@@ -68,13 +69,16 @@ package final class PodView: Sendable {
     package let isMirror: Bool
     package let hostname: String
     package let subdomain: String
+    /// The annotation `controller.kubernetes.io/pod-deletion-cost`; 0 if it is missing or invalid.
     package let deletionCost: Int64
+    /// The named ports of the containers and sidecars.
     package let ports: [ContainerPort]
     /// The tolerations that can match a NoExecute taint. `tolerationSeconds` has one entry for each.
     package let tolerations: [Toleration]
     package let tolerationSeconds: [Int64?]
     /// The fields that only the Job controller reads; nil unless a Job owns the pod.
     package let job: JobPodView?
+    /// The pod's PersistentVolumeClaims. `deviceClaims` are its ResourceClaims.
     package let claims: PodClaims
     package let deviceClaims: PodDeviceClaims
     /// For a pod that represents a Tern component: when its process started. nil for ordinary pods.

@@ -5,7 +5,9 @@ import API
 
 struct DaemonHistory: Sendable {
     let set: JSON
+    /// The set's own revisions, the lowest revision number first.
     let owned: [JSON]
+    /// The revision with the set's present pod template; nil if it has yet to be created.
     let current: JSON?
     private let orphans: [JSON]
 
@@ -32,12 +34,15 @@ struct DaemonHistory: Sendable {
 
     var currentHash: String { current?.labels[DaemonPlan.hashLabel] ?? "" }
 
+    /// Whether the pod has the present template, by its revision hash or by the deprecated template generation.
     func isCurrent(_ pod: PodView) -> Bool {
         if pod.labels[DaemonPlan.hashLabel] == currentHash { return true }
         return pod.labels[DaemonPlan.generationLabel] == set.annotations[DaemonPlan.generationAnnotation]
             && pod.labels[DaemonPlan.generationLabel] != nil
     }
 
+    /// Adopts orphans or creates the current revision, if needed. Otherwise gives that revision the highest number,
+    /// which it lacks after a rollback, and deletes old revisions.
     func changes(pods: [PodView]) -> [Change] {
         if !orphans.isEmpty { return RevisionOwnership.adoptions(orphans, by: set, .daemonSets, DaemonPlan.kind) }
         let highest = owned.last?.number("revision") ?? 0

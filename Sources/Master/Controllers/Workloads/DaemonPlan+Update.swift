@@ -18,6 +18,8 @@ extension DaemonPlan {
         if surge > 0 { updateBySurge() } else { updateInPlace() }
     }
 
+    /// Deletes outdated pods, which a later round replaces: all unavailable ones, and available ones as far as
+    /// `maxUnavailable` allows. A node's `alive` pods are those that are neither finished nor terminating.
     private mutating func updateInPlace() {
         var unavailable: Int64 = 0
         var available: [PodView] = []
@@ -61,6 +63,7 @@ extension DaemonPlan {
                 if !daemonNode.pods.isEmpty { counts.misscheduled += 1 }
                 continue
             }
+            // Only one pod per node is counted: the oldest, with scheduled pods preferred.
             guard let pod = daemonNode.pods.first else { continue }
             counts.scheduled += 1
             if pod.isReady { counts.ready += 1 }

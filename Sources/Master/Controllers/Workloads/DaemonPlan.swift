@@ -97,6 +97,7 @@ package struct DaemonPlan: Sendable {
 
     func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) }
 
+    /// Creates pods on the nodes that lack one, and deletes finished pods, duplicates and pods that may not stay.
     private mutating func syncPodsWithNodes() {
         var missing: [String] = []
         var surplus: [PodView] = []
@@ -162,6 +163,7 @@ package struct DaemonPlan: Sendable {
             .inParallel(pods.prefix(Self.burstMax).map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
     }
 
+    /// Builds the pod for a node. Each term of its node affinity is restricted to that node's name.
     private func pod(for node: String) -> JSON {
         var pod = PodTemplate.pod(of: daemonSet, Self.kind)
         pod["metadata", "labels", Self.hashLabel] = .string(history.currentHash)

@@ -24,6 +24,7 @@ extension DeploymentPlan {
 
     /// Gives the new ReplicaSet the highest revision number. With `mayCreate`, creates that ReplicaSet if it does not
     /// exist.
+    /// `new` is the working copy of the ReplicaSet with the current template, and `old` holds those of the others.
     mutating func syncRevision(mayCreate: Bool) {
         let revision = Revision.next(after: old.map(\.revision).max() ?? 0)
         if var draft = new {
@@ -39,12 +40,14 @@ extension DeploymentPlan {
         }
     }
 
+    /// Sets the revision annotation of the Deployment itself.
     private mutating func setOwnRevision(_ revision: Int64) {
         if deployment.annotations[Revision.annotation] != String(revision) {
             deployment["metadata", "annotations", Revision.annotation] = .string(String(revision))
         }
     }
 
+    /// Sets `new` to a working copy of a ReplicaSet for the current template. It is created when the round finishes.
     private mutating func create(_ revision: Int64) {
         let collisions = deployment["status", "collisionCount"]?.int
         let hash = NameHash.template(deployment["spec", "template"] ?? .null, collisions: collisions)
@@ -93,6 +96,8 @@ extension DeploymentPlan {
         if isNew { annotateCounts(&draft) }
     }
 
+    /// Records on a ReplicaSet the Deployment's replicas, without and with the surge. Later rounds use these
+    /// annotations to notice a change of `spec.replicas` and to scale in proportion.
     func annotateCounts(_ draft: inout ReplicaSetDraft) {
         draft.object["metadata", "annotations", Revision.desired] = .string(String(replicas))
         draft.object["metadata", "annotations", Revision.maxReplicas] = .string(String(replicas + rolloutLimits.surge))
@@ -101,6 +106,7 @@ extension DeploymentPlan {
     /// Deletes old sets without pods, beyond the history limit.
     mutating func pruneOldSets() {
         let limit = deployment.number("spec", "revisionHistoryLimit", or: 10)
+        // `noDeadline` is `Int32.max`, which as a history limit means that all sets are kept.
         guard limit != Self.noDeadline else { return }
         let candidates = old.filter { !$0.object.isBeingDeleted }.sorted {
             ($0.revision, $0.name) < ($1.revision, $1.name)

@@ -23,6 +23,8 @@ extension DeploymentPlan {
         return before != draft.object && replicas != count
     }
 
+    /// Scales `new`, the working copy of the ReplicaSet with the current template. `old` holds the others, the oldest
+    /// first, and `all` holds both. `replicas` on its own is the Deployment's `spec.replicas`.
     private mutating func scaleNew(to count: Int64) -> Bool {
         guard var draft = new else { return false }
         let changed = scale(&draft, to: count)
@@ -47,10 +49,10 @@ extension DeploymentPlan {
         return room <= 0 ? newReplicas : newReplicas + min(room, max(0, replicas - newReplicas))
     }
 
-    // Takes one step of a rolling update: scales the new ReplicaSet up or, if that is not possible, the old ones down.
-
+    /// Takes one step of a rolling update: scales the new ReplicaSet up or, if that is not possible, the old ones down.
     mutating func stepRollingUpdate() {
         syncRevision(mayCreate: true)
+        // A set without an `original` is created in this round, and already has its initial size.
         if new?.original == nil { return }
         let newReplicas = new?.replicas ?? 0
         if newReplicas != replicas && scaleNew(to: newReplicas > replicas ? replicas : newSetReplicas()) { return }
@@ -58,6 +60,7 @@ extension DeploymentPlan {
         if isComplete(statusCounts()) { pruneOldSets() }
     }
 
+    /// Scales the old sets down as far as `maxUnavailable` allows. Returns whether any of them changed.
     private mutating func scaleDownOldSets() -> Bool {
         guard old.contains(where: { $0.replicas > 0 }) else { return false }
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
@@ -70,6 +73,7 @@ extension DeploymentPlan {
     }
 
     /// Unhealthy pods of old ReplicaSets are removed first.
+    /// Removes at most `removable` replicas, and returns how many it removed.
     private mutating func scaleDownUnhealthy(_ removable: Int64) -> Int64 {
         var dropped: Int64 = 0
         for i in old.indices where dropped < removable && old[i].replicas > old[i].available {
@@ -80,6 +84,7 @@ extension DeploymentPlan {
         return dropped
     }
 
+    /// Scales the old sets down while more than `minAvailable` pods are available. Returns whether any of them changed.
     private mutating func scaleDownAvailable(_ minAvailable: Int64) -> Bool {
         var removable = all.reduce(Int64(0)) { $0 + min($1.available, $1.replicas) } - minAvailable
         var changed = false
@@ -91,9 +96,8 @@ extension DeploymentPlan {
         return changed
     }
 
-    // Takes one step of the Recreate strategy: scales the old ReplicaSets to zero, waits for their pods to end, and
-    // then scales the new ReplicaSet up.
-
+    /// Takes one step of the Recreate strategy: scales the old ReplicaSets to zero, waits for their pods to end, and
+    /// then scales the new ReplicaSet up.
     mutating func stepRecreate() {
         syncRevision(mayCreate: false)
         var changed = false
@@ -110,9 +114,8 @@ extension DeploymentPlan {
         }
     }
 
-    // Applies a change of `spec.replicas` without advancing a rollout. During a rolling update, the ReplicaSets are
-    // scaled proportionally.
-
+    /// Applies a change of `spec.replicas` without advancing a rollout. During a rolling update, the ReplicaSets are
+    /// scaled proportionally.
     mutating func scaleAll() {
         if let name = activeOrLatest() {
             if name == new?.name { _ = scaleNew(to: replicas) }
@@ -135,15 +138,19 @@ extension DeploymentPlan {
         return new?.name ?? old.max { ($0.revision, $0.name) < ($1.revision, $1.name) }?.name
     }
 
+    /// Whether the set has all of the Deployment's replicas, and all are available.
     private func isSaturated(_ draft: ReplicaSetDraft) -> Bool {
         Int64(draft.object.annotations[Revision.desired] ?? "") == replicas && draft.replicas == replicas
             && draft.available == replicas
     }
 
+    /// Divides the change of the total size among the sets that have replicas. `toAdd` is negative in a scale-down.
     private mutating func scaleInProportion() {
         let active = all.filter { $0.replicas > 0 }
         let total = active.reduce(Int64(0)) { $0 + $1.replicas }
         let toAdd = (replicas > 0 ? replicas + rolloutLimits.surge : 0) - total
+        // Larger sets come first. Ties go to the newer set in a scale-up, and to the older one in a scale-down; `age`
+        // grows with the creation time.
         let ordered = active.sorted { left, right in
             if left.replicas != right.replicas { return left.replicas > right.replicas }
             return toAdd > 0 ? left.age > right.age : left.age < right.age
@@ -154,6 +161,7 @@ extension DeploymentPlan {
             added += part
             return (draft.name, draft.replicas + part)
         }
+        // The first set takes the remainder from rounding.
         if !targets.isEmpty { targets[0].count = max(0, targets[0].count + toAdd - added) }
         for (name, count) in targets {
             if name == new?.name { _ = scaleNew(to: count) }
@@ -162,6 +170,7 @@ extension DeploymentPlan {
     }
 
     /// A ReplicaSet's share of the added or removed replicas, in proportion to its size and limited by what remains.
+    /// `toAdd` is the change for all sets together, and `added` the part that other sets have taken.
     private func share(of draft: ReplicaSetDraft, _ toAdd: Int64, _ added: Int64) -> Int64 {
         let allowed = toAdd - added
         guard draft.replicas != 0, allowed != 0 else { return 0 }

@@ -4,6 +4,8 @@ import API
 
 extension DeploymentPlan {
     /// The Deployment's status counters, summed over its ReplicaSets.
+    /// `all` holds these sets, and `new` the one with the current template. A set's `replicas` is from its spec, and
+    /// its `statusReplicas` from its status.
     func statusCounts() -> JSON {
         let total = all.reduce(Int64(0)) { $0 + $1.replicas }
         let available = all.reduce(Int64(0)) { $0 + $1.available }
@@ -30,12 +32,15 @@ extension DeploymentPlan {
             && status.number("observedGeneration") >= deployment.generation
     }
 
+    /// Writes the status if it has changed. `original` is the cached Deployment, and `deployment` this round's working
+    /// copy.
     mutating func syncStatus() {
         var status = statusCounts()
         syncAvailableCondition(status)
         syncProgressingCondition(status)
         syncReplicaFailureCondition()
         if !conditions.isEmpty { status["conditions"] = .array(conditions) }
+        // A changed revision annotation is written with the status, because a normal update would raise the generation.
         let isAnnotated = deployment["metadata"] != original["metadata"]
         if isAnnotated || status.withoutEmptyFields != (original["status"] ?? .null).withoutEmptyFields {
             var object = deployment

@@ -4,6 +4,7 @@
 
 import API
 
+/// The annotations and the label with which a Deployment marks its ReplicaSets.
 enum Revision {
     static let annotation = "deployment.kubernetes.io/revision"
     static let history = "deployment.kubernetes.io/revision-history"
@@ -52,6 +53,7 @@ package struct DeploymentPlan: Sendable {
     /// The value with which Kubernetes switches off `progressDeadlineSeconds` and `revisionHistoryLimit`.
     static let noDeadline: Int64 = Int64(Int32.max)
 
+    /// The cached Deployment. `deployment` is its working copy.
     let original: JSON
     let now: Int64
     let podsBySet: [String: [PodView]]
@@ -171,6 +173,7 @@ package struct DeploymentPlan: Sendable {
         }
     }
 
+    /// The pod template without the hash label, which only a ReplicaSet's template has, and without empty fields.
     static func comparableTemplate(_ template: JSON?) -> JSON {
         var template = template ?? .null
         template["metadata", "labels", Revision.hashLabel] = nil

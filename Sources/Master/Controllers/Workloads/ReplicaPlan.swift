@@ -15,6 +15,7 @@ package struct ReplicaKind: Sendable, Hashable {
         resource: .replicationControllers, kind: GroupVersionKind("", "v1", "ReplicationController"))
 
     func selector(of object: JSON) -> MatchSelector {
+        // A ReplicationController, which is in the core group, has a plain label map as its selector.
         guard kind.group.isEmpty else { return MatchSelector(object["spec", "selector"]) }
         return MatchSelector(object["spec", "selector"].map { ["matchLabels": $0] })
     }
@@ -145,10 +146,13 @@ struct ControllerRefManager {
         .require(.alive(resource, Target(owner)))
     }
 
+    /// The strategic merge patch that makes `owner` the controller of an object. `uid` is that object's UID, so that
+    /// the patch fails on a newer object of the same name.
     static func adoption(_ owner: JSON, _ kind: GroupVersionKind, uid: String) -> JSON {
         ["metadata": ["ownerReferences": [owner.controllerReference(kind)], "uid": .string(uid)]]
     }
 
+    /// The strategic merge patch that removes the reference to `owner` from the object with this `uid`.
     static func release(_ owner: JSON, uid: String) -> JSON {
         ["metadata": ["ownerReferences": [["$patch": "delete", "uid": .string(owner.uid)]], "uid": .string(uid)]]
     }
@@ -156,6 +160,7 @@ struct ControllerRefManager {
 
 /// A pod made from a controller's template.
 enum PodTemplate {
+    /// `prefix` replaces the owner's name in the pod's `generateName`.
     static func pod(of owner: JSON, _ kind: GroupVersionKind, prefix: String? = nil) -> JSON {
         let template = owner["spec", "template"] ?? .null
         var metadata: JSON = [

@@ -76,6 +76,7 @@ struct WorkloadLoops: ControllerArea {
             let result = await leader.perform(plan.changes(pods, siblings: siblings))
             recordPodEvents(result, object, leader)
             guard let failure = result.failures.first(where: \.isAboutPods) else { return result }
+            // The failure ended the list before the status was written. Write it now, with a ReplicaFailure condition.
             let status = plan.changes(pods, failure: failure.error.message).filter(\.isStatusUpdate)
             return result.merged(with: await leader.perform(status))
         }
@@ -113,6 +114,7 @@ struct WorkloadLoops: ControllerArea {
                 through: leader.client)
         }
         for name in result.created { record("SuccessfulCreate", "Created pod: \(name)") }
+        // `.gone` is the entry for a successful deletion.
         for case .gone(.pods, let target) in result.written {
             record("SuccessfulDelete", "Deleted pod: \(target.name)")
         }

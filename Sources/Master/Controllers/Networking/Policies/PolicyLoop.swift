@@ -21,6 +21,7 @@ package struct PolicyLoop: ControllerArea {
     }
 
     /// The changes after which each node with restricted pods has its current ConfigMap, and no other node has one.
+    /// `wanted` holds the compiled rules by node name, and `configMaps` the existing ConfigMaps with such rules.
     package static func changes(_ wanted: [String: PodFirewall], _ configMaps: [JSON]) -> [Change] {
         let configMapsByName = Dictionary(configMaps.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var changes: [Change] = []
@@ -34,6 +35,7 @@ package struct PolicyLoop: ControllerArea {
             }
             if map["data"] == data { continue }
             map["data"] = data
+            // Without a resourceVersion, the update replaces whichever version is stored.
             map["metadata", "resourceVersion"] = nil
             changes.append(.update(.configMaps, map))
         }
@@ -58,9 +60,11 @@ package struct PolicyLoop: ControllerArea {
         caches.networkPolicies.onChange { _, _, _ in enqueue() }
         caches.podFirewalls.onChange { _, _, _ in enqueue() }
         caches.pods.onChange { _, old, new in
+            // `PolicyPod.all` extracts the fields of a pod that policies depend on.
             if (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) { enqueueIfAnyPolicy() }
         }
         caches.namespaces.onChange { _, old, new in if old?.labels != new?.labels { enqueueIfAnyPolicy() } }
+        // The rules also contain the addresses of the cluster's DNS and of the API server.
         for cache in [caches.services, caches.endpoints] {
             cache.onChange { key, _, _ in
                 if ["kube-system/kube-dns", "default/kubernetes"].contains(key) { enqueueIfAnyPolicy() }

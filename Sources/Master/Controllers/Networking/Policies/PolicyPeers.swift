@@ -40,8 +40,8 @@ package struct PolicyPod: Sendable, Hashable {
     }
 }
 
-/// A Service without pods, for which each node forwards the connections itself. It describes the `kubernetes` Service:
-/// `address` is its cluster IP, and `port` its port.
+/// The `kubernetes` Service, which has no pods: each node forwards its connections to the masters. `address` is its
+/// cluster IP, and `port` its port.
 package struct APIServerService: Sendable, Hashable {
     package var address: String
     /// The addresses of the masters, which are the Service's endpoints.
@@ -56,6 +56,7 @@ package struct APIServerService: Sendable, Hashable {
     }
 }
 
+/// Everything in the cluster that a policy can select or allow.
 package struct PolicyPeers: Sendable {
     /// The pods by namespace.
     package var pods: [String: [PolicyPod]] = [:]

@@ -4,7 +4,9 @@
 import API
 
 package struct PolicyPlan {
+    /// The cluster's pods and namespaces, and the `kubernetes` Service.
     private let peers: PolicyPeers
+    /// The IP families in which at least one pod has an address.
     private let families: Set<IPFamily>
     private var rules: [PodFirewall.Rule] = []
     private var ruleIndexes: [PodFirewall.Rule: Int] = [:]
@@ -43,6 +45,7 @@ package struct PolicyPlan {
         for pod in pods {
             var allowed: [Int] = []
             for (ports, peers) in resolvedRules {
+                // Nil allows every port. An empty list means that the pod has none of the named ports.
                 let allowedPorts = ports.isEmpty ? nil : ports.compactMap { Self.ports($0, of: pod) }
                 if allowedPorts?.isEmpty == true { continue }
                 allowed += peers.map { internRule(.init(peers: $0.peers, except: $0.except, ports: allowedPorts)) }
@@ -90,6 +93,7 @@ package struct PolicyPlan {
             case .id(let id): podsByID[id] = rules
             }
         }
+        // `named` has the rules by pod ID, and `pods` has them by address.
         firewall.named = podsByID
         return firewall
     }
@@ -108,6 +112,7 @@ private enum PodKey: Hashable {
 
 /// The peers and ports of one rule.
 extension PolicyPlan {
+    /// Allowed addresses and CIDRs, and the CIDRs excepted from them. Nil `peers` allows every address.
     private typealias PeerSet = (peers: [String]?, except: [String])
 
     /// Resolves a `from` or `to` list to addresses. Each `ipBlock` with exceptions gets its own entry, and all other
@@ -157,6 +162,7 @@ extension PolicyPlan {
         let namedPorts = portSpecs.filter { $0["port"]?.string != nil }
         let ports = portSpecs.isEmpty ? nil : portSpecs.filter { $0["port"]?.string == nil }.map(Self.numericPorts)
         var resolvedRules: [PodFirewall.Rule] = []
+        // `ports` is nil if every port is allowed, and empty if the rule has only named ports.
         if ports?.isEmpty != true {
             resolvedRules = resolvePeers(rule["to"], namespace).map {
                 .init(peers: $0.peers, except: $0.except, ports: ports)
@@ -177,12 +183,15 @@ extension PolicyPlan {
         return resolvedRules + resolvedRules.compactMap(apiRule)
     }
 
+    /// The pods that the selectors in an egress rule's `to` match.
     private func pods(_ rule: JSON, _ namespace: String) -> [PolicyPod] {
         (rule["to"]?.elements ?? []).filter { $0["ipBlock"] == nil }.flatMap { peers.pods(of: $0, in: namespace) }
     }
 
     /// Returns an extra rule that allows the `kubernetes` Service, if `rule` allows the API port of a master. The extra
     /// rule is needed because pods reach that Service through a proxy on their own node.
+    /// `api.others` and `api.otherPort` are the masters' addresses and port; `api.address` and `api.port` are those of
+    /// the Service.
     private func apiRule(_ rule: PodFirewall.Rule) -> PodFirewall.Rule? {
         guard let api = peers.api, let ranges = rule.peers?.compactMap({ CIDR($0) }) else { return nil }
         let excluded = rule.except.compactMap { CIDR($0) }

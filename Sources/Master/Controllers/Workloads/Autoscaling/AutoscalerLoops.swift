@@ -37,6 +37,7 @@ struct AutoscalerLoops: ControllerArea {
 
 /// The state that is kept between two reconciliations of an autoscaler.
 struct AutoscalerMemory: Sendable {
+    /// The recent recommendations and size changes, for the stabilization windows and scaling policies.
     var history = ScalingHistory()
     /// The pod selector of the autoscaler's target in the last reconciliation.
     var selector = LabelSelector.nothing
@@ -48,8 +49,11 @@ private struct AutoscalerRound {
     let caches: Caches
     let memory: Locked<[String: AutoscalerMemory]>
     let leader: ActingLeader
+    /// Reads the `scale` subresource of the target.
     let scales: ScaleReader
 
+    /// Reads the target and its metrics, decides, scales the target, and writes the status. The plan is a value that
+    /// collects conditions and events, so each step continues with the previous step's copy.
     func run() async -> ReconcileResult {
         var initialPlan = AutoscalerPlan(autoscaler, now: leader.now())
         let target: ScaleTarget
@@ -64,6 +68,7 @@ private struct AutoscalerRound {
             return (plan, rescale)
         }
         var plan = decided
+        // Without a new size, only the status and the events are written.
         guard let rescale else { return await leader.perform(plan.finish(nil)) }
         var result = await leader.perform(plan.scale(rescale))
         let refusal = result.failures.first?.error
@@ -87,8 +92,11 @@ private struct AutoscalerRound {
             namespace: autoscaler.namespace, name: reference["name"]?.string ?? "")
     }
 
+    /// Measures and evaluates each metric of the spec. The result is a failure only if the target's selector is
+    /// missing, invalid or shared with another autoscaler; any other error is part of a metric's outcome.
     private func outcomes(_ target: ScaleTarget) async -> Result<[MetricOutcome], SelectorError> {
         let sources = (autoscaler["spec", "metrics"]?.elements ?? []).compactMap { MetricSource($0) }
+        // This evaluator without pods only reports a failed list. It is replaced once the pods are known.
         var evaluator = MetricEvaluator(target, pods: [], behavior: autoscaler["spec", "behavior"], now: leader.now())
         do throws(SelectorError) {
             rememberSelector(try PodSelection.selector(of: target))

@@ -19,7 +19,9 @@ package struct AutoscalerPlan: Sendable {
     let now: Int64
     private var conditions: [JSON]
     private var events: [Change] = []
+    /// The scale of the target; nil until `decide` is called.
     private var target: ScaleTarget?
+    /// The value for `status.desiredReplicas`.
     private var desired: Int64
     private var currentMetrics: [JSON] = []
 
@@ -107,6 +109,7 @@ package struct AutoscalerPlan: Sendable {
     }
 
     /// The largest proposal; nil if the metrics are insufficient.
+    /// `size` is the current replica count. The result's `title` describes the metric that made the proposal.
     private mutating func largestProposal(
         _ metrics: Result<[MetricOutcome], SelectorError>, _ size: Int64
     ) -> (Int64, title: String)? {

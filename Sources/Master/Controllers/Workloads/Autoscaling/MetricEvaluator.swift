@@ -37,6 +37,7 @@ package struct MetricOutcome: Sendable {
 package struct MetricEvaluator: Sendable {
     package typealias Failure = ReplicaCalculator.Failure
     let calculator: ReplicaCalculator
+    /// The target's `status.replicas`.
     let running: Int64
 
     /// `pods` are the target's pods. `behavior` is the autoscaler's `spec.behavior`, which may set the tolerances.
@@ -59,7 +60,10 @@ package struct MetricEvaluator: Sendable {
             summaryPrefix: source.summaryPrefix)
     }
 
+    /// Chooses the formula by the type of the metric's target, and by whether the metric is measured per pod or in
+    /// total.
     private func propose(_ source: MetricSource, _ measured: Measurement) throws(Failure) -> ReplicaProposal {
+        // The calculator treats `cpu` specially. "" keeps a custom metric of that name from being taken for it.
         let resource = source.isResource ? source.name : ""
         switch (source.target, measured) {
         case (.utilization(let percent), .pods(let usage)):

@@ -10,11 +10,13 @@ struct MetricReader: Sendable {
     /// The supported versions of the custom metrics API, newest first.
     private static let customVersions = ["v1beta2", "v1beta1"]
 
+    /// Supplies the API client, and maps kinds to resources.
     let scales: ScaleReader
     let namespace: String
     let target: ScaleTarget
     /// The cached PodMetrics, which are read once for all resource metrics of an autoscaler.
     private var cachedPodMetrics: Result<[JSON], Failure>?
+    /// The served version of the custom metrics API; nil until it is first needed.
     private var customVersion: Result<String, Failure>?
 
     init(_ scales: ScaleReader, namespace: String, target: ScaleTarget) {
@@ -59,6 +61,7 @@ struct MetricReader: Sendable {
     }
 
     /// The usage of each pod. A pod with a container that is not measured is left out.
+    /// `measured` are PodMetrics objects. If `container` is "", all containers count.
     static func usage(_ measured: [JSON], _ resource: String, _ container: String) -> [String: PodUsage] {
         var usage: [String: PodUsage] = [:]
         for pod in measured {
@@ -79,11 +82,13 @@ struct MetricReader: Sendable {
 extension MetricReader {
     private mutating func podMetricValues(_ source: MetricSource) async throws(Failure) -> [String: PodUsage] {
         do throws(Failure) {
+            // In the custom metrics API, the name `*` stands for all objects that the selector matches.
             let items = try await fetchCustomMetric("pods", "*", source, ["labelSelector": target.selector])
             if items.isEmpty { throw Failure(message: "no metrics returned from custom metrics API") }
             var values: [String: PodUsage] = [:]
             for item in items {
                 let name = item["describedObject", "name"]?.string ?? ""
+                // The time and window are needed only for CPU samples.
                 values[name] = PodUsage(amount: try Self.amount(item), time: 0, windowMilliseconds: 0)
             }
             return values
@@ -185,6 +190,7 @@ extension MetricReader {
         }
     }
 
+    /// The item's value in thousandths.
     private static func amount(_ item: JSON) throws(Failure) -> Int64 {
         guard let value = Quantity(item["value"]) else {
             throw Failure(message: "the metrics API returned a value that is no quantity: \(item["value"]?.text ?? "")")

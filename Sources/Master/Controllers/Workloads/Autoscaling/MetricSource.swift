@@ -47,6 +47,7 @@ package struct MetricSource: Sendable {
     /// The metric's target; nil if the entry has no target that is valid for its type.
     package var target: Target? {
         func amount(_ fieldName: String) -> Int64? {
+            // A target is at least 1, because the usage is divided by it.
             Quantity(source["target", fieldName]).map { max(1, $0.milliValue) }
         }
         let average = amount("averageValue").map(Target.average)
@@ -75,6 +76,7 @@ extension MetricSource {
             return "\(name) \(kindName) utilization (percentage of request)"
         case .pods: return "pods metric \(name)"
         case .object:
+            // Kubernetes, too, calls an object metric with an average target an "external metric".
             guard case .value = target else { return "external metric \(name)(\(selectorText))" }
             return "\(source["describedObject", "kind"]?.string ?? "") metric \(name)"
         case .external: return "external metric \(name)(\(selectorText))"
@@ -103,6 +105,7 @@ extension MetricSource {
         }
     }
 
+    /// The error message for an entry without a valid target.
     var missingTarget: String {
         let wanted =
             isResource

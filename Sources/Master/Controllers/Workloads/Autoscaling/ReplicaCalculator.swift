@@ -43,6 +43,7 @@ package struct ReplicaCalculator: Sendable {
     /// `--horizontal-pod-autoscaler-initial-readiness-delay`.
     static let firstReadinessMilliseconds: Int64 = 30_000
 
+    /// The target's pods. `current` is its `spec.replicas`.
     let pods: [JSON]
     let current: Int64
     let now: Int64
@@ -57,9 +58,13 @@ package struct ReplicaCalculator: Sendable {
     }
 
     private struct PodGroups {
+        /// The number of pods in `measured`.
         var ready = 0
+        /// The names of the pods that are pending, or whose CPU sample is ignored because they were starting.
         var unready: [String] = []
+        /// The names of the pods without a sample.
         var missing: [String] = []
+        /// The usable samples, by pod name.
         var measured: [String: Int64] = [:]
     }
 
@@ -83,6 +88,7 @@ package struct ReplicaCalculator: Sendable {
         if groups.measured.keys.allSatisfy({ (requests[$0] ?? 0) == 0 }) {
             throw Failure(message: "no metrics returned matched known pods")
         }
+        // In a scale-down, an unmeasured pod is assumed to use its full request, or the target if that is higher.
         func assumedUsage(_ name: String) -> Int64 {
             Int64(clamping: Int128(requests[name] ?? 0) * Int128(max(100, target)) / 100)
         }
@@ -124,6 +130,7 @@ package struct ReplicaCalculator: Sendable {
         guard running > 0 else {
             return ReplicaProposal(replicas: replicas(Double(usage) / Double(target), 1), amount: usage)
         }
+        // Rounded up.
         let average = usage / running + (usage % running > 0 ? 1 : 0)
         let isUnchanged = isWithinTolerance(Double(usage) / (Double(target) * Double(running)))
         return ReplicaProposal(
@@ -136,6 +143,7 @@ package struct ReplicaCalculator: Sendable {
         ratio >= 1 - tolerance.down && ratio <= 1 + tolerance.up
     }
 
+    /// Returns `ratio` times `count`, rounded up and limited to the range of a replica count.
     private func replicas(_ ratio: Double, _ count: Int) -> Int64 {
         // Values from adapters may be negative.
         let wanted = (ratio * Double(count)).rounded(.up)

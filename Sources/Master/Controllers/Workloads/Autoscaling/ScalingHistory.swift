@@ -14,6 +14,7 @@ package struct ScalingHistory: Sendable {
         var reason: String
         var message: String
     }
+    /// The default stabilization window for scaling down.
     static let downWindowSeconds: Int64 = 300
     /// The longest window and period that an autoscaler may have.
     private static let historyMilliseconds: Int64 = 3_600_000
@@ -59,6 +60,7 @@ package struct ScalingHistory: Sendable {
         let lowest = min(wanted, recommendationsWithin(upWindow).min() ?? wanted)
         let highest = max(wanted, recommendationsWithin(downWindow).max() ?? wanted)
         recommendations.append(TimedCount(time: now, amount: wanted))
+        // Without a `behavior`, Kubernetes takes the highest recent recommendation, even if that scales up.
         let stable = behavior == nil ? highest : min(max(current, lowest), highest)
         if stable == wanted {
             return Limited(
@@ -104,6 +106,7 @@ package struct ScalingHistory: Sendable {
     }
 
     /// The replica count that the scaling policies allow.
+    /// `rules` is `behavior.scaleUp` or `behavior.scaleDown`, as `isUp` says.
     private func policyLimit(_ rules: JSON?, _ current: Int64, _ now: Int64, isUp: Bool) -> Int64 {
         let selectPolicy = rules?["selectPolicy"]?.string ?? "Max"
         guard selectPolicy != "Disabled" else { return current }

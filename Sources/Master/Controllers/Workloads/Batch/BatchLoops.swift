@@ -28,6 +28,7 @@ struct BatchLoops: ControllerArea {
                     cronJobs.enqueue("\(job.namespace)/\(owner.name)")
                 }
             }
+            // The Job is deleted or finished: check its pods that still have the tracking finalizer (`isTracked`).
             guard let job = new ?? old, new == nil || job.isFinishedJob else { return }
             for pod in caches.pods.values("owner:\(job.uid)") where pod.isTracked { strays.enqueue(pod.key) }
         }
@@ -55,6 +56,7 @@ struct BatchLoops: ControllerArea {
             }
             let startedAt = leader.now()
             var pods = caches.pods.ownedOrAdoptable(by: job, MatchSelector(job["spec", "selector"]))
+            // The cached pods may be older than the Job's status, and could then be counted twice.
             if JobPlan.needsConfirmation(job, pods: pods) {
                 guard let listed = await Self.listPods(of: job, leader) else { return ReconcileResult.retryInOneSecond }
                 pods = listed

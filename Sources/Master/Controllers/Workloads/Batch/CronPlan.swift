@@ -15,6 +15,7 @@ package struct CronPlan: Sendable {
     let cron: JSON
     let jobs: [JSON]
     let now: Int64
+    /// Working copies of `status.active`, `status.lastScheduleTime` and `status.lastSuccessfulTime`.
     var active: [JSON]
     var lastScheduled: JSON?
     var lastSuccess: JSON?
@@ -22,6 +23,7 @@ package struct CronPlan: Sendable {
     var events: [Change] = []
 
     /// `jobs` are the Jobs that the CronJob controls.
+    /// `zones` looks up a time zone by name, and returns nil for an unknown one.
     package static func changes(
         _ cron: JSON, jobs: [JSON], now: Int64, zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) -> [Change] {
@@ -69,6 +71,8 @@ package struct CronPlan: Sendable {
                 }
                 recordSuccess(job, endCondition)
             } else if !isListedActive {
+                // The annotation marks a Job that this controller created. Such a Job is listed as active here, in the
+                // round after its creation.
                 if job.annotations[Self.scheduledTimeAnnotation] != nil {
                     active.append(ObjectReference(job).tree)
                 } else {
@@ -79,6 +83,7 @@ package struct CronPlan: Sendable {
         let uids = Set(jobs.map(\.uid))
         for entry in active where !uids.contains(entry["uid"]?.string ?? "") {
             let name = entry["name"]?.string ?? ""
+            // The API server must confirm that the Job is gone, because the cache may lack a new one.
             changes.append(.require(.missing(.jobs, Target(namespace: cron.namespace, name: name, uid: ""))))
             events.append(.event(cron, "MissingJob", "Active job went missing: \(name)"))
         }
@@ -140,6 +145,7 @@ extension CronPlan {
 
     /// Starts a Job for the latest time that is due, and requeues the CronJob for the next one. Times here are in
     /// seconds.
+    /// `text` is the schedule as written, for messages.
     private mutating func runSchedule(_ schedule: CronSchedule, _ zone: ZoneRules, _ text: String) {
         let nowSeconds = now / 1000
         let lastStart = (Timestamp.milliseconds(lastScheduled?.string ?? "") ?? cron.createdAt) / 1000
@@ -147,10 +153,12 @@ extension CronPlan {
         let earliest = max(
             lastStart, cron["spec", "startingDeadlineSeconds"]?.int.map { nowSeconds &- $0 - 1 } ?? lastStart)
         guard let first = schedule.next(after: earliest) else {
+            // The schedule never matches. The text is the one that Kubernetes reports in that case.
             let problem = "time difference between two schedules is less than 1 second"
             return warn("InvalidSchedule", "invalid schedule: \(text) : \(problem)")
         }
         if let due = schedule.last(after: earliest, upTo: nowSeconds) {
+            // Estimate the number of missed times from the interval between the first two.
             if let next = schedule.next(after: first), (nowSeconds - first) / (next - first) + 1 > Self.missedMax {
                 let advice = "Set or decrease .spec.startingDeadlineSeconds or check clock skew"
                 warn("TooManyMissedTimes", "too many missed start times. \(advice)")
@@ -161,6 +169,7 @@ extension CronPlan {
         }
         let recent = schedule.last(after: lastStart, upTo: nowSeconds) ?? lastStart
         if let next = schedule.next(after: recent) {
+            // The requeue comes first, because a failed change ends the list.
             changes.insert(.requeue(milliseconds: max(1, next * 1000 + Self.delayMilliseconds - now)), at: 0)
         }
     }

@@ -17,6 +17,7 @@ struct JobIndexes: Sendable {
 }
 
 extension JobPlan {
+    /// Sets `outcome` if the Job must end, and otherwise leaves it nil. For an indexed Job, also fills `indexes`.
     mutating func decideOutcome() {
         if let successCondition = status.condition("SuccessCriteriaMet"), successCondition["status"] == "True" {
             outcome = Self.outcome(successCondition, isSuccess: true)
@@ -40,6 +41,8 @@ extension JobPlan {
         outcome = JobOutcome(isSuccess: false, reason: reason, message: message)
     }
 
+    /// The message for the first failed pod that matches a FailJob rule of the pod failure policy; nil if there is
+    /// none.
     private func failJobMessage() -> String? {
         guard job["spec", "podFailurePolicy"]?.object != nil else { return nil }
         for pod in pods where isFailed(pod) {
@@ -71,6 +74,8 @@ extension JobPlan {
         return restarts > 0 && restarts >= limit
     }
 
+    /// Adds the results of the pods that still have the tracking finalizer (`isTracked`) to the indexes in the status.
+    /// Then applies the limits on failed indexes and the success policy.
     private mutating func evaluateIndexes() {
         let count = completions ?? 0
         let tracked = pods.filter { $0.isTracked && hasValidIndex($0) }
@@ -88,6 +93,8 @@ extension JobPlan {
         if outcome == nil { checkSuccessPolicy(count) }
     }
 
+    /// Whether the pod makes its index fail for good. `limit` is the `backoffLimitPerIndex`. The verdict `counts`
+    /// unless the pod failure policy ignores the failure.
     private func hasFailedIndex(_ pod: PodView, _ limit: Int64) -> Bool {
         guard isFailed(pod) else { return false }
         let verdict = rules.verdict(pod)
@@ -102,6 +109,7 @@ extension JobPlan {
         }
     }
 
+    /// Computes `JobIndexes.retried`: the last failed pod of each index that is neither running nor finished.
     private func retriedPods(_ tracked: [PodView]) -> [Int64: PodView] {
         let running = Set(active.compactMap { $0.job?.index })
         var last: [Int64: PodView] = [:]
@@ -124,6 +132,7 @@ extension JobPlan {
             var isMet = requiredCount.map { indexes.succeeded.count >= $0 } ?? false
             if let text = rule["succeededIndexes"]?.string {
                 let wanted = IndexIntervals(text, below: count)
+                // The number of the rule's indexes that have succeeded.
                 let common = wanted.common(with: indexes.succeeded)
                 isMet = !wanted.isEmpty && (common == wanted.count || (requiredCount.map { common >= $0 } ?? false))
             }

@@ -8,6 +8,8 @@ extension JobPlan {
     /// The maximum length of a `generateName` prefix.
     private static let generatedNameMax = 58
 
+    /// Deletes surplus pods or creates missing ones, never both in one round. `active` holds the pods that are neither
+    /// finished nor terminating. With `replacesOnlyFailed`, a terminating pod is not replaced until it has failed.
     mutating func managePods() {
         let count = Int64(active.count)
         if isSuspended { return deleteSurplus(active) }
@@ -42,6 +44,7 @@ extension JobPlan {
     /// Chooses `count` pods to delete. For an indexed Job, all pods with an invalid or duplicate index are chosen, even
     /// if they are more than `count`.
     private func surplus(atLeast count: Int) -> [PodView] {
+        // The pods to delete first come first.
         let sorted = DeletionOrder.sorted(active, related: [], now: now)
         guard isIndexed else { return Array(sorted.prefix(count)) }
         var surplus = sorted.filter { !hasValidIndex($0) }
@@ -121,6 +124,7 @@ extension JobPlan {
         return ready
     }
 
+    /// The Job's pod with the tracking finalizer and, for an indexed Job, the variable `JOB_COMPLETION_INDEX`.
     private func template() -> JSON {
         var pod = PodTemplate.pod(of: job, Self.kind)
         let finalizers = pod.finalizers.filter { $0 != Self.finalizer } + [Self.finalizer]
@@ -144,6 +148,8 @@ extension JobPlan {
         return pod
     }
 
+    /// The pod for one index. With `backoffLimitPerIndex`, its annotations continue the failure counts of the index's
+    /// last failed pod, which `indexes.retried` holds.
     private func pod(from template: JSON, index: Int64) -> JSON {
         var pod = template
         let suffix = "-\(index)-"

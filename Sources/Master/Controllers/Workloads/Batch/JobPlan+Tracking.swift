@@ -11,6 +11,8 @@ extension JobPlan {
         var changes: [Change] = []
     }
 
+    /// Plans all three steps. A pod is "tracked" while it has the Job's finalizer. `status.count(unless:)` moves the
+    /// listed pods that are no longer tracked to the counters: first those of earlier rounds, then those released here.
     mutating func trackFinishedPods() -> Tracking {
         var tracked = Set(pods.filter(\.isTracked).map(\.uid))
         let before = (status.succeeded, status.failed)
@@ -49,6 +51,7 @@ extension JobPlan {
         var released: [PodView] = []
         /// The pods that this round adds to `uncountedTerminatedPods`.
         var newlyListed: [PodView] = []
+        /// The newly succeeded indexes. An indexed Job records its successes by index, not as uncounted pods.
         var indexes: [Int64] = []
         /// Whether more pods have finished than the status may list at once.
         var isTruncated = false
@@ -58,6 +61,7 @@ extension JobPlan {
     private mutating func listFinishedPods() -> FinishedPods {
         var finished = FinishedPods()
         var uncountedUIDs = (succeeded: Set(status.uncountedSucceeded), failed: Set(status.uncountedFailed))
+        // Once the Job has failed, its pods that are still running count as failed too.
         let hasFailed = outcome.map { !$0.isSuccess } ?? false
         let sorted = isIndexed ? pods.sorted { ($0.job?.index ?? -1) < ($1.job?.index ?? -1) } : pods
         for pod in sorted where pod.isTracked && mayRelease(pod) {
@@ -96,6 +100,7 @@ extension JobPlan {
         return indexes.retried[index]?.uid != pod.uid
     }
 
+    /// Adds newly succeeded indexes to the status, and writes the failed ones.
     private mutating func setIndexes(_ new: [Int64]) {
         let counted = indexes.counted.union(IndexIntervals(new))
         status.succeeded = counted.count
@@ -131,6 +136,7 @@ extension JobPlan {
         events.append(.measure(.jobsFinished, [mode, result, outcome.reason], 1))
     }
 
+    /// Records metrics for the pods and indexes that this round has counted. `before` holds the earlier counters.
     private mutating func measure(since before: (succeeded: Int64, failed: Int64)) {
         let mode = isIndexed ? "Indexed" : "NonIndexed"
         let counts = [("succeeded", status.succeeded - before.succeeded), ("failed", status.failed - before.failed)]

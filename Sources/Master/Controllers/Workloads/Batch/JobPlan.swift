@@ -29,14 +29,18 @@ package struct JobPlan: Sendable {
     /// False after the API server refused a pod: only the status is written.
     let mayCreate: Bool
     let pods: [PodView]
+    /// The pods that are neither finished nor terminating.
     let active: [PodView]
+    /// The Job's `podFailurePolicy`.
     let rules: PodFailureRules
     var status: JobStatus
+    /// Nil while the Job has neither succeeded nor failed.
     var outcome: JobOutcome?
     var indexes = JobIndexes()
     /// The number of succeeded pods, including those that the status does not count yet. The same holds for `failed`.
     var succeeded: Int64 = 0
     var failed: Int64 = 0
+    /// The creations and deletions of pods.
     var podChanges: [Change] = []
     var requeues: [Change] = []
     var events: [Change] = []
@@ -107,6 +111,7 @@ package struct JobPlan: Sendable {
         let uncounted = (succeeded: Set(status.uncountedSucceeded), failed: Set(status.uncountedFailed))
         let tracked = pods.filter { $0.isTracked && hasValidIndex($0) }
         let newSucceeded = tracked.count { $0.phase == "Succeeded" && !uncounted.succeeded.contains($0.uid) }
+        // The verdict `counts` unless the pod failure policy ignores the failure.
         let newFailed = tracked.count {
             isFailed($0) && !uncounted.failed.contains($0.uid) && rules.verdict($0).counts
         }
@@ -118,6 +123,7 @@ package struct JobPlan: Sendable {
     /// counted.
     private mutating func deleteActivePods() {
         podChanges.append(.inParallel(active.map { .delete(.pods, Target($0), DeleteOptions(uid: $0.uid)) }))
+        // Drop the empty batch, so that a round without work returns no changes.
         if active.isEmpty { podChanges = [] }
         status.terminating += status.active
         status.active = 0
@@ -148,6 +154,7 @@ package struct JobPlan: Sendable {
         events.append(.event(job, isSuspended ? "Suspended" : "Resumed", message))
     }
 
+    /// Replaces the condition of this type, or appends it.
     mutating func setCondition(_ type: String, _ state: String, _ reason: String, _ message: String) {
         var condition = Conditions.make(type, state, reason, message, now: now)
         condition["lastProbeTime"] = condition["lastTransitionTime"]

@@ -4,7 +4,9 @@
 import API
 
 struct ControllerSizes: Sendable {
+    /// A controller's UID and desired replicas; `.success(nil)` if the controller does not exist.
     typealias Size = Result<ControllerScale?, DisruptionPlan.Failure>
+    /// The cached kinds. The version is left empty, so that an owner matches in any version.
     private static let builtIn: Set = [
         GroupVersionKind("", "", "ReplicationController"), GroupVersionKind("apps", "", "ReplicaSet"),
         GroupVersionKind("apps", "", "StatefulSet"), GroupVersionKind("apps", "", "Deployment")
@@ -26,6 +28,7 @@ struct ControllerSizes: Sendable {
         return sizes
     }
 
+    /// Looks up a built-in owner; nil if the caches lack it. A Deployment's ReplicaSet counts as that Deployment.
     private func cached(_ owner: Owner) -> ControllerScale? {
         var kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
         kind.version = ""

@@ -48,5 +48,6 @@ struct DisruptionLoops: ControllerArea {
 }
 
 extension Result<ControllerScale?, DisruptionPlan.Failure> {
+    /// Whether the lookup failed or found no controller.
     fileprivate var isUnknown: Bool { if case .success(.some) = self { false } else { true } }
 }

@@ -101,9 +101,11 @@ package struct DisruptionPlan: Sendable {
     /// Whether the budget depends on the sizes of the pods' controllers.
     static func needsSizes(_ budget: JSON) -> Bool {
         if let maxUnavailable = budget["spec", "maxUnavailable"], !maxUnavailable.isNull { return true }
+        // A string is a percentage.
         return budget["spec", "minAvailable"]?.string != nil
     }
 
+    /// Returns the status's `expectedPods` and `desiredHealthy`.
     private mutating func requiredCounts(_ scale: Scale) -> Result<(expected: Int64, healthy: Int64), Failure> {
         let spec = budget["spec"]
         if let maxUnavailable = spec?["maxUnavailable"], !maxUnavailable.isNull {

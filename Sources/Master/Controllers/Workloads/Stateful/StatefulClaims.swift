@@ -89,8 +89,10 @@ struct StatefulClaims: Sendable {
         let others = all.filter { !isOurs($0) }
         guard ours.allSatisfy({ [set.uid, pod.uid].contains($0["uid"]?.string ?? "") }) else { return nil }
         var wanted: [JSON] = []
+        // A claim that has another controller gets no owner from this set.
         if !others.contains(where: { $0["controller"] == true }) {
             if deletesWhenScaled && isCondemned {
+                // `controllerReference` reads only the name and the UID, so this stands in for the pod's object.
                 let owner: JSON = ["metadata": ["name": .string(pod.name), "uid": .string(pod.uid)]]
                 wanted = [owner.controllerReference(Self.podKind)]
             } else if deletesWithSet {

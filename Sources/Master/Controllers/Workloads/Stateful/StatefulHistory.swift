@@ -10,6 +10,7 @@ struct StatefulHistory: Sendable {
     private static let nameMax = 223
 
     let set: JSON
+    /// The set's own revisions, the lowest revision number first.
     private let revisions: [JSON]
     /// The newest revision that has the StatefulSet's current pod template.
     private let matching: JSON?
@@ -21,6 +22,7 @@ struct StatefulHistory: Sendable {
         self.revisions = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.createdAt, $0.name) < ($1.number("revision"), $1.createdAt, $1.name) }
         orphans = RevisionOwnership.orphans(revisions, for: set)
+        // A revision's `data` has the same form as for a DaemonSet: a patch that restores the pod template.
         let wanted = DaemonHistory.data(set).withoutEmptyFields
         matching = self.revisions.last { ($0["data"] ?? .null).withoutEmptyFields == wanted }
     }
@@ -33,6 +35,7 @@ struct StatefulHistory: Sendable {
         revisions.first { $0.name == set["status", "currentRevision"]?.string } ?? update
     }
 
+    /// The pod template that a revision holds.
     static func template(_ revision: JSON?) -> JSON {
         var template = revision?["data", "spec", "template"] ?? [:]
         template["$patch"] = nil

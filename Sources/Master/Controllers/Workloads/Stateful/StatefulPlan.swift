@@ -22,6 +22,7 @@ struct StatefulPod: Sendable {
         self.ordinal = Int64(ordinal)
     }
 
+    /// The name of the ControllerRevision from which the pod was created.
     var revision: String { pod.labels[StatefulHistory.revisionLabel] ?? "" }
 }
 
@@ -88,9 +89,13 @@ package struct StatefulPlan: Sendable {
     var isOrdered: Bool { self.set["spec", "podManagementPolicy"] != "Parallel" }
     var minReadySeconds: Int64 { self.set.number("spec", "minReadySeconds") }
 
+    /// Stricter than `PodView.isReady`, which is only the Ready condition.
     func isReady(_ pod: PodView) -> Bool { pod.phase == "Running" && pod.isReady }
+    /// Whether the pod has been ready for `minReadySeconds` and is not terminating.
     func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) && !pod.isBeingDeleted }
 
+    /// Here and below, `current` and `update` are ControllerRevisions: the one that the pods had before the rolling
+    /// update, and the one with the set's present template.
     private mutating func run(_ current: JSON, _ update: JSON) {
         guard syncReplicas(current, update) else { return }
         for member in condemned { changes += claims.ownerUpdates(member.pod, member.ordinal, isCondemned: true) }
@@ -169,6 +174,8 @@ package struct StatefulPlan: Sendable {
     private var partition: Int64 {
         let strategy = set["spec", "updateStrategy"]
         guard let rolling = strategy?["rollingUpdate"], !rolling.isNull else {
+            // Without `rollingUpdate`, Kubernetes recreates the pods that are not updated yet with the current
+            // revision.
             return strategy?["type"] == "RollingUpdate" ? set.number("status", "currentReplicas") : 0
         }
         return rolling.number("partition")
@@ -198,26 +205,24 @@ package struct StatefulPlan: Sendable {
         ]
     }
 
-    // Deletes the surplus pods, the highest ordinal first. Returns false if an ordered StatefulSet still has any, so
-    // that the rolling update must wait.
-
+    /// Deletes the surplus pods, the highest ordinal first. Returns false if an ordered StatefulSet still has any, so
+    /// that the rolling update must wait.
     private mutating func deleteCondemned() -> Bool {
         guard isOrdered else {
             for member in condemned.reversed().prefix(Self.burstMax) where !member.pod.isBeingDeleted { delete(member) }
             return true
         }
         guard let last = condemned.last else { return true }
-        // The pod with the highest ordinal is deleted if it is available, or if it is the first surplus pod that is
-        // not.
+        // The pod with the highest ordinal is deleted if it is available, or if it is the only surplus pod that is
+        // unavailable.
         let firstUnavailable = condemned.first { !isAvailable($0.pod) }
         if last.pod.isBeingDeleted { return false }
         if (isAvailable(last.pod) && isReady(last.pod)) || firstUnavailable?.ordinal == last.ordinal { delete(last) }
         return false
     }
 
-    // Performs the rolling update: deletes outdated pods, the highest ordinal first, so that they are recreated with
-    // `revision`. Without `maxUnavailable`, it handles one pod at a time.
-
+    /// Performs the rolling update: deletes outdated pods, the highest ordinal first, so that they are recreated with
+    /// `revision`. Without `maxUnavailable`, it handles one pod at a time.
     private mutating func update(to revision: String) {
         let strategy = set["spec", "updateStrategy"]
         guard strategy?["type"] != "OnDelete" else { return }
