@@ -7,11 +7,13 @@ import API
 struct Binding: Sendable {
     enum Outcome: Sendable {
         case done
+        /// The pod was not bound, and is tried again after its back-off.
         case failed
         /// The pod does not exist any more.
         case gone
     }
 
+    /// The pod as it was when the decision was made.
     let pod: SchedulingPod
     let client: any ObjectClient
     let recorder: EventRecorder
@@ -49,6 +51,7 @@ struct Binding: Sendable {
         return .done
     }
 
+    /// Posts the binding. Returns the error, or nil on success.
     private func send(_ binding: JSON) async -> StatusError? {
         do throws(StatusError) {
             _ = try await client.create(
@@ -62,6 +65,7 @@ struct Binding: Sendable {
     /// Reports a scheduling error. The pod is retried after its back-off.
     func reportError(_ message: String) async {
         recordEvent(warning: true, "FailedScheduling", message)
+        // `unscheduledMessage` is the message that the pod's `PodScheduled=False` condition already has.
         if pod.unscheduledMessage != message { await setNotScheduledCondition(message, reason: "SchedulerError") }
     }
 
@@ -104,6 +108,7 @@ struct Binding: Sendable {
     /// Marks each victim with the condition `DisruptionTarget` and deletes it.
     private func preempt(_ preemption: Preemption) async {
         for victim in preemption.victims {
+            // The key is `namespace/name`.
             let parts = victim.key.split(separator: "/", maxSplits: 1).map(String.init)
             guard parts.count == 2 else { continue }
             let (namespace, name) = (parts[0], parts[1])

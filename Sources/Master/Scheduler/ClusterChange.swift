@@ -14,22 +14,25 @@ enum ClusterChange {
     case podRemoved(SchedulingPod, from: NodeState)
     /// A pod was bound to a node, or its labels changed.
     case podAdded(SchedulingPod)
+    /// A namespace's labels changed, which the `namespaceSelector` of a pod affinity term may select.
     case namespaceLabels
     /// A PersistentVolumeClaim, PersistentVolume, StorageClass or CSI object changed.
     case storage
     /// The ResourceClaim with this key changed. With nil, devices may have become available to any pod.
     case devices(claim: String?)
 
-    /// Whether this change may make the unschedulable `pod` fit.
+    /// Whether this change may make the unschedulable `pod` fit. `namespaceLabels` has the labels of each namespace.
     func mayHelp(_ pod: SchedulingPod, _ namespaceLabels: [String: [String: String]]) -> Bool {
         switch self {
         case .node(let old, let new): return nodeChange(old, new, mayHelp: pod)
+        // Removing a node may remove the emptiest topology domain, which lowers the skew of the others.
         case .nodeRemoved: return pod.constraints?.spread.contains(where: \.isHard) ?? false
         case .podRemoved(let other, let node): return removal(of: other, on: node, mayHelp: pod, namespaceLabels)
         case .podAdded(let other):
             guard let constraints = pod.constraints else { return false }
             return constraints.affinity.contains { $0.matches(other, namespaceLabels) }
                 || constraints.isSpreadAffected(by: other, in: pod.namespace)
+        // `claims` are PersistentVolumeClaims, and `deviceClaims` are ResourceClaims.
         case .storage: return !pod.claims.isEmpty
         case .devices(let claim):
             return pod.deviceClaims.contains { claim == nil || $0.key == claim }
@@ -58,6 +61,7 @@ enum ClusterChange {
             if constraints.isSpreadAffected(by: other, in: pod.namespace) { return true }
         }
         if other.constraints?.antiAffinity.contains(where: { $0.matches(pod, namespaceLabels) }) == true { return true }
+        // `node.view` is the Node object's data, without the pods.
         return node.view.canRunWhenEmpty(pod) && node.hasRoom(for: pod)
     }
 }

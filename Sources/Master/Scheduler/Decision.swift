@@ -13,6 +13,7 @@ package enum Decision: Sendable, Hashable {
 
 /// The result of filtering and scoring the nodes for a pod.
 enum Placement {
+    /// The name of the best node.
     case node(String)
     /// No node fits. The list has the reason for each node, which is identified by its slot in the snapshot.
     case unschedulable([(slot: Int, refusal: Refusal)])
@@ -29,6 +30,7 @@ package enum Decider {
     package static func decide(
         _ pod: SchedulingPod, _ snapshot: Snapshot, using random: inout some RandomNumberGenerator
     ) -> Decision {
+        // The cycle holds the pod and the filters' precomputed state for it.
         let cycle = SchedulingCycle(pod, snapshot)
         switch findNode(cycle, snapshot, using: &random) {
         case .node(let node): return .bind(node: node)
@@ -47,12 +49,14 @@ package enum Decider {
         {
             return .node(pod.nominatedNodeName)
         }
+        // A slot is a node's index in `snapshot.slots`. `sortedSlots` lists the slots of all existing nodes.
         var feasible: [Int] = []
         feasible.reserveCapacity(min(snapshot.sortedSlots.count, feasibleNodesMax))
         var refusals: [(slot: Int, refusal: Refusal)] = []
         let count = snapshot.sortedSlots.count
         let start = startIndex(pod, count)
         for step in 0..<count where feasible.count < feasibleNodesMax {
+            // Visit the nodes from `start`, and wrap around at the end.
             let position = start + step
             let slot = snapshot.sortedSlots[position < count ? position : position - count]
             if let refusal = cycle.refusal(of: slot, in: snapshot) {

@@ -9,11 +9,13 @@ extension Binding {
     /// The time limit for preparing devices; Kubernetes' default.
     private static let deviceBindingTimeout = Duration.seconds(600)
     private static let retryDelayMax = Duration.milliseconds(500)
+    /// The number of attempts to write a claim that others keep changing.
     private static let attemptsMax = 5
 
     /// Reserves the claims for the pod. Returns nil on success, and otherwise the outcome that ends the binding.
     /// `updateCache` receives each updated claim, so that the scheduler's cache need not wait for the informer.
     func reserve(_ claims: [ClaimedDevices], _ updateCache: (DeviceClaim) -> Void) async -> Outcome? {
+        // The claims with devices whose binding conditions are not true yet.
         var unpreparedClaims: [ClaimedDevices] = []
         for claim in claims {
             switch await write(claim) {
@@ -39,7 +41,9 @@ extension Binding {
     }
 
     private enum WriteResult {
+        /// The claim as it is now stored.
         case written(JSON)
+        /// The problem, and whether the write may have succeeded despite the error.
         case refused(String, isOutcomeUnknown: Bool)
     }
 
@@ -64,6 +68,8 @@ extension Binding {
     /// Describes a change to the stored claim that invalidates the decision; nil if there was none.
     private static func concurrentChange(_ object: JSON, _ claim: ClaimedDevices) -> String? {
         if object.uid != claim.uid || object.isBeingDeleted { return "claim \(claim.key) got deleted in the meantime" }
+        // `claim.allocation` has the devices that the scheduler chose. It is nil if the claim already had its devices
+        // when the decision was made.
         let isAllocated = object["status", "allocation"].map { !$0.isNull } ?? false
         if claim.allocation != nil && isAllocated {
             return "claim \(claim.key) got allocated elsewhere in the meantime"
@@ -157,6 +163,7 @@ extension Binding {
         }
     }
 
+    /// Records the problem as an event of the pod, and returns `.failed`.
     private func fail(_ message: String) -> Outcome {
         recordEvent(
             warning: true, "FailedScheduling", "running PreBind plugin \"DynamicResources\": \(message)")

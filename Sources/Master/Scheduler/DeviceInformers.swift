@@ -40,6 +40,7 @@ struct DeviceInformers: Sendable {
                 }
             }
         }
+        // `change.value` is nil after a deletion.
         classes.onChange { change in updateCore { $0.apply(deviceClass: change.key, change.value, now: now()) } }
         slices.onChange { change in updateCore { $0.apply(slice: change.key, change.value, now: now()) } }
     }

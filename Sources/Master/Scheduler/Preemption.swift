@@ -31,9 +31,13 @@ package struct PreemptionSearch: Sendable {
     /// The search stops at this many candidate nodes, or at a tenth of all nodes if that is more.
     static let candidatesMin = 100
 
+    /// The pod that needs a node, and the filters' state for it.
     private let cycle: SchedulingCycle
+    /// The reason why each node was refused. `slot` is the node's index in `slots`.
     private let refusals: [(slot: Int, refusal: Refusal)]
+    /// All nodes with their pods; empty unless `hasLowerPriorityPods`.
     private let slots: [NodeState]
+    /// The node that an earlier preemption nominated for the pod, if any.
     private let nominatedNode: NodeState?
     /// Whether any node has a pod of lower priority.
     private let hasLowerPriorityPods: Bool
@@ -50,6 +54,7 @@ package struct PreemptionSearch: Sendable {
     /// Whether `run` may have to search nodes for victims, which is too slow to do under the scheduler's lock.
     var isExpensive: Bool { hasLowerPriorityPods && cycle.pod.mayPreempt }
 
+    /// Always returns `.refuse`, because the pod cannot be bound yet. It includes a preemption if one helps.
     package func run() -> Decision {
         guard !refusals.isEmpty else {
             return .refuse(message: "no nodes available to schedule pods", preemption: nil)
@@ -73,6 +78,7 @@ package struct PreemptionSearch: Sendable {
     /// The part of the failure message that reports on deallocating ResourceClaims, which kube-scheduler tries before
     /// preemption.
     private var claimsMessage: String {
+        // `devices` is nil for a pod without ResourceClaims.
         guard let devices = cycle.devices else { return "no new claims to deallocate" }
         return devices.claimToDeallocate == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"
     }
@@ -88,6 +94,7 @@ package struct PreemptionSearch: Sendable {
         var best: (node: NodeState, victims: [SchedulingPod], cost: [Int64])?
         var tried = 0
         let candidatesMax = max(Self.candidatesMin, refusals.count / 10)
+        // An unresolvable refusal, such as a taint, remains even if pods are removed.
         for (slot, refusal) in refusals where !refusal.isUnresolvable && tried < candidatesMax {
             guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }) else { continue }
             tried += 1
@@ -101,7 +108,8 @@ package struct PreemptionSearch: Sendable {
         }
     }
 
-    /// Removes all lower-priority pods, then adds back as many as still fit, the most important first.
+    /// Removes all lower-priority pods, then adds back as many as still fit, the most important first. Returns the
+    /// pods that were not added back; nil if removing pods does not help.
     private func victims(on node: NodeState) -> [SchedulingPod]? {
         var trial = node
         var cycle = cycle

@@ -4,6 +4,7 @@
 import API
 
 extension SchedulerCore {
+    /// Records a PersistentVolumeClaim by `namespace/name`. Here and below, a nil value removes the object.
     package mutating func apply(claim key: String, _ claim: SchedulingClaim?, now: Int64) {
         store(\.claims, key, claim, now)
     }
@@ -31,6 +32,8 @@ extension SchedulerCore {
         store(\.driverReportsCapacity, name, reportsCapacity, now)
     }
 
+    /// Sets or removes an entry in one of the storage tables. If it changed, retries the unschedulable pods that have
+    /// claims.
     private mutating func store<Value: Equatable>(
         _ table: WritableKeyPath<StorageInventory, [String: Value]>, _ key: String, _ value: Value?, _ now: Int64
     ) {

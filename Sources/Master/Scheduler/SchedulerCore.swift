@@ -21,7 +21,9 @@ package struct Attempt: Sendable {
 
 /// The scheduler's state: the cluster snapshot, the queue and the assumed pods.
 package struct SchedulerCore: Sendable {
+    /// Pods with this `spec.schedulerName` are scheduled.
     package let name: String
+    /// The nodes with their bound and assumed pods, and the storage and device objects.
     package internal(set) var snapshot = Snapshot()
     package private(set) var queue = SchedulingQueue()
     /// Pods that wait for a node, by key.
@@ -33,6 +35,7 @@ package struct SchedulerCore: Sendable {
 
     package init(name: String = "default-scheduler") { self.name = name }
 
+    /// Records a node that was added or changed. In all methods, `now` is a monotonic time in milliseconds.
     package mutating func apply(node: SchedulingNode, now: Int64) {
         let (old, isChanged) = snapshot.set(node)
         if old == nil { restoreNominations(on: node.name) }
@@ -44,6 +47,7 @@ package struct SchedulerCore: Sendable {
         requeuePods(.nodeRemoved, now: now)
     }
 
+    /// Records a namespace's labels; nil if the namespace was deleted.
     package mutating func apply(namespace: String, labels: [String: String]?, now: Int64) {
         snapshot.namespaceLabels[namespace] = labels
         requeuePods(.namespaceLabels, now: now)
@@ -51,9 +55,11 @@ package struct SchedulerCore: Sendable {
 
     /// Records a pod that was added or changed.
     package mutating func apply(pod: SchedulingPod, now: Int64) {
+        // A pod uses resources if it is bound and has not finished.
         if pod.usesNodeResources { return applyBoundPod(pod, now: now) }
         guard pod.isPending(for: name) else { return removePod(pod.key, now: now) }
         let previous = pendingPods.updateValue(pod, forKey: pod.key)
+        // An assumed pod is not queued again. If the UID differs, the assumed pod was replaced by one of the same name.
         if assumed[pod.key] == pod.uid { return }
         if assumed[pod.key] != nil { removeFromNode(pod.key, now: now) }
         if pod.nominatedNodeName != (previous?.nominatedNodeName ?? "") { followNomination(of: pod) }
@@ -68,6 +74,7 @@ package struct SchedulerCore: Sendable {
         assumed[key] = nil
         queue.remove(key)
         withdrawNomination(key)
+        // The room that was reserved on the nominated node is free again.
         if let pod, let nominated { requeuePods(.podRemoved(pod, from: nominated), now: now) }
         removeFromNode(key, now: now)
     }
@@ -81,10 +88,12 @@ package struct SchedulerCore: Sendable {
             }
             if !pod.deviceClaims.isEmpty { snapshot.devices.rebuildStalePools() }
             let cycle = SchedulingCycle(pod, snapshot)
+            // A ResourceClaim has yet to be created from its template. The pod waits, and nothing is reported.
             if cycle.devices?.awaitsClaim == true {
                 queue.markUnschedulable(key, now: now)
                 continue
             }
+            // A problem with the pod's claims, such as a missing one, rules out every node.
             if !cycle.problem.isEmpty {
                 queue.markUnschedulable(key, now: now)
                 let text = "0/\(snapshot.sortedSlots.count) nodes are available: \(cycle.problem)."

@@ -37,6 +37,7 @@ package final class SchedulerLoop: Sendable {
         var writesInFlight = 0
         /// The time of the next scheduled wake-up; `Int64.max` if there is none.
         var nextWakeUp: Int64 = Int64.max
+        /// The task that runs `runAsLeader`.
         var task: Task<Void, Never>?
         var waitingTimes = WaitingTimes()
     }
@@ -44,6 +45,7 @@ package final class SchedulerLoop: Sendable {
     private let options: SchedulerOptions
     private let pods: Informer<SchedulingPod>
     private let nodes: Informer<SchedulingNode>
+    /// The labels of each namespace.
     private let namespaces: Informer<[String: String]>
     private let storage: StorageInformers
     private let devices: DeviceInformers
@@ -128,6 +130,7 @@ package final class SchedulerLoop: Sendable {
     /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
     private static let monotonicNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
 
+    /// Forwards the changes of nodes, namespaces and pods to the core.
     private func connect() {
         let now = Self.monotonicNow
         nodes.onChange { [weak self] change in
@@ -174,6 +177,7 @@ package final class SchedulerLoop: Sendable {
         guard let client = state.client else { return }
         let term = state.term
         let now = Self.monotonicNow()
+        // The start of the current decision: each begins when the previous one ends.
         var began = ContinuousClock.now
         while state.writesInFlight < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
             state.writesInFlight += 1
@@ -188,6 +192,7 @@ package final class SchedulerLoop: Sendable {
         }
     }
 
+    /// Runs `schedulePendingPods` at `deadline`, unless an earlier wake-up is set. Both times are from `monotonicNow`.
     private func scheduleWakeUp(at deadline: Int64, _ now: Int64, _ state: inout State) {
         guard deadline < state.nextWakeUp else { return }
         state.nextWakeUp = deadline
@@ -206,6 +211,7 @@ package final class SchedulerLoop: Sendable {
     /// Handles a pod that got no node: searches for victims if necessary, and writes the pod's condition and events.
     private func handleFailure(_ attempt: Attempt, _ client: any ObjectClient, _ term: Int) async {
         var decision: Decision? = attempt.decision
+        // The pods of lower priority that lose their nomination to this pod.
         var displaced: [SchedulingPod] = []
         if attempt.needsPreemptionSearch {
             (decision, displaced) = await preemptionLock.withLock { self.search(for: attempt.pod, term) }
@@ -217,6 +223,7 @@ package final class SchedulerLoop: Sendable {
         for pod in displaced { await Binding(pod, client, recorder, options.now()).withdrawNomination() }
         let binding = Binding(attempt.pod, client, recorder, options.now())
         await binding.reportUnschedulable(message, preemption)
+        // The claim's devices restrict the pod to nodes that do not fit, so free them for a new choice.
         if let claim = attempt.claimToDeallocate {
             await binding.unreserve([claim], { updateCache($0, term) }, deallocate: true)
         }
@@ -243,6 +250,7 @@ package final class SchedulerLoop: Sendable {
             outcome = await prepareAndBind(attempt, to: node, client, term)
         case .bind(let node): outcome = await Binding(attempt.pod, client, recorder, options.now()).bind(to: node)
         case .refuse, .fail:
+            // The core has already requeued the pod, so `.done` only means that there is nothing to undo.
             await handleFailure(attempt, client, term)
             outcome = .done
         }
@@ -250,6 +258,7 @@ package final class SchedulerLoop: Sendable {
         state.withLock { state in
             guard state.term == term else { return }
             state.writesInFlight -= 1
+            // End the provisional hold on the pod's devices. Allocations that were written to the claims still count.
             state.core.releaseDevices(of: attempt.pod, now: Self.monotonicNow())
             switch outcome {
             case .done: break
@@ -299,6 +308,7 @@ extension SchedulerLoop {
             schedulePendingPods(&state)
         }
         let binding = Binding(attempt.pod, client, recorder, options.now())
+        // Both steps return nil on success.
         var preBindFailure = await binding.reserve(attempt.devices) { updateCache($0, term) }
         if preBindFailure == nil, !attempt.unboundClaimKeys.isEmpty {
             let began = ContinuousClock.now

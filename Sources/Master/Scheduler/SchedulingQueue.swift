@@ -21,8 +21,10 @@ package struct SchedulingQueue: Sendable {
 
     private struct Entry: Sendable {
         var priority: Int64
+        /// The queue's `serial` when the pod last became ready, which gives the order of arrival.
         var serial: UInt64
         var attempts: Int
+        /// The time at which `next` last returned the pod.
         var lastAttempt: Int64
         var phase: Phase
         /// The time at which a pod in back-off or an unschedulable pod becomes ready again.
@@ -124,6 +126,7 @@ package struct SchedulingQueue: Sendable {
 
     /// The time at which `next` may return a pod again; nil if only a change can make one ready.
     package mutating func deadline() -> Int64? {
+        // The time 0 is in the past, so it means at once.
         if !readyHeap.isEmpty { return 0 }
         while let first = timerHeap.first {
             if isCurrent(first) { return first.due }
@@ -151,6 +154,7 @@ package struct SchedulingQueue: Sendable {
         }
     }
 
+    /// Whether the timer's pod still waits for this timer.
     private func isCurrent(_ timer: RetryTimer) -> Bool {
         guard let entry = entries[timer.key], entry.serial == timer.serial, entry.due == timer.due else { return false }
         switch entry.phase {

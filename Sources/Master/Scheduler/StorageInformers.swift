@@ -8,6 +8,7 @@ struct StorageInformers: Sendable {
     private let classes: Informer<SchedulingStorageClass>
     private let limits: Informer<AttachLimits>
     private let capacities: Informer<SchedulingStorageCapacity>
+    /// For each CSIDriver, whether it reports its storage capacity.
     private let drivers: Informer<Bool>
 
     init(_ client: any ObjectClient) {
@@ -44,6 +45,7 @@ struct StorageInformers: Sendable {
     func connect(
         now: @escaping @Sendable () -> Int64, _ updateCore: @escaping @Sendable ((inout SchedulerCore) -> Void) -> Void
     ) {
+        // `change.value` is nil after a deletion.
         claims.onChange { change in updateCore { $0.apply(claim: change.key, change.value, now: now()) } }
         volumes.onChange { change in updateCore { $0.apply(volume: change.key, change.value, now: now()) } }
         classes.onChange { change in updateCore { $0.apply(storageClass: change.key, change.value, now: now()) } }

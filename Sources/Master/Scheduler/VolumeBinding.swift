@@ -9,7 +9,7 @@ extension Binding {
     private static let pollDelayMax = Duration.milliseconds(500)
 
     /// Annotates the claims with the selected node and waits until they are bound. Returns nil on success, and
-    /// otherwise the outcome that ends the binding.
+    /// otherwise the outcome that ends the binding. `claims` are `namespace/name` keys.
     func bindVolumes(_ claims: [String], on node: String) async -> Outcome? {
         for key in claims { if let outcome = await setSelectedNode(key, node) { return outcome } }
         let deadline = ContinuousClock.now + Self.volumeBindingTimeout
@@ -23,6 +23,7 @@ extension Binding {
                 let claim = try await get(unboundClaims[0])
                 if SchedulingClaim(claim).isBound {
                     unboundClaims.removeFirst()
+                // A provisioner removes the annotation to ask for another node.
                 } else if claim.annotations[LocalStorage.selectedNode] != node {
                     return fail("the volume cannot be provisioned on node \(node)")
                 }
@@ -32,6 +33,7 @@ extension Binding {
     }
 
     private func get(_ key: String) async throws(StatusError) -> JSON {
+        // The key is `namespace/name`, and the namespace is the pod's.
         let name = String(key.dropFirst(pod.namespace.count + 1))
         return try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
     }
@@ -54,6 +56,7 @@ extension Binding {
         } catch { return fail(error.message) }
     }
 
+    /// Records the problem as an event of the pod, and returns `.failed`.
     private func fail(_ message: String) -> Outcome {
         recordEvent(
             warning: true, "FailedScheduling", "running PreBind plugin \"VolumeBinding\": binding volumes: \(message)")

@@ -14,6 +14,8 @@ package struct AnswerCache: Sendable {
         var wantsSignatures: Bool
         var checkingDisabled: Bool
 
+        /// `query` supplies only the flags. `question` differs from its question when the target of an alias is
+        /// resolved.
         package init(_ query: DNSQuery, _ question: DNSQuestion) {
             self.question = question
             (wantsSignatures, checkingDisabled) = (query.wantsSignatures, query.checkingDisabled)

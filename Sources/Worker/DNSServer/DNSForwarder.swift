@@ -13,6 +13,7 @@ final class DNSForwarder: Sendable {
     static let pendingQueriesMax = 1024
     static let attemptsMax = 3
     static let attemptTimeout = TimeAmount.seconds(2)
+    /// How long a server that failed is tried last.
     static let penaltySeconds = 10
 
     private struct State {
@@ -69,6 +70,8 @@ final class DNSForwarder: Sendable {
         }
     }
 
+    /// The question to send, and the client's query, whose flags are passed on. Their questions differ when the target
+    /// of an alias is resolved.
     private struct Exchange: Sendable {
         var question: DNSQuestion
         var query: DNSQuery

@@ -12,6 +12,7 @@ struct DNSRequest: Sendable {
     var overTCP: Bool
     var reply: @Sendable ([UInt8]) -> Void
 
+    /// The size limit of the reply.
     var bytesMax: Int { overTCP ? 65535 : query.udpBytesMax }
 
     func answer(_ response: DNSResponse) { reply(response.encoded(for: query, bytesMax: bytesMax)) }
@@ -85,6 +86,7 @@ final class DNSResolver: Sendable {
     private func resolve(_ request: DNSRequest) {
         switch zone.answer(request.query.question) {
         case .answer(let response): request.answer(response)
+        // `aliases` are CNAME records that lead to `target`, a name outside the zone.
         case .alias(let aliases, let target): resolveAlias(aliases, to: target, request)
         case .notInZone: forward(request)
         case nil:
@@ -135,6 +137,7 @@ final class DNSResolver: Sendable {
 
     /// Returns a header-only FORMERR response for a malformed query.
     private static func formatError(_ bytes: [UInt8]) -> [UInt8] {
+        // The query's ID, the flags with the error code, and four section counts of 0.
         [bytes[0], bytes[1], responseFlag, DNSCode.formatError, 0, 0, 0, 0, 0, 0, 0, 0]
     }
 }

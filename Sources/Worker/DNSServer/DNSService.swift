@@ -38,6 +38,7 @@ package final class DNSService: Sendable {
     private let forwarder: DNSForwarder
     private let logger: Logger
     private let channels = Mutex<[any Channel]>([])
+    /// Nil until `start` has finished.
     private let resolver = Mutex<DNSResolver?>(nil)
 
     /// Upstream queries are sent from `forwardGroup`, whose threads may be in another network namespace.
@@ -74,6 +75,7 @@ package final class DNSService: Sendable {
                     ?? bootstrap.bind(host: host, port: port)
             }.get()
             channels.withLock { $0.append(udp) }
+            // With the port 0, TCP must use the port that the kernel chose for UDP.
             let bound = udp.localAddress?.port ?? port
             let tcp = try await loop.flatSubmit {
                 let bootstrap = Self.tcpBootstrap(loop, resolver)

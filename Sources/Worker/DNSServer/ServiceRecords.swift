@@ -31,6 +31,7 @@ package struct EndpointRecord: Hashable, Sendable {
 /// A service port by its name.
 package struct PortRecord: Hashable, Sendable {
     package var name: String
+    /// The protocol in lower case, as in SRV names: "tcp", "udp" or "sctp".
     package var proto: String
     package var port: UInt16
 }

@@ -69,6 +69,7 @@ package final class SharedZone: Sendable {
         state.withLock { $0.zone.set(service, key: key) }
     }
 
+    /// Replaces the record of an EndpointSlice. `old` is nil for a new slice, and `new` for a deleted one.
     package func apply(old: SliceRecord?, new: SliceRecord?, sliceKey key: String) {
         state.withLock { $0.zone.set(slice: new, replacing: old, key: key) }
     }

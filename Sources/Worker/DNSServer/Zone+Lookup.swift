@@ -7,6 +7,7 @@ extension Zone {
     /// SRV records are built only if `type` asks for them, because a Service may have thousands of endpoints.
     func lookup(_ labels: [String], for type: UInt16) -> [DNSData]? {
         switch labels.last {
+        // The cluster domain itself (`origin`).
         case nil: return [soa] + (nameserver.map { [.ns($0)] } ?? [])
         case "dns-version": return labels.count == 1 ? [.txt("1.1.0")] : nil
         case "dns": return lookupServer(labels)
@@ -16,14 +17,17 @@ extension Zone {
         }
     }
 
+    /// The name `ns.dns.<cluster domain>`; nil if `servers`, the addresses of this DNS server, is empty.
     private var nameserver: DNSName? { servers.isEmpty ? nil : DNSName(labels: ["ns", "dns"] + origin.labels) }
 
+    /// The records of `dns` and `ns.dns`, the name of this DNS server.
     private func lookupServer(_ labels: [String]) -> [DNSData]? {
         guard !servers.isEmpty else { return nil }
         if labels.count == 1 { return [] }
         return labels == ["ns", "dns"] ? servers.map(Self.addressRecord) : nil
     }
 
+    /// The records of a name below `svc`. `labels` end with the namespace, such as `["web", "default"]`.
     private func lookupService(_ labels: [String], _ type: UInt16) -> [DNSData]? {
         guard let namespace = labels.last else { return [] }
         guard labels.count > 1 else { return exists(namespace: namespace) ? [] : nil }
@@ -78,6 +82,7 @@ extension Zone {
     /// A placeholder port, with which a query that names no port matches an endpoint or Service that has none.
     private static let noPort = PortRecord(name: "", proto: "", port: 0)
 
+    /// The addresses of the endpoints with this hostname or generated name (`10-244-1-5`); nil if there are none.
     private func endpointRecords(_ name: String, of service: ServiceRecord) -> [DNSData]? {
         let matching = endpoints(of: service).filter { $0.endpoint.name.lowercased() == name }
         return matching.isEmpty ? nil : Self.unique(matching.map { Self.addressRecord($0.endpoint.address) })

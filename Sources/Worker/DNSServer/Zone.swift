@@ -21,14 +21,17 @@ package struct Zone: Sendable {
     let origin: DNSName
     /// The addresses of the zone's own server.
     let servers: [HostAddress]
+    /// The Services by key, which is `namespace/name`.
     var services: [String: ServiceRecord] = [:]
     /// The EndpointSlices, by Service key and then by slice key.
     private var slices: [String: [String: SliceRecord]] = [:]
+    /// The keys of the Services that have each cluster IP, for reverse lookups.
     private var serviceOfAddress: [HostAddress: [String]] = [:]
     /// Names of endpoints' addresses, for reverse lookups.
     private var namesOfAddress: [HostAddress: [ReverseName]] = [:]
     /// The number of Services in each namespace.
     private var namespaces: [String: Int] = [:]
+    /// The serial number of the SOA record.
     private var serial: UInt32 = 1
 
     private struct ReverseName: Hashable, Comparable {
@@ -120,6 +123,7 @@ package struct Zone: Sendable {
         if let address = Self.reverseAddress(question.name) { return answerReverseLookup(question, address) }
         guard question.name.labels(below: origin) != nil else { return .notInZone }
         var (name, aliases): (DNSName, [DNSRecord]) = (question.name, [])
+        // Follow CNAME records while they stay in the zone. `lookup` returns nil if the name does not exist.
         while let labels = name.labels(below: origin) {
             guard let records = lookup(labels, for: question.type) else {
                 return .answer(negativeResponse(DNSCode.nameError, after: aliases))
@@ -189,6 +193,7 @@ package struct Zone: Sendable {
             }
         }
         let targets = names.compactMap { DNSName(labels: $0 + ["svc"] + origin.labels) }
+        // An address that the cluster does not know is left to the upstream servers.
         guard !targets.isEmpty else { return .notInZone }
         guard [DNSType.ptr, DNSType.any].contains(question.type) else {
             return .answer(negativeResponse(DNSCode.noError))

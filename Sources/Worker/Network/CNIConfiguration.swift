@@ -23,6 +23,7 @@ package enum CNIConfiguration {
     /// Returns a new configuration. A pod gets one address from each of `podNetworks`; its primary address comes from
     /// the first.
     package static func text(podNetworks: [CIDR], mtu: UInt32, dataDirectory: String) -> String {
+        // `host-local` assigns one address from each inner list, and records its assignments in `dataDirectory`.
         let ranges = podNetworks.map { JSON.array([["subnet": .string("\($0)")]]) }
         let routes = podNetworks.map { JSON.object(["dst": .string("\($0.family.zero)/0")]) }
         let ipam: JSON = [

@@ -61,6 +61,8 @@ package struct Conntrack {
         return request
     }
 
+    /// Parses a conntrack entry; nil unless it is UDP. `client` is the tuple of the client's packets, and `server` that
+    /// of the replies.
     private static func flow(_ reply: NetlinkReply) -> UDPFlow? {
         let attributes = reply.attributes(after: MemoryLayout<nfgenmsg>.size)
         guard let original = attributes[UInt16(CTA_TUPLE_ORIG.rawValue)], let client = tuple(original),
@@ -76,6 +78,7 @@ package struct Conntrack {
     private static func tuple(
         _ bytes: [UInt8]
     ) -> (from: (address: IPAddress, port: UInt16), to: (address: IPAddress, port: UInt16))? {
+        // `NetlinkReply(type: 0, ...)` only serves to parse nested attributes.
         let parts = NetlinkReply(type: 0, payload: bytes).attributes(after: 0)
         guard let ports = parts[UInt16(CTA_TUPLE_PROTO.rawValue)], let addresses = parts[UInt16(CTA_TUPLE_IP.rawValue)]
         else { return nil }

@@ -17,6 +17,7 @@ struct DisjointCIDRSet {
         let supernets = new.map { range in
             prefixLengths.filter { $0 <= range.prefix }.map { CIDR(range.address, clamping: $0) }
         }
+        // A new range overlaps if it contains a recorded range, or lies within one.
         guard !new.contains(where: enclosingRanges.contains), !supernets.joined().contains(where: ranges.contains)
         else {
             return false

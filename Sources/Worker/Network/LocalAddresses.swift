@@ -10,6 +10,7 @@ package enum LocalAddresses {
     package static func add(_ addresses: [String]) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
+        // The loopback device's addresses that are valid beyond this host, that is, without host scope.
         let widelyScoped = Set(
             try links.interfaceAddresses(.v4).filter { $0.device == loopback && $0.hasWideScope }.map(\.address))
         for address in addresses.compactMap({ IPAddress($0) }) {

@@ -59,6 +59,7 @@ package final class NetfilterSocket {
 
     /// A base chain, that is, a chain attached to a netfilter hook. It may belong to any program.
     package struct BaseChain: Hashable, Sendable {
+        /// The chain's family, table and name.
         package var place: ChainID
         /// The netfilter hook: 0 for prerouting, 1 for input, 2 for forward.
         package var hook: UInt8
@@ -77,6 +78,7 @@ package final class NetfilterSocket {
             Self.dumpRequest(NFT_MSG_GETCHAIN, UInt8(AF_UNSPEC)), "list chains")
         var (all, base): ([ChainID], [BaseChain]) = ([], [])
         for reply in replies {
+            // The payload's first byte is the table's family. `inet` tables see both IPv4 and IPv6.
             guard let tableFamily = reply.payload.first.flatMap(ChainID.family),
                 ["inet", family.keyword].contains(tableFamily)
             else { continue }
@@ -101,6 +103,7 @@ package final class NetfilterSocket {
 
     /// Returns the handles of a table's rules. A rewritten rule gets a new handle, so they reveal changes.
     package func rules(_ family: String, _ table: String) throws(NetlinkError) -> [[UInt8]] {
+        // `family` is nft's name, such as "ip6". Find the kernel's number for it.
         guard let number = (0...UInt8.max).first(where: { ChainID.family($0) == family }) else { return [] }
         var request = Self.dumpRequest(NFT_MSG_GETRULE, number)
         request.attribute(Int(NFTA_RULE_TABLE.rawValue), text: table)

@@ -18,6 +18,7 @@ package enum OverlayBackend: String, Sendable, CaseIterable {
 
 /// Manages this node's overlay device and routes. Not thread-safe.
 package final class Overlay {
+    /// The name of the VXLAN device.
     package static let device = "tern.1"
     package static let vxlanPort: UInt16 = 8472
     /// The VNIs to choose from if another program's device already uses the default VNI.
@@ -32,7 +33,9 @@ package final class Overlay {
     /// them.
     package static let routeProtocol: UInt8 = 84
 
+    /// The netlink connection.
     private let links: Links
+    /// This node's name, addresses and pod CIDRs (`podNetworks`).
     private let localNode: OverlayPeer
     private let backend: OverlayBackend
     /// For each IP family, the index of the device through which other nodes' pods are reached.
@@ -58,6 +61,7 @@ package final class Overlay {
         self.localNode = localNode
         self.backend = backend
         links = try Links()
+        // The devices that have the node's addresses. A tunnel uses only the first address.
         var uplinks: [(index: UInt32, mtu: UInt32)] = []
         let families = localNode.podNetworks.map(\.family)
         for address in backend == .vxlan ? Array(localNode.addresses.prefix(1)) : localNode.addresses {
@@ -74,6 +78,7 @@ package final class Overlay {
         }
         let local = localNode.addresses[0]
         let overhead = Self.overheadBytes(local.family)
+        // The uplink's MTU minus the tunnel's overhead, but at least the minimum of the pods' IP families.
         mtu = max(uplinkMTU, Self.minimumMTU(families) + overhead) - overhead
         let (vni, rival) = try Self.chooseVNI(number, links)
         (tunnelNumber, self.rival) = (vni, rival)
@@ -205,6 +210,7 @@ package final class Overlay {
         return routes.map { ($0.destination, $0.gateway) }
     }
 
+    /// The protocol number that marks this backend's routes in the kernel.
     private var origin: UInt8 { backend == .vxlan ? UInt8(RTPROT_STATIC) : Self.routeProtocol }
 
     /// Returns the peer with only the addresses that this node's backend can use, or nil if none remains.
@@ -212,10 +218,12 @@ package final class Overlay {
         let families = backend == .vxlan ? [outerFamily] : localNode.podNetworks.map(\.family)
         var usable = peer
         usable.addresses = peer.addresses.filter { families.contains($0.family) }
+        // Without VXLAN the VNI is irrelevant. Reset it, so that a change of it does not count as a changed peer.
         if backend != .vxlan { usable.tunnelNumber = OverlayPeer.defaultTunnelNumber }
         return usable.addresses.isEmpty ? nil : usable
     }
 
+    /// A neighbour entry or a VXLAN forwarding entry.
     private struct Neighbour: Hashable {
         var address: IPAddress
         var mac: [UInt8]
@@ -237,6 +245,7 @@ package final class Overlay {
         for peer in peers {
             // Skip pod CIDRs of an IP family that this node does not have.
             for network in peer.podNetworks {
+                // With VXLAN, the gateway is the first address of the peer's pod CIDR, which its tunnel device has.
                 guard let device = devices[network.family],
                     let gateway = backend == .vxlan ? network.address : peer.address(network.family)
                 else { continue }

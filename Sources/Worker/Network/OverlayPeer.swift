@@ -5,6 +5,7 @@ import API
 
 /// A node as the overlay sees it.
 package struct OverlayPeer: Hashable, Sendable {
+    /// The Node's name.
     package var node: String
     /// The creation timestamp of the peer's Node.
     package var since = ""

@@ -10,6 +10,7 @@ package struct EndpointChoice: Hashable, Sendable {
     /// Whether the Service has a usable endpoint on any node.
     package var hasEndpointOnAnyNode: Bool { !cluster.isEmpty || !local.isEmpty }
 
+    /// `endpoints` are those of one Service port. `node` and `zone` are this node's name and zone.
     package init(_ endpoints: [ProxyEndpoint], node: String, zone: String) {
         let ready = endpoints.filter(\.isReady)
         let hinted = Self.hinted(ready, node: node, zone: zone)

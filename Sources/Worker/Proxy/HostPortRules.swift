@@ -48,6 +48,7 @@ package enum HostPortScript {
         // Declare the table before deleting it, so that the deletion cannot fail.
         var lines = ["table \(ip) \(table) {}", "delete table \(ip) \(table)"]
         guard !rules.isEmpty else { return lines.joined(separator: "\n") + "\n" }
+        // The Service proxy's table masquerades packets that have this mark.
         let (mark, loopback) = (ServiceRule.masqueradeMark, family.loopback.text)
         lines.append("table \(ip) \(table) {")
         for (i, rule) in rules.enumerated() {

@@ -4,6 +4,7 @@ import API
 import Network
 
 enum KeyPart {
+    /// An IP address, a protocol number (TCP, UDP or SCTP), and a port.
     case address, transport, port
     /// The index of an endpoint, from 0 to the number of endpoints minus 1.
     case endpointIndex
@@ -54,6 +55,7 @@ enum KeyPart {
         expression(payloadExpression, userDataAttribute(0, header) + userDataAttribute(1, field))
     }
 
+    /// Encodes an expression: attribute 0 has its type, and attribute 1 its content.
     private static func expression(_ expressionType: UInt32, _ content: [UInt8]) -> [UInt8] {
         userDataAttribute(0, expressionType) + userDataAttribute(1, content)
     }

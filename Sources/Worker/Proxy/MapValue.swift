@@ -4,8 +4,10 @@ import Network
 package enum MapValue: Hashable, Sendable {
     /// The key is an element of a set and has no value.
     case member
+    /// Matching packets get this nftables verdict, such as `drop` or `goto` a chain.
     case verdict(Verdict)
-    /// Each new connection goes to one of these endpoints, chosen by a chain that several Services share.
+    /// Each new connection goes to one of these endpoints, chosen by a chain that several Services share. The
+    /// frontend is the kind of address that the key has: cluster IP, external address or node port.
     case spread([ServiceTarget], SpreadChain.Frontend)
 
     /// The shared chain that this value needs.
@@ -26,6 +28,8 @@ package enum MapValue: Hashable, Sendable {
         case .member: return [mainElement(.none)]
         case .verdict(let verdict): return [mainElement(.verdict(verdict))]
         case .spread(let targets, let frontend):
+            // The key's own map jumps to the shared chain. That chain picks a random index, and looks up the key plus
+            // this index in a second map, which has the endpoints.
             let map = EndpointMap(key.map).rawValue
             return [mainElement(.verdict(.goto(SpreadChain(frontend: frontend, count: targets.count).name)))]
                 + targets.enumerated().map { index, target in
@@ -45,6 +49,7 @@ struct MapElement: Hashable {
 
 /// The elements that a transaction removes and adds.
 struct ElementChanges {
+    /// The elements by the name of their set or map. A changed element is in both `removed` and `added`.
     private(set) var removed: [String: [SetElement]] = [:]
     private(set) var added: [String: [SetElement]] = [:]
 

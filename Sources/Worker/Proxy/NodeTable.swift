@@ -35,7 +35,8 @@ package enum NodeTable {
 
     /// Returns the script for the anti-spoofing tables. They are separate because they need `nft_fib`, which some
     /// kernels lack; such a node still works, but its pods can send from any address. The check runs after DNAT,
-    /// because a machine may have different routes for its additional addresses.
+    /// because a machine may have different routes for its additional addresses. IPv6 neighbour discovery needs the
+    /// unspecified and link-local sources, so they are exempt.
     package static func antiSpoofingScript(_ services: [LocalService]) -> String {
         families(services).map { family in
             let (ip, exemptSources) = (family.keyword, family == .v4 ? "" : " ip6 saddr != { ::, fe80::/10 }")
@@ -59,7 +60,8 @@ package enum NodeTable {
     private static let podInterfacePattern = "veth*"
 
     /// Returns the script for one family's table. Its chains run before those for host ports and Services, so its
-    /// redirects take precedence.
+    /// redirects take precedence. The chain `input` rejects new connections to the Services' addresses that were not
+    /// redirected, because these addresses are local and would otherwise expose all of the node's ports.
     private static func text(_ services: [LocalService], _ family: IPFamily) -> String {
         let ip = family.keyword
         let translations = services.flatMap { service in

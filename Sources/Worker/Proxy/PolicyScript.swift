@@ -21,11 +21,14 @@ private struct PolicyTable {
     /// The node's own services in this family.
     let services: [LocalService]
 
+    /// `ip` or `ip6`, as nftables names the family.
     private var ip: String { family.keyword }
 
     func text(_ firewall: PodFirewall) -> String {
         let table = PolicyScript.table
         var lines = ["table \(ip) \(table) {}", "delete table \(ip) \(table)"]
+        // `firewall.pods` is keyed by IP address. A pod's `ingress` and `egress` are indexes into `firewall.rules`, or
+        // nil if no policy restricts that direction.
         let pods = firewall.pods.compactMap { text, pod in IPAddress(text).map { (address: $0, policy: pod) } }
             .filter { $0.address.family == family }.sorted { $0.address < $1.address }
         guard pods.contains(where: { $0.policy.ingress != nil || $0.policy.egress != nil }) else {
@@ -33,6 +36,7 @@ private struct PolicyTable {
         }
         lines.append("table \(ip) \(table) {")
         for (number, rule) in firewall.rules.enumerated() { lines += sets(number, rule) }
+        // In a pod's chain, `return` allows the packet. The first rule lets a pod reach itself.
         for (address, pod) in pods {
             if let numbers = pod.ingress {
                 lines.append("  chain to-\(Self.name(address)) {")
@@ -107,6 +111,7 @@ private struct PolicyTable {
     /// the peer: `saddr` for ingress, `daddr` for egress. Egress rules also allow the listening ports of `services`.
     private func allowRules(_ number: Int, _ rule: PodFirewall.Rule, _ peerField: String) -> [String] {
         var peerMatch = ""
+        // Nil `peers` allow every address, nil `ports` every port, and a nil `range` every port of its protocol.
         if let peers = rule.peers {
             if ranges(peers).isEmpty { return [] }
             peerMatch = "\(ip) \(peerField) @peers-\(number) "

@@ -43,7 +43,9 @@ package struct ProxyService: Hashable, Sendable {
     /// The creation time in RFC 3339. If two Services claim the same address, the older one gets it.
     package var created: String
     package var clusterAddress: IPAddress
+    /// The Service's `externalIPs`.
     package var externalAddresses: [IPAddress]
+    /// The ingress IPs in the Service's status, except those with `ipMode: Proxy`.
     package var loadBalancerAddresses: [IPAddress]
     /// The load balancer addresses that workers announce.
     package var announcedAddresses: [IPAddress]
@@ -120,10 +122,12 @@ package struct ProxyService: Hashable, Sendable {
 
 /// An endpoint of one Service port.
 package struct ProxyEndpoint: Hashable, Sendable {
+    /// The endpoint's address and port.
     package var target: ServiceTarget
     package var isReady: Bool
     package var isServing: Bool
     package var isTerminating: Bool
+    /// Whether the endpoint is on this node.
     package var isLocal: Bool
     /// The zones and nodes that should use this endpoint (topology hints).
     package var zoneHints: [String]

@@ -17,8 +17,10 @@ package struct RuleBatch {
     private let table: String
     /// The table's IP family, which determines the size of addresses.
     let family: IPFamily
+    /// The sequence number of the next message. The begin marker has 0.
     private var sequence: UInt32 = 0
     private var lastSetID: UInt32 = 0
+    /// The position in `bytes` at which the last message starts.
     private var lastMessageOffset = 0
 
     package init(table: String, family: IPFamily = .v4) {
@@ -32,6 +34,7 @@ package struct RuleBatch {
 
     /// Completes the batch. Returns its bytes and the sequence number of the message that requests an acknowledgement.
     package mutating func finish() -> (bytes: [UInt8], last: UInt32) {
+        // Only the last message before the end marker requests an acknowledgement.
         let last = sequence - 1
         // Flags are in bytes 6 and 7 of a message's header.
         bytes[lastMessageOffset + 6] |= UInt8(NLM_F_ACK)
@@ -49,6 +52,8 @@ package struct RuleBatch {
         message(NFT_MSG_DELTABLE) { $0.text(NFTA_TABLE_NAME.rawValue, $0.table) }
     }
 
+    /// Adds a chain unless it exists. With `hook` it is a base chain; other chains are reached only by `jump` or
+    /// `goto`.
     mutating func addChain(_ name: String, hook: ChainHook? = nil) {
         message(NFT_MSG_NEWCHAIN, flags: NLM_F_CREATE) { batch in
             batch.text(NFTA_CHAIN_TABLE.rawValue, batch.table)
@@ -103,7 +108,7 @@ package struct RuleBatch {
         }
     }
 
-    /// Adds or deletes elements of a named set.
+    /// Adds or deletes elements of a set or map. `id` is needed only for an anonymous map of this batch.
     mutating func changeElements(_ set: String, _ elements: [SetElement], areAdded: Bool, id: UInt32? = nil) {
         var remaining = elements[...]
         while !remaining.isEmpty {

@@ -41,7 +41,8 @@ enum RuleExpression {
     enum Register {
         /// The first two 16-byte registers.
         case first, second
-        /// The 4-byte register at the given offset from the start, used to concatenate the fields of a key.
+        /// The 4-byte register at the given offset from the start, used to concatenate the fields of a key. The
+        /// offset is the size of `addresses` IP addresses plus `words` times 4 bytes. Offset 0 overlaps `first`.
         case atOffset(addresses: Int = 0, words: Int = 0)
 
         /// The kernel's register number. The 4-byte registers are numbered from 8.
@@ -70,11 +71,13 @@ enum RuleExpression {
     case load(Field, Register = .first)
     case loadProtocol(Register = .first)
     case loadMark
+    /// Sets the packet mark to the first register.
     case storeMark
     case loadConnectionState
     case loadConnectionStatus
     /// Loads the address type from the routing table (`fib ... type`), such as local or unicast.
     case loadAddressType(of: Field)
+    /// Ends the rule unless the first register equals these bytes or, without `isEqual`, differs from them.
     case compare([UInt8], isEqual: Bool = true)
     /// Replaces the first register with `(register & mask) ^ xor`.
     case bits(mask: [UInt8], xor: [UInt8])
@@ -83,6 +86,7 @@ enum RuleExpression {
     case lookup(String, map: MapResult = .none, isInverted: Bool = false, id: UInt32 = 0)
     /// Loads a constant into a register.
     case value([UInt8], Register)
+    /// Loads a random number from 0 to `below` minus 1.
     case random(below: UInt32, Register = .first)
     /// Adds the value in the first register to a set, or refreshes its timeout.
     case remember(in: String, milliseconds: UInt64)
@@ -90,9 +94,12 @@ enum RuleExpression {
     /// sets the flag `NF_NAT_RANGE_PROTO_SPECIFIED`.
     case dnat(port: Register, isPortSpecified: Bool)
     case masquerade
+    /// Rejects with a TCP reset, or otherwise with ICMP "port unreachable".
     case reject(withReset: Bool)
     case verdict(Verdict)
 
+    /// The effect of a successful lookup: nothing (a set), applying the element's verdict, or loading its value into
+    /// the first register.
     enum MapResult { case none, verdict, value }
 
     /// The address type `RTN_LOCAL`, for comparison after `loadAddressType`.

@@ -11,6 +11,7 @@ package final class RuleKeeper {
     private let socket: NetfilterSocket
     private let settings: ProxySettings
     private let logger: Logger
+    /// The record of the table's contents, from which incremental updates are computed.
     private var ledger = RuleLedger()
     /// Whether the kernel's table matches `ledger`, so that incremental updates are possible.
     private var isInstalled = false
@@ -36,6 +37,7 @@ package final class RuleKeeper {
             var batch = RuleBatch(table: ServiceTable.name, family: settings.family)
             let chains = ledger.update(changes(changed, state), &batch)
             try commit(&batch)
+            // A chain that is in use again must not be deleted. The chains in `gone` were only emptied.
             for chain in chains.written { staleChains[chain] = nil }
             for chain in chains.gone { staleChains[chain] = .now }
         } catch {
@@ -56,6 +58,7 @@ package final class RuleKeeper {
         staleChains = [:]
         ledger = RuleLedger()
         var batch = RuleBatch(table: ServiceTable.name, family: settings.family)
+        // Start with the table's fixed chains and empty maps, which replace any existing table.
         ServiceTable(podNetwork: settings.podNetwork, localAddresses: Array(settings.reserved.addresses)).write(&batch)
         // Ignore the returned chains: a new table has no stale ones.
         _ = ledger.update(changes(state.keys, state), &batch)
@@ -63,6 +66,7 @@ package final class RuleKeeper {
         isInstalled = true
     }
 
+    /// Computes the rules of these Services. A deleted Service gets empty rules.
     private func changes(_ keys: Set<String>, _ state: ServiceState) -> [ServiceChange] {
         keys.sorted().map { key in
             let service = state.service(key)

@@ -9,6 +9,7 @@ struct MapClaim: Hashable, Comparable {
     /// address, whereas the API server allocates cluster IPs.
     var isExternal: Bool
     var created: String
+    /// The Service's `namespace/name`.
     var service: String
     var value: MapValue
 
@@ -25,6 +26,7 @@ package struct ServiceChange: Sendable {
     package var clusterAddress: IPAddress?
     package var rules: ServiceRules
 
+    /// `key` is `namespace/name`. For a deleted Service, `service` is nil and `rules` is empty.
     package init(key: String, service: ProxyService?, rules: ServiceRules) {
         self.key = key
         created = service?.created ?? ""
@@ -34,6 +36,7 @@ package struct ServiceChange: Sendable {
 }
 
 package struct RuleLedger: Sendable {
+    /// The installed rules of each Service, by `namespace/name`.
     private var services: [String: ServiceRules] = [:]
     /// All claims to each map key, sorted so that the winning claim is first.
     private var claims: [MapKey: [MapClaim]] = [:]
@@ -59,6 +62,7 @@ package struct RuleLedger: Sendable {
         var oldSets: [String] = []
         for change in changes {
             let old = services[change.key] ?? ServiceRules()
+            // Keep each endpoint at its old index where possible, so that fewer map elements change.
             let new = change.rules.reordered(like: old)
             guard old != new else { continue }
             for key in Set(old.elements.keys).union(new.elements.keys) where !oldValues.keys.contains(key) {
@@ -73,6 +77,7 @@ package struct RuleLedger: Sendable {
         }
         var elements = ElementChanges()
         for (key, old) in oldValues.sorted(by: { $0.key < $1.key }) { elements.add(key, old, value(key)) }
+        // Shared chains (`SpreadChain`) pick a random endpoint. Services with equally many endpoints use the same one.
         let shared = updateSharedChainReferences(oldValues)
         gone += shared.gone.map(\.name)
         // Remove map elements first, so that none refers to a chain that is emptied below.
@@ -125,6 +130,8 @@ package struct RuleLedger: Sendable {
         }
     }
 
+    /// Creates the affinity sets and writes the chains. All chains are added before any rule, because rules refer to
+    /// other chains.
     private func write(chains: [String: [ServiceRule]], _ sets: [String], _ batch: inout RuleBatch) {
         for set in sets {
             batch.addSet(

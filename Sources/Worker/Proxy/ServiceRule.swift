@@ -51,6 +51,7 @@ package enum ServiceRule: Hashable, Sendable {
     /// The bit of the packet mark that requests masquerading. It is the same bit as kube-proxy's.
     static let masqueradeMark: UInt32 = 0x4000
 
+    /// Appends this rule to `chain`. `.spread` and `.choose` may become several kernel rules.
     func write(to chain: String, _ batch: inout RuleBatch) {
         switch self {
         case .masquerade(let source):
@@ -85,6 +86,7 @@ package enum ServiceRule: Hashable, Sendable {
         }
     }
 
+    /// A condition that the address in `field` is inside `range` or, without `isInside`, outside it.
     static func match(_ field: RuleExpression.Field, _ range: CIDR, isInside: Bool) -> [RuleExpression] {
         [
             .load(field), .bits(mask: range.mask, xor: range.family.zero.bytes),
@@ -117,6 +119,7 @@ package enum ServiceRule: Hashable, Sendable {
             }
             return
         }
+        // The kernel replaces `%d` with a free number.
         let map = SetDeclaration(name: "__map%d", key: [.endpointIndex], value: .addressAndPort, isAnonymous: true)
         let elements = targets.enumerated().map { index, target in
             SetElement(
@@ -128,6 +131,7 @@ package enum ServiceRule: Hashable, Sendable {
             chain, isTransport,
             [
                 .random(below: UInt32(targets.count)), .lookup(map.name, map: .value, id: id),
+                // The lookup loaded the address and, directly after it, the port.
                 .dnat(port: .atOffset(addresses: 1), isPortSpecified: false)
             ])
     }

@@ -48,11 +48,13 @@ package struct ReservedAddresses: Sendable {
         self.nodePorts = nodePorts
     }
 
-    /// Whether the address is neither special nor used by a master or by this node.
+    /// Whether the address is neither special nor used by a master or by this node, on any port.
     func isUnreserved(_ address: IPAddress) -> Bool {
         !address.isSpecial && !addresses.contains(address) && !places.contains { $0.address == address }
     }
 
+    /// Whether a Service may use this address and port. Unlike `isUnreserved`, it accepts the other ports of an address
+    /// in `places`.
     func allows(_ address: IPAddress, _ port: UInt16) -> Bool {
         !address.isSpecial && !addresses.contains(address)
             && !places.contains(ServiceTarget(address: address, port: port))
@@ -81,6 +83,7 @@ package struct ProxySettings: Sendable {
     package var family: IPFamily { podNetwork.family }
 }
 
+/// The chains, sets and map elements of one Service.
 package struct ServiceRules: Hashable, Sendable {
     package private(set) var chains: [String: [ServiceRule]] = [:]
     /// The names of the sets that implement session affinity.
@@ -90,6 +93,7 @@ package struct ServiceRules: Hashable, Sendable {
     package init() {}
 
     package init(_ service: ProxyService, _ state: ServiceState, _ settings: ProxySettings) {
+        // The port 0 matches no entry of `places`, so only the address is checked.
         guard settings.reserved.allows(service.clusterAddress, 0) else { return }
         for port in service.ports {
             let endpoints = state.endpoints(service.key, port.key)
@@ -102,10 +106,13 @@ package struct ServiceRules: Hashable, Sendable {
     ) {
         let name = "\(service.namespace)/\(service.name)/\(port.key.transport.rawValue)/\(port.key.name)"
         let transport = port.key.transport
+        // The names of the port's own chains. `choice.cluster` has the endpoints for the traffic policy `Cluster`, and
+        // `choice.local` those for `Local`.
         let (cluster, local) = ("cluster/\(name)", "local/\(name)")
         // Decide which chains the port needs. A plain Service uses only the shared chains; session affinity and the
         // external policy `Local` need chains of its own.
         let external = externalAddresses(service, port, settings)
+        // 0 means that there is no node port.
         let nodePort = settings.reserved.nodePorts.contains(port.nodePort) ? 0 : port.nodePort
         let hasExternalAccess = !external.isEmpty || nodePort != 0
         let hasAffinity = service.affinitySeconds > 0
@@ -116,6 +123,7 @@ package struct ServiceRules: Hashable, Sendable {
         if (needsChain && service.isExternalPolicyLocal) || (hasAffinity && service.isInternalPolicyLocal) {
             addChain(local, name, choice.local, service, transport)
         }
+        // `hairpins` lists this node's endpoints, whose connections to themselves must be masqueraded.
         for endpoint in choice.cluster + choice.local where endpoint.isLocal {
             set(.hairpins, endpoint.target.address, transport, endpoint.target.port, .member)
         }
@@ -204,6 +212,7 @@ package struct ServiceRules: Hashable, Sendable {
         func forwarding(_ frontend: SpreadChain.Frontend) -> MapValue {
             chain.map { .verdict(.goto($0)) } ?? .spread(targets, frontend)
         }
+        // A key can get both elements. The `noEndpoint` map then stops the packets that the chain does not forward.
         for address in addresses {
             if isForwarded { set(.services, address, transport, port.port, forwarding(.external)) }
             if !isServed { set(.noEndpointServices, address, transport, port.port, Self.noEndpointVerdict(choice)) }
@@ -240,6 +249,7 @@ package struct ServiceRules: Hashable, Sendable {
         _ chain: String, _ name: String, _ endpoints: [ProxyEndpoint], _ service: ProxyService,
         _ transport: TransportProtocol
     ) {
+        // `name` identifies the Service port, and is part of the names of the affinity sets and endpoint chains.
         guard !endpoints.isEmpty else { return }
         guard service.affinitySeconds > 0 else {
             chains[chain] = [.spread(transport, endpoints.map(\.target))]

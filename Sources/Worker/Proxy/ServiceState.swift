@@ -4,7 +4,9 @@ import API
 import Network
 
 package struct ServiceState: Sendable {
+    /// The Services by key, which is `namespace/name`.
     private var services: [String: ProxyService] = [:]
+    /// The EndpointSlices, by Service key and then by slice name.
     private var slices: [String: [String: ProxySlice]] = [:]
     private var healthCheckedKeys: Set<String> = []
     /// Services with addresses that workers announce.

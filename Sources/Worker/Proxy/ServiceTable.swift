@@ -31,6 +31,7 @@ package enum ServiceMap: String, CaseIterable, Sendable {
 
 package struct ServiceTable: Sendable {
     package static let name = "tern-proxy"
+    /// The name of the chain that rejects a packet.
     static let refuse = "refuse"
 
     var podNetwork: CIDR
@@ -44,6 +45,7 @@ package struct ServiceTable: Sendable {
 
     /// Replaces the table with one that has no Services. The caller adds them to the same transaction.
     func write(_ batch: inout RuleBatch) {
+        // Add the table before deleting it, so that the deletion cannot fail.
         batch.addTable()
         batch.deleteTable()
         batch.addTable()
@@ -93,6 +95,7 @@ package struct ServiceTable: Sendable {
         }
         batch.addRule(
             chain,
+            // Masquerade connections to a cluster IP that do not come from a pod.
             [.load(.destination), .lookup(ServiceMap.clusterAddresses.rawValue)],
             ServiceRule.match(.source, podNetwork, isInside: false), ServiceRule.mark)
         batch.addRule(chain, Self.loadServiceKey, [.lookup(ServiceMap.services.rawValue, map: .verdict)])
@@ -122,6 +125,8 @@ package struct ServiceTable: Sendable {
         }
     }
 
+    /// Writes the base chains, which netfilter calls. A lower priority runs earlier, so source ranges (-110) are
+    /// checked before DNAT (-100).
     private func writeHooks(_ batch: inout RuleBatch) {
         func hook(_ name: String, _ type: String, _ point: ChainHook.Point, _ priority: Int32) {
             batch.addChain(name, hook: ChainHook(type: type, point: point, priority: priority))
@@ -164,6 +169,7 @@ package struct ServiceTable: Sendable {
         batch.addRule(
             "nat-postrouting",
             [
+                // If the mark's bit is set, clear it and masquerade.
                 .loadMark, .bits(mask: mark, xor: zero), .compare(zero, isEqual: false), .loadMark,
                 .bits(mask: RuleExpression.hostOrderBytes(~0), xor: mark), .storeMark, .masquerade
             ])
@@ -171,6 +177,8 @@ package struct ServiceTable: Sendable {
             "nat-postrouting",
             Self.isDNATed,
             [
+                // The key is `source . destination . protocol . port`. In `hairpins`, both addresses are the
+                // endpoint's.
                 .load(.source), .load(.destination, .atOffset(addresses: 1)), .loadProtocol(.atOffset(addresses: 2)),
                 .load(.destinationPort, .atOffset(addresses: 2, words: 1)),
                 .lookup(ServiceMap.hairpins.rawValue), .masquerade

@@ -4,14 +4,18 @@ import CLinux
 import Network
 
 struct SetDeclaration {
+    /// The type of a map's values; `none` declares a set.
     enum Value { case none, verdict, addressAndPort }
     var name: String
+    /// The fields that are concatenated to form the key.
     var key: [KeyPart]
     var value = Value.none
+    /// Whether the map is constant, belongs to one rule, and is deleted with it.
     var isAnonymous = false
     /// The lifetime of the elements that packets add; 0 if only the proxy adds elements.
     var timeoutMilliseconds: UInt64 = 0
 
+    /// `id` lets later messages of the batch refer to an anonymous map; it is 0 for a named one.
     func encode(into out: inout RuleBatch, id: UInt32) {
         // 3 is `NFT_SET_ANONYMOUS | NFT_SET_CONSTANT`.
         var flags: UInt32 = isAnonymous ? 3 : 0

@@ -24,12 +24,15 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
     /// which always exists: the chain and the endpoint are looked up separately, so a packet can pick an index that an
     /// update has just removed.
     func write(_ batch: inout RuleBatch) {
+        // `ServiceRule.mark` marks the packet for masquerading.
         if frontend != .cluster { batch.addRule(name, ServiceRule.mark) }
         for choices in count > 1 ? [count, 1] : [1] {
             batch.addRule(name, frontend == .nodePort ? Self.nodePortRule(choices) : Self.serviceRule(choices))
         }
     }
 
+    /// Looks up `address . protocol . port . index`, with a random index below `choices`, and applies DNAT to the
+    /// result. `atOffset` is a field's position in the key or result; a word has 4 bytes.
     private static func serviceRule(_ choices: Int) -> [RuleExpression] {
         ServiceTable.loadServiceKey + [
             .random(below: UInt32(choices), .atOffset(addresses: 1, words: 2)),
@@ -38,6 +41,7 @@ package struct SpreadChain: Hashable, Comparable, Sendable {
         ]
     }
 
+    /// Like `serviceRule`, with the key `protocol . port . index`.
     private static func nodePortRule(_ choices: Int) -> [RuleExpression] {
         ServiceTable.loadNodePortKey + [
             .random(below: UInt32(choices), .atOffset(words: 2)),

@@ -34,6 +34,7 @@ package struct StaleFlows: Sendable {
         }
     }
 
+    /// Adds a pod's host port. Without a host address it matches at every address of the node, like a node port.
     package mutating func add(_ port: HostPortRule) {
         guard port.transport == .udp else { return }
         let target = ServiceTarget(address: port.podAddress, port: port.podPort)
@@ -44,6 +45,8 @@ package struct StaleFlows: Sendable {
         }
     }
 
+    /// Whether the flow goes to a known address and port, but was forwarded to an endpoint (`flow.server`) that does
+    /// not serve it.
     package func isStale(_ flow: UDPFlow) -> Bool {
         let frontend = ServiceTarget(address: flow.destination, port: flow.destinationPort)
         let nodePortEndpoints = nodeAddresses.contains(flow.destination) ? nodePorts[flow.destinationPort] : nil

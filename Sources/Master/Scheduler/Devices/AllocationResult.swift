@@ -9,6 +9,8 @@ struct AllocationResult {
     /// The allocation in the form in which the scheduler counts it.
     let devices: DeviceAllocation
 
+    /// `choices` are the devices that the search found for `claim` on the node named `node`. `classes` are all
+    /// DeviceClasses by name, and `random` generates the share IDs.
     init(
         _ claim: DeviceClaim, _ choices: [DeviceChoice], _ classes: [String: SchedulingDeviceClass], _ node: String,
         using random: inout some RandomNumberGenerator
@@ -24,6 +26,7 @@ struct AllocationResult {
         self.devices = DeviceAllocation(json)
     }
 
+    /// Builds one entry of `devices.results`.
     private static func result(_ choice: DeviceChoice, using random: inout some RandomNumberGenerator) -> JSON {
         let device = choice.device
         var result: JSON = [
@@ -35,6 +38,7 @@ struct AllocationResult {
         if !choice.subRequest.tolerations.isEmpty { result["tolerations"] = .array(choice.subRequest.tolerations) }
         result["bindingConditions"] = device.bindingConditions
         result["bindingFailureConditions"] = device.bindingFailureConditions
+        // Only a device with `allowMultipleAllocations` gets a share ID and the consumed amounts.
         guard device.isShared else { return result }
         result["shareID"] = .string(shareID(using: &random))
         let amounts = choice.amounts.sorted { $0.key < $1.key }
@@ -97,6 +101,7 @@ struct AllocationResult {
         var labelExpressions: [JSON] = []
         var fieldExpressions: [JSON] = []
         for device in choices.map(\.device) {
+            // `.node` is a device with a `nodeName`, and `.nodes` one with a `nodeSelector`.
             if case .node = device.nodeSelection { return singleNodeSelector(node) }
             if device.bindsToNode { return singleNodeSelector(node) }
             guard case .nodes(_, let selector) = device.nodeSelection else { continue }

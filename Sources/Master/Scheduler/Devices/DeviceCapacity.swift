@@ -5,11 +5,13 @@ import API
 
 /// One entry of a device's `capacity`, with its request policy.
 struct DeviceCapacity: Sendable {
+    /// The device's whole capacity.
     var value: Quantity
     /// The amount for a claim that specifies none; nil for the whole capacity.
     var defaultAmount: Quantity?
     /// The allowed amounts in ascending order; empty if the policy has no such list.
     var validValues: [Quantity]
+    /// The policy's `validRange`. A policy has either this or `validValues`.
     var range: Range?
 
     struct Range: Sendable {
@@ -43,6 +45,8 @@ struct DeviceCapacity: Sendable {
         return amount == defaultAmount || isAllowed(amount) ? amount : nil
     }
 
+    /// Rounds up to the next step of the range or to the next valid value. The result may exceed what the policy
+    /// allows; `isAllowed` checks that.
     private func roundedToPolicy(_ request: Quantity) -> Quantity {
         if let range, let min = range.min {
             guard request >= min else { return min }

@@ -18,6 +18,7 @@ package struct PodDeviceClaim: Sendable, Hashable {
     /// Whether the claim was created for the pod and is deleted with it.
     package var isOwnedByPod: Bool
 
+    /// Reads the entries of the pod `json`.
     static func all(of json: JSON) -> [PodDeviceClaim] {
         guard let entries = json["spec", "resourceClaims"]?.elements, !entries.isEmpty else { return [] }
         let statuses = json["status", "resourceClaimStatuses"]?.elements ?? []
@@ -41,6 +42,7 @@ struct DeviceSubRequest: Sendable {
     /// `request`, or `request/alternative`.
     var name: String
     var className: String
+    /// The selectors' CEL expressions.
     var selectors: [String]
     /// The number of devices; nil for all devices that match.
     var count: Int?
@@ -68,6 +70,7 @@ struct DeviceSubRequest: Sendable {
 /// A device request of a claim. The first alternative that can be satisfied is allocated.
 struct DeviceRequest: Sendable {
     var name: String
+    /// The subrequests of `firstAvailable`, or `exactly` as the only element.
     var alternatives: [DeviceSubRequest]
     /// Whether the request is a list of alternatives, in order of preference.
     var hasAlternatives: Bool
@@ -145,12 +148,15 @@ package final class DeviceClaim: Sendable {
     /// `namespace/name`.
     let key: String
     let uid: String
+    /// The claim's `resourceVersion`.
     let revision: UInt64
     let isBeingDeleted: Bool
+    /// The UID of the claim's controller, which is the pod for a claim from a template; "" if there is none.
     let ownerUID: String
     let requests: [DeviceRequest]
     let constraints: [DeviceConstraint]
     let configurations: [JSON]
+    /// The claim's devices; nil while it is unallocated.
     let allocation: DeviceAllocation?
     /// The UIDs of the pods that may use the claim.
     let reservedFor: Set<String>
@@ -174,6 +180,7 @@ package final class DeviceClaim: Sendable {
 
 /// A DeviceClass.
 package struct SchedulingDeviceClass: Sendable, Hashable {
+    /// The selectors' CEL expressions.
     var selectors: [String]
     var configurations: [JSON]
 

@@ -10,9 +10,12 @@ struct DeviceConstraintState: Sendable {
 
     init(constraint: DeviceConstraint) { self.constraint = constraint }
 
+    /// Whether choosing the device keeps the constraint satisfied. `request` is the name of the request that the device
+    /// is for: `request` or `request/alternative`.
     func accepts(_ device: SchedulingDevice, _ request: String) -> Bool {
         guard constraint.applies(request) else { return true }
         guard let value = device.attribute(constraint.attribute) else { return false }
+        // `distinctAttribute` needs a new value, and `matchAttribute` the same value as the earlier devices.
         return constraint.isDistinct ? !values.contains(value) : values.first.map { $0 == value } ?? true
     }
 
@@ -58,6 +61,7 @@ struct RemainingCounters: Sendable {
         }
     }
 
+    /// The pool's counters, minus the consumption of the devices that were allocated before the search.
     private static func unusedCounters(_ pool: DevicePool, _ inventory: DeviceInventory) -> [String: [String: Quantity]]
     {
         var free = pool.counters

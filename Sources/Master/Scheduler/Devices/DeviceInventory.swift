@@ -4,6 +4,7 @@
 import API
 
 package struct DeviceInventory: Sendable {
+    /// The ResourceClaims by `namespace/name`.
     package private(set) var claims: [String: DeviceClaim] = [:]
     package var classes: [String: SchedulingDeviceClass] = [:]
     private var slices: [String: DeviceSlice] = [:]
@@ -24,6 +25,7 @@ package struct DeviceInventory: Sendable {
     private var shareCounts: [DeviceID: Int] = [:]
     /// The allocations that are decided but not written yet, by claim key.
     private var assumed: [String: AssumedAllocation] = [:]
+    /// The compiled CEL selectors of classes and claims.
     let selectors = SelectorCache()
 
     private struct AssumedAllocation: Sendable {
@@ -61,6 +63,7 @@ extension DeviceInventory {
         claims[claim.key] = claim
         if let old { adjustCount(old.allocation, by: -1) }
         adjustCount(claim.allocation, by: 1)
+        // The stored allocation replaces the assumed one, so that the devices do not count twice.
         if claim.allocation != nil { release(claim: claim.key) }
         return true
     }
@@ -84,6 +87,7 @@ extension DeviceInventory {
         adjustCount(allocation, by: 1)
     }
 
+    /// Drops the claim's assumed allocation, if it has one. A stored allocation still counts.
     private mutating func release(claim: String) {
         if let old = assumed.removeValue(forKey: claim) { adjustCount(old.allocation, by: -1) }
     }
@@ -95,10 +99,12 @@ extension DeviceInventory {
         return !keys.isEmpty
     }
 
+    /// Drops all assumed allocations.
     mutating func releaseAll() { for key in assumed.keys { release(claim: key) } }
 
     /// Adds the allocation's devices to the usage counts (`sign` is 1) or removes them (`sign` is -1).
     private mutating func adjustCount(_ allocation: DeviceAllocation?, by sign: Int) {
+        // Admin access does not occupy a device.
         for device in allocation?.devices ?? [] where !device.isAdminAccess {
             if !device.isShared {
                 exclusiveUserCounts.adjustCount(device.id, by: sign)
@@ -158,12 +164,14 @@ extension DeviceInventory {
         if !isLocal || nodes.isEmpty { nonLocalPools.insert(id) }
     }
 
+    /// The nodes that the pool's slices name in `nodeName`.
     private static func nodes(of pool: DevicePool?) -> Set<String> {
         Set((pool?.slices ?? []).compactMap { if case .node(let name) = $0.nodeSelection { name } else { nil } })
     }
 }
 
 extension Dictionary where Value == Int {
+    /// Adds `change` to a count, and removes the entry when it reaches 0.
     fileprivate mutating func adjustCount(_ key: Key, by change: Int) {
         let sum = (self[key] ?? 0) + change
         self[key] = sum == 0 ? nil : sum

@@ -41,6 +41,7 @@ final class DevicePool: Sendable {
         self.slices = current
         var sets: [String: [String: Quantity]] = [:]
         var isValid = true
+        // Collect the counter sets. `updateValue` returns an old value only if a name occurs twice.
         for (name, counters) in current.flatMap(\.counters) where sets.updateValue(counters, forKey: name) != nil {
             isValid = false
         }
@@ -58,6 +59,7 @@ final class DevicePool: Sendable {
     /// The pool's devices that are accessible from a node.
     func devices(from node: SchedulingNode) -> [SchedulingDevice] {
         slices.filter { $0.nodeSelection.accepts(node) }.flatMap { slice -> [SchedulingDevice] in
+            // With `perDeviceNodeSelection` the slice accepts every node, and each device decides for itself.
             guard case .perDevice = slice.nodeSelection else { return slice.devices }
             return slice.devices.filter { $0.nodeSelection.accepts(node) }
         }

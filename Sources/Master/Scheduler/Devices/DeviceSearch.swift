@@ -21,6 +21,7 @@ struct DeviceSearch {
 
     private enum Outcome {
         case found
+        /// No combination of the remaining devices satisfies the requests.
         case none
         /// Every remaining option would give a claim more devices than it may have.
         case tooMany
@@ -37,7 +38,9 @@ struct DeviceSearch {
     }
 
     private let node: SchedulingNode
+    /// The cluster's classes and pools, and the devices that were allocated before this search.
     private let inventory: DeviceInventory
+    /// The step budget, which the searches on all nodes share. `spend` throws when this node's part is used up.
     private let context: DeviceSearchContext
     private let claims: [DeviceClaim]
     /// The plans, indexed by claim, request and alternative.
@@ -50,7 +53,8 @@ struct DeviceSearch {
     private var choices: [[DeviceChoice]]
     /// The state of each claim's constraints, by claim index.
     private var constraintStates: [[DeviceConstraintState]]
-    /// The devices chosen so far, each with the indexes of its claims.
+    /// The devices chosen so far that cannot be shared, each with the indexes of its claims. Only admin access gives a
+    /// device more than one.
     private var claimsByChosenDevice: [DeviceID: [Int]] = [:]
     /// The capacity of shared devices that the choices so far consume.
     private var consumedByDevice: [DeviceID: [String: Quantity]] = [:]
@@ -123,6 +127,7 @@ struct DeviceSearch {
             try compile(deviceClass.selectors, of: "class \(subRequest.className)")
             + compile(subRequest.selectors, of: "claim \(claim.key)")
         var plan = Plan(subRequest: subRequest, selectors: selectors, count: subRequest.count ?? 0)
+        // A nil count means `allocationMode: All`. The rest of this function lists the devices for that mode.
         guard subRequest.count == nil else { return plan }
         if let pool = nodePools.first(where: { $0.health != .healthy }) {
             let poolState = pool.health == .invalid ? "invalid" : "being updated"
@@ -140,6 +145,7 @@ struct DeviceSearch {
         return plan
     }
 
+    /// Compiles CEL selectors. `owner` names their class or claim in error messages.
     private func compile(
         _ expressions: [String], of owner: String
     ) throws(DeviceSearchError) -> [(origin: String, selector: DeviceSelector)] {
@@ -200,6 +206,7 @@ extension DeviceSearch {
     private mutating func choose(
         _ plan: Plan, _ claim: Int, _ request: Int, chosenCount: Int, from: Int
     ) throws(DeviceSearchError) -> Outcome {
+        // A request for all devices needs at least one.
         if plan.all?.isEmpty == true { return .none }
         if chosenCount >= plan.count { return try allocate(claim: claim, request: request + 1) }
         let stillNeeded = plan.count - chosenCount

@@ -23,6 +23,7 @@ final class DeviceSearchContext: Sendable {
     static let stepCost: UInt64 = 100
 
     private struct State {
+        /// The steps that are left for all nodes together.
         var steps = stepsMax
         /// The number of nodes that have not been searched yet.
         var nodes: Int
@@ -58,5 +59,6 @@ final class DeviceSearchContext: Sendable {
     /// Remembers the devices that were found on a node, as one list per claim.
     func remember(_ choices: [[DeviceChoice]], on node: String) { state.withLock { $0.choices[node] = choices } }
 
+    /// The devices that `remember` stored for the node; nil if there are none.
     func choices(on node: String) -> [[DeviceChoice]]? { state.withLock { $0.choices[node] } }
 }

@@ -11,6 +11,7 @@ enum DeviceNodeSelection: Sendable {
     case nodes([NodeTerm], JSON)
     /// Each device of the slice has its own node selection (`perDeviceNodeSelection`).
     case perDevice
+    /// No node selection is set.
     case nowhere
 
     init(_ json: JSON) {
@@ -40,6 +41,7 @@ struct CounterConsumption: Sendable {
     var set: String
     var amounts: [String: Quantity]
 
+    /// Parses a `counters` map, in which each name has an object `{value: quantity}`.
     static func counters(_ json: JSON?) -> [String: Quantity] {
         let pairs = (json?.object?.members ?? []).map { ($0.key, Quantity($0.value["value"]) ?? .zero) }
         return Dictionary(pairs, uniquingKeysWith: { $1 })
@@ -59,14 +61,17 @@ final class SchedulingDevice: Sendable {
     let isShared: Bool
     let consumedCounters: [CounterConsumption]
     let taints: [Taint]
+    /// Whether an allocation of the device is valid only on the node for which it was made.
     let bindsToNode: Bool
     /// The device's `bindingConditions`, which the driver must set to true before the pod is bound; nil if there are
     /// none.
     let bindingConditions: JSON?
     /// The device's `bindingFailureConditions`; nil if there are none.
     let bindingFailureConditions: JSON?
+    /// A cache of which CEL selectors match this device.
     let selectorResults = SelectorResults()
 
+    /// `driver`, `pool` and `nodeSelection` are those of the device's slice.
     init(_ json: JSON, _ driver: String, _ pool: String, _ nodeSelection: DeviceNodeSelection) {
         id = DeviceID(driver: driver, pool: pool, device: json["name"]?.string ?? "")
         if case .perDevice = nodeSelection {
@@ -112,11 +117,13 @@ package final class DeviceSlice: Sendable {
     let uid: String
     let revision: String
     let pool: PoolID
+    /// The pool's generation (`spec.pool.generation`), not that of the slice's metadata.
     let generation: Int64
     /// The number of slices in the whole pool.
     let resourceSliceCount: Int64
     let nodeSelection: DeviceNodeSelection
     let devices: [SchedulingDevice]
+    /// The slice's `sharedCounters`, by counter set and counter name.
     let counters: [String: [String: Quantity]]
 
     package init(_ json: JSON) {

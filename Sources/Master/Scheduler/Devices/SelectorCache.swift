@@ -4,6 +4,7 @@
 import CEL
 import Synchronization
 
+/// A compiled selector. It is a class, so that `SelectorResults` can recognize it by identity.
 final class DeviceSelector: Sendable {
     let compiled: CELDeviceSelector
     init(_ compiled: CELDeviceSelector) { self.compiled = compiled }

@@ -20,6 +20,8 @@ package struct AffinityCounts: Sendable {
     /// Whether the pod matches its own affinity terms. If so, the first pod of such a group needs no existing match.
     private let matchesItself: Bool
 
+    /// Counts the pods of the snapshot for `pod`, which is being scheduled. It visits groups (`PodGroup`) of pods with
+    /// equal namespace, labels and affinity; `sample` is any one pod of a group.
     init(_ pod: SchedulingPod, _ snapshot: Snapshot) {
         affinityTerms = pod.constraints?.affinity ?? []
         antiAffinityTerms = pod.constraints?.antiAffinity ?? []
@@ -40,6 +42,7 @@ package struct AffinityCounts: Sendable {
         }
     }
 
+    /// Adds a group's pods to the counts of the pod's own affinity and anti-affinity terms.
     private mutating func count(_ group: PodGroup, _ snapshot: Snapshot) {
         if !affinityTerms.isEmpty && affinityTerms.allSatisfy({ $0.matches(group.sample, snapshot.namespaceLabels) }) {
             for (i, term) in affinityTerms.enumerated() {
@@ -57,7 +60,8 @@ package struct AffinityCounts: Sendable {
     /// Whether no required affinity or anti-affinity affects this pod, neither its own nor another pod's.
     var isTrivial: Bool { affinityTerms.isEmpty && antiAffinityTerms.isEmpty && existingAntiAffinityCounts.isEmpty }
 
-    /// Updates the counts when `other` is added to a node (`sign` is 1) or removed from it (-1).
+    /// Updates the counts when `other` is added to a node (`sign` is 1) or removed from it (-1). `pod` is the pod
+    /// being scheduled.
     mutating func change(
         _ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode,
         _ namespaceLabels: [String: [String: String]], by sign: Int
@@ -68,6 +72,7 @@ package struct AffinityCounts: Sendable {
         count(other, on: node, namespaceLabels, by: sign)
     }
 
+    /// Adjusts the counts for those anti-affinity terms of `other` that match `pod`.
     private mutating func countExistingAntiAffinity(
         _ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode,
         _ namespaceLabels: [String: [String: String]], by sign: Int
@@ -79,6 +84,7 @@ package struct AffinityCounts: Sendable {
         }
     }
 
+    /// Adjusts the counts of the pod's own affinity and anti-affinity terms for the single pod `other`.
     private mutating func count(
         _ other: SchedulingPod, on node: SchedulingNode, _ namespaceLabels: [String: [String: String]], by sign: Int
     ) {

@@ -10,6 +10,7 @@ extension Refusal {
 
 /// A claim that the scheduler reserves for a pod, with the devices that it chose.
 package struct ClaimedDevices: Sendable {
+    /// The claim's `namespace/name`.
     package var key: String
     package var uid: String
     /// `status.allocation`; nil when the claim has its devices already.
@@ -34,6 +35,7 @@ struct DeviceFilter: Sendable {
     private var unallocatedClaims: [DeviceClaim] = []
     private let podUID: String
     private let inventory: DeviceInventory
+    /// The search's step budget, and the devices that it found on each node.
     private let context: DeviceSearchContext
 
     /// Returns nil for a pod without claims. `nodes` is the number of nodes that may be searched.
@@ -51,7 +53,9 @@ struct DeviceFilter: Sendable {
         if depth > Self.depthMax { problem = "the pod's resourceclaims have more than \(Self.depthMax) requests" }
     }
 
+    /// Looks up one of the pod's claims and adds it to `claims`. Sets `problem` or `awaitsClaim` if it is not usable.
     private mutating func add(_ podClaim: PodDeviceClaim, _ pod: SchedulingPod) {
+        // The key is nil until the claim has been created from its template.
         guard let key = podClaim.key else {
             awaitsClaim = true
             return
@@ -68,6 +72,7 @@ struct DeviceFilter: Sendable {
             problem = "ResourceClaim \(key) was not created for Pod \(pod.key) (Pod is not owner)"
         } else if claim.allocation == nil {
             unallocatedClaims.append(claim)
+            // Devices were chosen for this claim in an earlier decision, and are still being written.
             if inventory.isAssumed(key) { problem = "resource claim \(key) is in the process of being allocated" }
             for subRequest in claim.requests.flatMap(\.alternatives)
             where inventory.classes[subRequest.className] == nil {
@@ -87,6 +92,7 @@ struct DeviceFilter: Sendable {
             context.remember(choices, on: node.name)
             return nil
         } catch {
+            // Any other error is in the request itself, and ends the filtering of all nodes.
             guard error.isNodeSpecific || error.isTimedOut else {
                 return Refusal(error: "running \"DynamicResources\" filter plugin: \(error.message)")
             }
@@ -121,6 +127,7 @@ struct DeviceFilter: Sendable {
     }
 
     /// All claims that must be reserved for the pod, with the devices that `refusal(of:)` found on the node.
+    /// `assumed` is the new allocation, which counts as used until it is written; nil if the claim already has one.
     func reservations(
         on node: String, using random: inout some RandomNumberGenerator
     ) -> [(claim: ClaimedDevices, assumed: DeviceAllocation?)] {

@@ -55,6 +55,7 @@ package struct SchedulingCycle: Sendable {
     /// Whether the pod has no constraints and no other pod's anti-affinity matches it.
     private let isUnconstrained: Bool
     let volumes: VolumeFilter
+    /// The filter for ResourceClaims; nil if the pod has none.
     let devices: DeviceFilter?
 
     package init(_ pod: SchedulingPod, _ snapshot: Snapshot) {
@@ -73,6 +74,8 @@ package struct SchedulingCycle: Sendable {
     /// Returns the reason why the node in `slot` does not fit the pod, or nil if it fits. As a fast path, most filters
     /// are skipped if a simple pod fits the free resources of an unrestricted node.
     func refusal(of slot: Int, in snapshot: Snapshot) -> Refusal? {
+        // A slot is a node's index in the snapshot. `isUnrestricted` means no cordon, hard taint or nominated pod, and
+        // `hasOnlyBasicRequests` means no host ports, extended resources or claims.
         let totals = snapshot.totals[slot]
         let isFastPath = pod.hasOnlyBasicRequests && totals.isUnrestricted && totals.fits(pod.requests)
         guard isFastPath else { return refusal(of: snapshot.slots[slot]) }
@@ -103,6 +106,7 @@ package struct SchedulingCycle: Sendable {
         return runFilters(node)
     }
 
+    /// Returns the first refusal. `node` includes the node's pods; `node.view` has only the Node's own fields.
     private func runFilters(_ node: NodeState) -> Refusal? {
         checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node)
             ?? checkResources(node)
@@ -152,6 +156,7 @@ package struct SchedulingCycle: Sendable {
             reasons.append(reason())
             if needed > limit { exceedsAllocatable = true }
         }
+        // The arguments are the amounts that are needed, used and allocatable.
         check(1, Int64(node.pods.count), allocatable.pods, "Too many pods")
         check(requests.milliCPU, node.requested.milliCPU, allocatable.milliCPU, "Insufficient cpu")
         check(requests.memory, node.requested.memory, allocatable.memory, "Insufficient memory")

@@ -6,6 +6,7 @@ import API
 /// Matching pods by domain, for one constraint.
 package struct SpreadCounts: Sendable {
     package let constraint: SpreadConstraint
+    /// The number of matching pods by domain. A domain is one value of the node label `topologyKey`.
     private var counts: [String: Int64] = [:]
     /// The domain with the fewest matching pods; `secondMinimum` is the lowest count of the other domains. Two minimums
     /// are enough, because a preemption simulation changes only one node and thus one domain.
@@ -28,6 +29,7 @@ package struct SpreadCounts: Sendable {
                 all[i].counts[node.labels[constraints[i].topologyKey] ?? "", default: 0] += 0
             }
         }
+        // A group is a set of pods with equal labels, and `sample` is any one of them. A slot is a node's index.
         snapshot.groups.forEach(in: [pod.namespace]) { group in
             for i in all.indices where constraints[i].selects(group.sample) {
                 for (slot, count) in group.podCountBySlot {
@@ -61,7 +63,8 @@ package struct SpreadCounts: Sendable {
         }
     }
 
-    /// Updates the counts when `other` is added to a node that may take `pod`, or removed from it.
+    /// Updates the counts when `other` is added to a node (`sign` is 1) or removed from it (-1). `pod` is the pod
+    /// being scheduled.
     mutating func change(_ pod: SchedulingPod, _ other: SchedulingPod, on node: SchedulingNode, by sign: Int64) {
         guard other.namespace == pod.namespace, constraint.selects(other), constraint.includes(node, for: pod),
             let value = node.labels[constraint.topologyKey]

@@ -12,6 +12,7 @@ package struct PodClaim: Sendable, Hashable {
 
     var name: String { String(key.split(separator: "/").last ?? "") }
 
+    /// Reads the claims of the pod `json`, including those of its generic ephemeral volumes.
     static func all(of json: JSON) -> [PodClaim] {
         (json["spec", "volumes"]?.elements ?? []).compactMap { volume in
             if let name = volume["persistentVolumeClaim", "claimName"]?.string {
@@ -45,6 +46,7 @@ struct VolumeFilter: Sendable {
     private var unboundClaims: [UnboundClaim] = []
     private struct UnboundClaim: Sendable {
         var claim: SchedulingClaim
+        /// The existing volumes to which the claim could be bound, on any node.
         var volumes: [SchedulingVolume]
         var storageClass: SchedulingStorageClass
         /// The nodes for which the driver has capacity; nil if it does not report any.
@@ -58,6 +60,7 @@ struct VolumeFilter: Sendable {
 
     init(_ pod: SchedulingPod, _ inventory: StorageInventory) {
         for claim in pod.claims where problem.isEmpty { add(claim, pod, inventory) }
+        // `inventory.limits` has one entry per node, whose `counts` are the attachment limits by CSI driver.
         let podVolumes = Set(pod.claims.compactMap { inventory.attachableVolume(of: $0.key) })
         if !podVolumes.isEmpty && inventory.limits.values.contains(where: { !$0.counts.isEmpty }) {
             attachments = (podVolumes, inventory)
@@ -97,6 +100,7 @@ struct VolumeFilter: Sendable {
         if claim.isReadWriteOncePod && inventory.podCountByClaim[podClaim.key] != nil { isInUse = true }
     }
 
+    /// The reason why the pod's volumes rule out the node; nil if they do not.
     func refusal(of state: NodeState) -> Refusal? {
         let node = state.view
         if isInUse { return .volumeInUse }
@@ -104,6 +108,7 @@ struct VolumeFilter: Sendable {
         if !boundVolumes.allSatisfy({ $0.isReachable(from: node) }) { return .volumeAffinity }
         var hasCapacity = true
         for unbound in unboundClaims {
+            // An earlier decision may have set the claim's `selected-node` annotation.
             let selected = unbound.claim.selectedNode
             if !selected.isEmpty && selected != node.name { return .noVolume }
             if unbound.volumes.contains(where: { $0.isReachable(from: node) }) { continue }
@@ -130,6 +135,7 @@ struct VolumeFilter: Sendable {
 /// The nodes on which a CSI driver reports enough capacity for a new volume. Most CSIStorageCapacity objects select
 /// nodes by a single label, so these are indexed by that label.
 struct NodesWithCapacity: Sendable {
+    /// The accepted values, by label key. A node needs to match only one key, or one of `otherSelectors`.
     private var byLabel: [String: Set<String>] = [:]
     private var otherSelectors: [MatchSelector] = []
 

@@ -38,6 +38,7 @@ package struct Resources: Sendable, Hashable {
         pods = extended.removeValue(forKey: "pods") ?? 0
     }
 
+    /// Adds `other`, or subtracts it if `sign` is -1. The arithmetic wraps, so that huge requests cannot trap.
     package mutating func add(_ other: Resources, times sign: Int64 = 1) {
         milliCPU &+= sign &* other.milliCPU
         memory &+= sign &* other.memory

@@ -6,6 +6,8 @@ extension Scores {
     /// Scores nodes by the pod's soft spread constraints. Without any constraints, pods of one controller spread over
     /// hosts and zones (Kubernetes' default).
     func topologySpreadScores() -> [Int64]? {
+        // Like all scores, the result has one value for each of `nodes`, or is nil if it does not apply. `nodes` holds
+        // slots, which are indexes into `snapshot.slots`.
         let all = pod.constraints?.spread ?? []
         guard !all.isEmpty else { return defaultSpreadScores() }
         let softConstraints = all.filter { !$0.isHard }
@@ -20,6 +22,7 @@ extension Scores {
                 counts[snapshot.slots[slot].view.labels[constraint.topologyKey] ?? "", default: 0] += 0
             }
             snapshot.groups.forEach(in: [pod.namespace]) { group in
+                // A group is a set of pods with equal labels and affinity, and `sample` is any one of them.
                 guard constraint.selects(group.sample) else { return }
                 for (slot, count) in group.podCountBySlot {
                     let node = snapshot.slots[slot].view
@@ -43,6 +46,7 @@ extension Scores {
     private func defaultSpreadScores() -> [Int64]? {
         guard !pod.controllerUID.isEmpty, let controllerPodCounts = snapshot.controllerPodCounts[pod.controllerUID]
         else { return nil }
+        // `controllerPodCounts` is keyed by slot. Zones are numbered, and -1 stands for a node without a zone.
         var byZone: [Int: Int64] = [:]
         for (slot, count) in controllerPodCounts { byZone[snapshot.totals[slot].zone, default: 0] += count }
         let zones = Set(nodes.map { snapshot.totals[$0].zone }).count
@@ -105,6 +109,7 @@ extension Scores {
             guard let otherConstraints = group.sample.constraints else { return }
             addWeights(otherConstraints.preferredAffinity, about: pod, group, 1, into: &sums)
             addWeights(otherConstraints.preferredAntiAffinity, about: pod, group, -1, into: &sums)
+            // An existing pod's required affinity attracts this pod too, with the weight 1.
             addWeights(
                 otherConstraints.affinity.map { Weighted(weight: 1, term: $0) }, about: pod, group, 1, into: &sums)
         }
@@ -118,6 +123,7 @@ extension Scores {
     }
 
     /// For each term that matches `target`, adds the term's weight to the topology domain of every pod in `group`.
+    /// `sign` is 1 for affinity and -1 for anti-affinity.
     private func addWeights(
         _ terms: [Weighted<PodAffinityTerm>], about target: SchedulingPod, _ group: PodGroup, _ sign: Int64,
         into sums: inout [String: [String: Int64]]

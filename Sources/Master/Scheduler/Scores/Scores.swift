@@ -19,6 +19,7 @@ struct Scores {
     /// The weighted total for each node, in the order given.
     func total(_ devices: DeviceFilter? = nil) -> [Int64] {
         var total = resourceScores()
+        // A plugin returns nil if it does not apply to the pod or would not distinguish the nodes.
         func add(_ scores: [Int64]?, weight: Int64) {
             guard let scores else { return }
             for i in total.indices { total[i] &+= weight &* scores[i] }
@@ -34,6 +35,8 @@ struct Scores {
 
     /// The plugins LeastAllocated and BalancedAllocation, each with weight 1.
     private func resourceScores() -> [Int64] {
+        // The `scored` amounts count a missing request as 100m CPU or 200 MiB; the `used` amounts are the real
+        // requests. A node's `cpu` and `memory` are its allocatable amounts.
         let cpu = pod.scoredCPU
         let memory = pod.scoredMemory
         let hasRequests = pod.requests.milliCPU > 0 || pod.requests.memory > 0
@@ -41,6 +44,7 @@ struct Scores {
             nodes.map { slot in
                 let nodeTotals = totals[slot]
                 var score: Int64 = 0
+                // The number of resources over which the score is averaged.
                 var weights: Int64 = 0
                 if nodeTotals.cpu > 0 {
                     score += Self.freePercent(nodeTotals.scoredCPU &+ cpu, of: nodeTotals.cpu)
@@ -69,6 +73,7 @@ struct Scores {
     /// nothing scores 75.
     private func balanceScore(_ nodeTotals: NodeTotals) -> Int64 {
         guard nodeTotals.cpu > 0, nodeTotals.memory > 0 else { return 75 }
+        // 100 if CPU and memory are equally utilized after adding these requests, and 50 at the worst.
         func evenness(_ cpu: Int64, _ memory: Int64) -> Int64 {
             let difference =
                 Self.usedFraction(nodeTotals.usedCPU &+ cpu, of: nodeTotals.cpu)
@@ -87,6 +92,7 @@ struct Scores {
         return counts.contains { $0 > 0 } ? Self.normalized(counts, reversed: true) : nil
     }
 
+    /// Scores nodes by the summed weights of the preferred node affinity terms that they match.
     private func nodeAffinityScores() -> [Int64]? {
         guard let preferences = pod.constraints?.preferredNodes, !preferences.isEmpty else { return nil }
         return Self.normalized(
@@ -120,7 +126,7 @@ struct Scores {
         return sums.map { (min(max($0, bytesMin), bytesMax) - bytesMin) * 100 / (bytesMax - bytesMin) }
     }
 
-    /// Scales the scores to 0...100, relative to the greatest.
+    /// Scales the scores to 0...100, relative to the greatest. With `reversed`, the greatest becomes 0.
     static func normalized(_ scores: [Int64], reversed: Bool = false) -> [Int64] {
         let greatest = scores.max() ?? 0
         guard greatest > 0 else { return scores.map { _ in reversed ? 100 : 0 } }

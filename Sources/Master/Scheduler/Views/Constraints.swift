@@ -11,6 +11,8 @@ package struct PodAffinityTerm: Sendable, Hashable {
     package var namespaceSelector: MatchSelector?
     package var topologyKey: String
 
+    /// `namespace` and `labels` are those of the pod that has the term. `narrowed` adds a requirement for each listed
+    /// key, with the value of the pod's own label.
     init(_ json: JSON, namespace: String, labels: [String: String]) {
         selector = MatchSelector(json["labelSelector"])
             .narrowed(by: json["matchLabelKeys"], of: labels)
@@ -49,6 +51,7 @@ package struct SpreadConstraint: Sendable {
     /// Whether `nodeTaintsPolicy` is `Honor`.
     package var honoursTaints: Bool
 
+    /// `labels` are those of the pod that has the constraint; they supply the values for `matchLabelKeys`.
     init(_ json: JSON, labels: [String: String]) {
         maxSkew = max(1, json["maxSkew"]?.int ?? 1)
         topologyKey = json["topologyKey"]?.string ?? ""
@@ -66,6 +69,7 @@ package struct Constraints: Sendable {
     /// The required node affinity, of which one term must match; nil allows any node.
     package var nodeTerms: [NodeTerm]?
     package var preferredNodes: [Weighted<NodeTerm>]
+    /// The required pod affinity and, below, the required pod anti-affinity.
     package var affinity: [PodAffinityTerm]
     package var antiAffinity: [PodAffinityTerm]
     package var preferredAffinity: [Weighted<PodAffinityTerm>]

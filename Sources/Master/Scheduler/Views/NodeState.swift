@@ -9,8 +9,11 @@ package struct NodeState: Sendable {
     package internal(set) var view: SchedulingNode
     /// Whether the Node object exists. Pods can be bound to a node that does not exist.
     var exists = false
+    /// The bound and assumed pods, by `namespace/name`.
     package private(set) var pods: [String: SchedulingPod] = [:]
+    /// The sum of the requests of `pods`.
     private(set) var requested = Resources()
+    /// The host ports that `pods` use.
     private(set) var ports: [HostPort] = []
     /// Nominated pods, which wait for a preemption on this node.
     var nominatedPods: [SchedulingPod] = []
@@ -37,10 +40,12 @@ package struct NodeState: Sendable {
 /// A node's allocatable and requested resources. The struct holds no references, so that a scan of thousands of nodes
 /// takes microseconds.
 struct NodeTotals: Sendable {
+    /// The allocatable amounts: CPU in millicores, memory and ephemeral storage in bytes, and the number of pods.
     private(set) var cpu: Int64 = 0
     private(set) var memory: Int64 = 0
     private(set) var storage: Int64 = 0
     private(set) var pods: Int64 = 0
+    /// The `used` amounts are the sums of the pods' requests, not measured usage.
     private(set) var usedCPU: Int64 = 0
     private(set) var usedMemory: Int64 = 0
     private(set) var usedStorage: Int64 = 0

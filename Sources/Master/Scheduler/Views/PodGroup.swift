@@ -10,6 +10,7 @@ struct PodProfile: Sendable, Hashable {
     private let isBeingDeleted: Bool
     /// A hash of the pod's `spec.affinity`; 0 if the pod has no pod affinity or anti-affinity.
     private let affinityHash: Int
+    /// The hash of all other properties, computed once because profiles are looked up often.
     private let hash: Int
 
     init(_ namespace: String, _ labels: [String: String], isBeingDeleted: Bool, affinity: JSON?) {
@@ -45,6 +46,7 @@ struct PodGroup: Sendable {
 /// All pod groups, indexed by profile, by namespace and by whether they have pod affinity.
 struct PodGroups: Sendable {
     private var indexByProfile: [PodProfile: Int] = [:]
+    /// The groups. An element is nil after its last pod was removed, and its index is then in `freeIndexes`.
     private var groups: [PodGroup?] = []
     private var freeIndexes: [Int] = []
     private var byNamespace: [String: Set<Int>] = [:]
@@ -53,6 +55,7 @@ struct PodGroups: Sendable {
 
     var hasAnyWithAffinity: Bool { !groupsWithAffinity.isEmpty }
 
+    /// Counts a pod on a node. `slot` is the node's index in the `Snapshot`.
     mutating func add(_ pod: SchedulingPod, in slot: Int) {
         let i = indexByProfile[pod.profile] ?? allocate(pod)
         groups[i]?.podCountBySlot[slot, default: 0] += 1
@@ -70,6 +73,7 @@ struct PodGroups: Sendable {
         if byNamespace[pod.namespace]?.isEmpty == true { byNamespace[pod.namespace] = nil }
     }
 
+    /// Creates an empty group for the pod's profile and returns its index.
     private mutating func allocate(_ pod: SchedulingPod) -> Int {
         let i = freeIndexes.popLast() ?? groups.count
         if i == groups.count { groups.append(nil) }

@@ -6,6 +6,7 @@ import API
 
 /// A `hostPort` of a pod.
 package struct HostPort: Sendable, Hashable {
+    /// The `hostIP`; "0.0.0.0" for all addresses.
     package var address: String
     package var transport: String
     package var port: Int64
@@ -36,11 +37,14 @@ package final class SchedulingPod: Sendable {
     package let tolerations: [Toleration]
     /// The pod's selectors, affinities and spread constraints; nil if it has none.
     package let constraints: Constraints?
+    /// The UID of the pod's controlling owner; "" if it has none.
     package let controllerUID: String
     package let images: [String]
+    /// The creation time in RFC 3339, which sorts chronologically as text.
     package let createdAt: String
     package let isFinished: Bool
     package let isBeingDeleted: Bool
+    /// Whether the pod has `schedulingGates`.
     package let isGated: Bool
     /// Whether the pod is terminating because the scheduler preempted it.
     package let isPreempted: Bool
@@ -49,7 +53,9 @@ package final class SchedulingPod: Sendable {
     let hasOnlyBasicRequests: Bool
     /// The key by which the snapshot groups pods with the same namespace, labels and affinity.
     let profile: PodProfile
+    /// The pod's PersistentVolumeClaims.
     package let claims: [PodClaim]
+    /// The pod's ResourceClaims.
     package let deviceClaims: [PodDeviceClaim]
     /// The message of the pod's `PodScheduled=False` condition; "" if the pod has no such condition.
     package let unscheduledMessage: String
@@ -116,6 +122,7 @@ package final class SchedulingPod: Sendable {
 
     package func tolerates(_ taint: Taint) -> Bool { tolerations.contains { $0.tolerates(taint) } }
 
+    /// The host ports of the containers and sidecars. Other init containers do not count.
     static func ports(of spec: JSON) -> [HostPort] {
         let sidecars = (spec["initContainers"]?.elements ?? []).filter { $0["restartPolicy"]?.string == "Always" }
         return ((spec["containers"]?.elements ?? []) + sidecars).flatMap { $0["ports"]?.elements ?? [] }.compactMap {

@@ -19,6 +19,7 @@ package struct Snapshot: Sendable {
     private var freeSlots: [Int] = []
     /// The slot of each pod, by pod key.
     private var slotByPod: [String: Int] = [:]
+    /// The pods on nodes, grouped by namespace, labels and affinity.
     private(set) var groups = PodGroups()
     /// The number of each controller's pods that are not terminating, by controller UID and then by slot.
     private(set) var controllerPodCounts: [String: [Int: Int64]] = [:]
@@ -42,6 +43,7 @@ package struct Snapshot: Sendable {
     /// Adds or updates a node. Returns its previous state, and whether anything that matters for scheduling changed.
     @discardableResult
     package mutating func set(_ view: SchedulingNode) -> (old: SchedulingNode?, isChanged: Bool) {
+        // A slot can exist before its Node object (`exists` is false), because pods may be bound to an unknown node.
         let i = slotByNode[view.name] ?? allocateSlot(view.name)
         let old = slots[i].exists ? slots[i].view : nil
         guard old != view else { return (old, false) }
@@ -167,6 +169,7 @@ extension Snapshot {
         if controllerPodCounts[pod.controllerUID]?.isEmpty == true { controllerPodCounts[pod.controllerUID] = nil }
     }
 
+    /// Updates `images` for the slot `i`. `old` and `new` are the node's image sizes by name.
     private mutating func replaceImages(of i: Int, _ old: [String: Int64], _ new: [String: Int64]) {
         for name in old.keys where new[name] == nil {
             images[name]?[i] = nil

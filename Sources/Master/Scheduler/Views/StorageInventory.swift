@@ -14,7 +14,9 @@ package struct SchedulingClaim: Sendable, Hashable {
     var isReadWriteOncePod: Bool
     /// The claim's `selected-node` annotation; "" if no node has been selected.
     var selectedNode: String
+    /// The UID of the claim's controller, which is the pod for an ephemeral volume; "" if there is none.
     var ownerUID: String
+    /// The requested size.
     var storage: Quantity
     var accessModes: Set<String>
     var volumeMode: String
@@ -165,6 +167,7 @@ package struct StorageInventory: Sendable {
         return classes[storedClaim.className].map { AttachableVolume(driver: $0.provisioner, volume: claim) }
     }
 
+    /// Counts the pod as a user of its claims (`sign` is 1), or undoes that (-1).
     mutating func count(_ pod: SchedulingPod, by sign: Int) {
         for claim in pod.claims {
             let count = (podCountByClaim[claim.key] ?? 0) + sign

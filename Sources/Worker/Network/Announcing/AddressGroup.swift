@@ -52,6 +52,7 @@ package struct AddressGroup: Sendable {
     private var held: [IPAddress: Int] = [:]
     /// The addresses that a lower-ranked worker also announces, each with the time at which this began.
     private var contested: [IPAddress: Int64] = [:]
+    /// The end of the initial period in which this worker takes no address and sends no beacon.
     private let listensUntil: Int64
     private var nextBeacon: Int64
     private var needsElection = true
@@ -67,6 +68,7 @@ package struct AddressGroup: Sendable {
         nextBeacon = listensUntil
     }
 
+    /// The addresses that this worker currently answers for.
     package var addresses: [IPAddress] { held.keys.sorted() }
 
     package mutating func set(_ offer: Offer) {
@@ -80,9 +82,11 @@ package struct AddressGroup: Sendable {
         guard source != link, peers[source] != nil || peers.count < Self.peersMax else { return }
         let before = peers[source]
         var peer = before ?? Peer()
+        // A beacon lists the addresses that its sender can serve; `isHeld` marks those that it announces.
         peer.entries = peer.entries.filter { !beacon.range.contains($0.key) }
         for entry in beacon.entries { peer.entries[entry.address] = entry.isHeld }
         guard peer.entries.count <= Self.addressesMax else { return }
+        // A peer that newly lists an address may have announced it while the two could not hear each other.
         for entry in beacon.entries where before?.entries[entry.address] == nil { announceAgain(entry.address) }
         peer.isPreferred = beacon.isPreferred
         needsElection = needsElection || before?.entries != peer.entries || before?.isPreferred != peer.isPreferred

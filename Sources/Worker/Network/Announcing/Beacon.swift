@@ -13,7 +13,7 @@ package struct Beacon: Hashable, Sendable {
     private static let magic: [UInt8] = Array("Tern".utf8)
     /// The format byte that follows `magic`: 1 for IPv4 addresses and 2 for IPv6 addresses.
     private static let formatBytes: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
-    /// The size of the header: mark, format byte, preference, the two ends of the range, and the entry count.
+    /// The size of the header: magic, format byte, preference, the two ends of the range, and the entry count.
     private static func headerBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
 
     package struct Entry: Hashable, Sendable {
@@ -37,6 +37,7 @@ package struct Beacon: Hashable, Sendable {
     /// in ascending order.
     package static func all(_ all: [Entry], of family: IPFamily = .v4, isPreferred: Bool) -> [Beacon] {
         let entries = all.filter { $0.address.family == family }
+        // Without entries there is still one beacon, which tells the peers that the sender serves nothing.
         let starts = Array(stride(from: 0, to: max(1, entries.count), by: entriesMax(family)))
         return starts.map { start in
             let end = min(start + entriesMax(family), entries.count)
@@ -46,6 +47,7 @@ package struct Beacon: Hashable, Sendable {
         }
     }
 
+    /// Encodes the beacon as a broadcast frame. `init(frame:)` describes the layout.
     package func frame(from source: LinkAddress) -> [UInt8] {
         var payload = Self.magic + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
         payload += range.lowerBound.bytes + range.upperBound.bytes

@@ -31,6 +31,7 @@ struct LinkHeader {
 
     var destination: LinkAddress
     var source: LinkAddress
+    /// The EtherType of the payload.
     var type: UInt16
 
     init(to destination: LinkAddress, from source: LinkAddress, type: UInt16) {
@@ -44,6 +45,7 @@ struct LinkHeader {
         self.init(to: destination, from: source, type: UInt16(frame[12]) << 8 | UInt16(frame[13]))
     }
 
+    /// Returns the whole frame: this header, the payload and any padding.
     func frame(_ payload: [UInt8]) -> [UInt8] {
         let frame = destination.bytes + source.bytes + [UInt8(type >> 8), UInt8(type & 0xff)] + payload
         return frame + [UInt8](repeating: 0, count: max(0, Self.frameBytesMin - frame.count))

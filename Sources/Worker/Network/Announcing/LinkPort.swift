@@ -6,7 +6,9 @@ import Glibc
 
 /// A device with an Ethernet address, in the caller's network namespace.
 package struct NetworkDevice: Hashable, Sendable {
+    /// The kernel's interface index.
     package var index: UInt32
+    /// The device's MAC address.
     package var link: LinkAddress
 }
 
@@ -15,6 +17,7 @@ package final class LinkPort {
     /// The limit on the frames that are read in one go, so that a flood does not keep the reader from sending.
     static let framesMax = 2000
     private let device: NetworkDevice
+    /// The sockets that receive ARP frames and beacons. Frames of every type are sent through `arp`.
     private let arp: Int32
     private let beacons: Int32
     /// The sockets for IPv6: one receives neighbour discovery frames, and the other holds the multicast memberships.
@@ -37,10 +40,11 @@ package final class LinkPort {
 
     deinit { for descriptor in descriptors + (discovery.map { [$0.groups] } ?? []) { close(descriptor) } }
 
+    /// The sockets on which frames arrive, for the caller to poll.
     package var descriptors: [Int32] { [beacons, arp] + (discovery.map { [$0.frames] } ?? []) }
 
-    /// Subscribes the device to queries for an address, or unsubscribes it. ARP requests are broadcast, but IPv6
-    /// solicitations go to a multicast group that the device must join.
+    /// Subscribes the device to queries for an address if `isHeld`, and otherwise unsubscribes it. ARP requests are
+    /// broadcast, but IPv6 solicitations go to a multicast group that the device must join.
     package func hear(_ address: IPAddress, _ isHeld: Bool) throws(NetlinkError) {
         guard address.family == .v6 else { return }
         let sockets = if let discovery { discovery } else { try openDiscovery() }
@@ -100,6 +104,7 @@ package enum NetworkDevices {
     package static func groupByDevice(
         _ addresses: Set<IPAddress>, nodeAddress: IPAddress
     ) throws(NetlinkError) -> [NetworkDevice: Set<IPAddress>] {
+        // `Links` is a netlink connection. An interface address has its subnet in `range`, and an index in `device`.
         let links = try Links()
         let localAddresses = try links.interfaceAddresses()
         let own = Set(localAddresses.map(\.address))

@@ -5,9 +5,11 @@ import API
 enum NeighbourDiscovery {
     static let etherType: UInt16 = 0x86dd
     private static let (solicitation, advertisement): (UInt8, UInt8) = (135, 136)
+    /// The IP protocol number of ICMPv6.
     private static let protocolNumber: UInt8 = 58
     /// The hop limit. Routers lower it, so a message that still has 255 is from this network.
     private static let hopLimit: UInt8 = 255
+    /// The size of the IPv6 header.
     private static let headerBytes = 40
     /// The size of a message's fixed part: type, code, checksum, flags and target address.
     private static let messageBytes = 24
@@ -32,6 +34,7 @@ enum NeighbourDiscovery {
     }
 
     struct Message {
+        /// True for an advertisement, and false for a solicitation.
         var isReply: Bool
         var source: IPAddress
         var destination: IPAddress
@@ -62,6 +65,7 @@ enum NeighbourDiscovery {
                 targetIP: targetIP)
         }
 
+        /// Encodes the message. The MAC address `receiver` is used only if `destination` is not a multicast address.
         func frame(from link: LinkAddress, to receiver: LinkAddress) -> [UInt8] {
             // Advertisements set the Override flag (0x20). Replies to a solicitation also set Solicited (0x40).
             let isSolicited = destination != allNodes
@@ -94,12 +98,15 @@ extension NeighbourPacket {
     /// Parses a neighbour discovery frame. For an advertisement, the target address counts as the sender's address,
     /// regardless of the packet's IP source.
     init?(discovery frame: [UInt8], from link: LinkAddress) {
+        // `NeighbourPacket` has ARP's fields: the sender's MAC and IP address, then the target's. The target's MAC is
+        // not read from the frame, so `.broadcast` is a placeholder.
         guard let message = NeighbourDiscovery.Message(frame) else { return nil }
         self.init(
             message.isReply ? .reply : .request, sender: link, message.isReply ? message.targetIP : message.source,
             target: .broadcast, message.isReply ? message.destination : message.targetIP)
     }
 
+    /// Encodes a request as a solicitation, and a reply as an advertisement of `senderAddress`.
     func discoveryFrame(to destination: LinkAddress) -> [UInt8] {
         guard operation == .reply else {
             return NeighbourDiscovery.Message(

@@ -6,9 +6,11 @@ package struct NeighbourPacket: Hashable, Sendable {
     package enum Operation: UInt8, Sendable { case request = 1, reply }
 
     package var operation: Operation
+    /// `sender` and `target` are MAC addresses; `senderAddress` and `targetAddress` are their IP addresses.
     package var sender: LinkAddress
     package var senderAddress: IPAddress
     package var target: LinkAddress
+    /// In a request, the address that is asked for. In a reply, the address of the machine that asked.
     package var targetAddress: IPAddress
 
     /// Both IP addresses must be of the same family.

@@ -8,6 +8,7 @@ extension Links {
     struct InterfaceAddress {
         var address: IPAddress
         var range: CIDR
+        /// The device's interface index.
         var device: UInt32
         /// Whether the address has a scope beyond the node itself.
         var hasWideScope: Bool

@@ -8,6 +8,7 @@ import Glibc
 struct LinkRoute: Hashable {
     var destination: CIDR
     var gateway: IPAddress
+    /// The device's interface index.
     var device: UInt32
 }
 
@@ -51,6 +52,7 @@ extension Links {
             ignoring: [ENOENT])
     }
 
+    /// Builds a request for a neighbour entry or, with the family `AF_BRIDGE`, for a VXLAN forwarding entry.
     private static func neighbourRequest(
         _ type: Int, flags: Int, family: Int32, index: UInt32, address: IPAddress, mac: [UInt8], vni: UInt32? = nil
     ) -> NetlinkRequest {
@@ -79,6 +81,7 @@ extension Links {
 
     func removeRoute(_ route: LinkRoute) throws(NetlinkError) {
         try socket.execute(
+            // In a deletion, the protocol number 0 matches a route of any origin.
             Self.routeRequest(Int(RTM_DELROUTE), flags: 0, route, isOnLink: false, origin: 0),
             "remove route \(route.destination)",
             ignoring: [ESRCH])

@@ -9,6 +9,7 @@ struct VXLANDevice: Hashable {
     var id: UInt32
     /// The index of the underlying device, which carries the encapsulated packets.
     var uplink: UInt32
+    /// The source address of the encapsulated packets.
     var local: IPAddress
     var port: UInt16
     var mac: [UInt8]
@@ -72,12 +73,14 @@ struct Links {
     /// Returns the VXLAN-specific attributes of a link, or nil for other kinds of links.
     private static func vxlanAttributes(_ link: [UInt16: [UInt8]]) -> [UInt16: [UInt8]]? {
         guard let info = link[UInt16(IFLA_LINKINFO)] else { return nil }
+        // `NetlinkReply(type: 0, ...)` only serves to parse nested attributes.
         let kind = NetlinkReply(type: 0, payload: info).attributes(after: 0)
         guard let data = kind[UInt16(IFLA_INFO_DATA)], kind[UInt16(IFLA_INFO_KIND)] == Array("vxlan".utf8) + [0]
         else { return nil }
         return NetlinkReply(type: 0, payload: data).attributes(after: 0)
     }
 
+    /// Reads the UDP port, which is in network byte order, from a link's VXLAN attributes.
     private static func port(_ tunnel: [UInt16: [UInt8]]) -> UInt16 {
         (tunnel[UInt16(IFLA_VXLAN_PORT)] ?? []).reduce(0) { $0 << 8 | UInt16($1) }
     }
@@ -108,6 +111,7 @@ struct Links {
         try socket.execute(request, "add vxlan \(name)")
     }
 
+    /// Brings the device up, like `ip link set up`.
     func setUp(_ index: UInt32) throws(NetlinkError) {
         try socket.execute(Self.linkRequest(Int(RTM_NEWLINK), index, flags: UInt32(IFF_UP)), "set link \(index) up")
     }

@@ -22,6 +22,7 @@ struct NetlinkRequest {
         self.flags = UInt16(flags) | UInt16(NLM_F_REQUEST) | UInt16(NLM_F_ACK)
     }
 
+    /// Appends the bytes of a C structure, such as `ifinfomsg`, which precedes the attributes.
     mutating func append<T>(structure: T) { withUnsafeBytes(of: structure) { payload += $0 } }
 
     /// Appends an attribute: its 16-bit length and type, and its value padded to a multiple of 4 bytes.
@@ -95,7 +96,7 @@ final class NetlinkSocket {
         try exchange(request, operation, ignoring: ignoring) { _ in }
     }
 
-    /// Sends a dump request and returns the replies.
+    /// Sends a query, for one object or for all (`NLM_F_DUMP`), and returns the replies.
     func dump(_ request: NetlinkRequest, _ operation: String) throws(NetlinkError) -> [NetlinkReply] {
         var replies: [NetlinkReply] = []
         try dump(request, operation) { replies.append($0) }
@@ -143,6 +144,7 @@ final class NetlinkSocket {
             at += (length + 3) & ~3  // Aligned to 4 bytes.
             guard header.nlmsg_seq == sequence else { continue }
             if header.nlmsg_type == UInt16(NLMSG_DONE) { return true }
+            // An acknowledgement is an error message with the code 0. Other codes are negated errno values.
             if header.nlmsg_type == UInt16(NLMSG_ERROR) {
                 guard payload.count >= 4 else { throw NetlinkError(request: operation, errno: EBADMSG) }
                 let code = -payload.withUnsafeBytes { $0.loadUnaligned(as: Int32.self) }

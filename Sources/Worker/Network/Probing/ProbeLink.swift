@@ -24,6 +24,7 @@ package final class ProbeLink {
     private static let (packetLevel, bypassQueue): (Int32, Int32) = (263, 20)
 
     private let links: Links
+    /// The interface index and MAC address (`link`) of each end.
     private var devices: [End: NetworkDevice] = [:]
 
     /// Creates the veth pair and routes `pod` and `world` to their ends. `local` is added as an address of the node.

@@ -6,6 +6,7 @@ package struct ProbePacket: Hashable, Sendable {
     /// The source address, of the same family as the destination.
     package var source: IPAddress
     package var destination: IPAddress
+    /// The destination port.
     package var port: UInt16
     package var isTCP: Bool
 

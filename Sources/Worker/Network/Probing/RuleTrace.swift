@@ -25,6 +25,7 @@ package struct ChainID: Hashable, Sendable {
 package struct TraceStep: Hashable, Sendable {
     /// The kernel's trace ID, which is the same for all steps of one packet.
     package var packet: UInt32
+    /// The chain in which the step happened.
     package var place: ChainID
     package var isDrop: Bool
 
