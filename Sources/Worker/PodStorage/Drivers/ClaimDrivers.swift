@@ -43,6 +43,8 @@ package final class ClaimDrivers: Sendable {
         self.logger = logger
     }
 
+    /// Registers a driver from its `GetInfo` response. `socket` is its registration socket, which also serves the
+    /// driver's calls if `info.endpoint` is empty.
     func register(_ info: PluginInfo, socket: String) throws(VolumeError) {
         guard DriverPaths.isSafePathComponent(info.name) else { throw VolumeError("invalid driver name \(info.name)") }
         guard let apiVersion = info.versions.lazy.compactMap({ ClaimAPI.services[$0] }).first else {
@@ -127,6 +129,7 @@ package final class ClaimDrivers: Sendable {
     private func call(_ method: String, _ name: String, _ claim: ClaimRecord) async throws(VolumeError) -> [UInt8] {
         let driver = try registeredDriver(name)
         var request = ProtobufWriter()
+        // The field numbers are those of `Claim` in the DRA API. Both methods take a list of claims in field 1.
         request.message(1) {
             $0.string(1, claim.namespace)
             $0.string(2, claim.uid)

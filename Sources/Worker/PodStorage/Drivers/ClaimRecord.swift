@@ -13,6 +13,7 @@ package struct ClaimRecord: Sendable, Equatable {
     package var name: String
     /// The UIDs of the pods on this node that use the claim.
     package var pods: Set<String> = []
+    /// The names of the drivers of the allocated devices.
     package var drivers: [String]
     /// The allocated devices, as `driver/pool/device`. Records from earlier releases lack them.
     var deviceIDs: Set<String> = []
@@ -66,6 +67,7 @@ package struct ClaimRecord: Sendable, Equatable {
         return [
             "uid": .string(uid), "namespace": .string(namespace), "name": .string(name),
             "pods": .array(pods.sorted().map(JSON.string)), "drivers": .array(drivers.map(JSON.string)),
+            // The key `places` holds `deviceIDs`.
             "places": .array(deviceIDs.sorted().map(JSON.string)),
             "devices": .object(JSONObject(uniqueMembers: prepared))
         ]

@@ -27,6 +27,7 @@ package final class DevicePlugins: Sendable {
     }
     private struct State {
         var ledger = DeviceLedger()
+        /// The connected plugins, by resource name.
         var plugins: [String: Plugin] = [:]
         /// An asynchronous lock that lets only one pod allocate at a time, so that no device is allocated twice.
         var isAllocating = false
@@ -239,10 +240,12 @@ package final class DevicePlugins: Sendable {
     }
 
     /// Chooses the devices for one request, asking for the plugin's preference if it has one, and calls `Allocate`.
+    /// `reusable` has the IDs that the container may take over from earlier init containers.
     private func allocateDevices(
         _ deviceRequest: ContainerDeviceRequest, _ reusable: Set<String>, near nodes: NUMAMask?
     ) async throws -> DeviceGrant {
         let (free, byLocality, plugin) = state.withLock { state in
+            // `free.reused` are the healthy devices among `reusable`, and `free.fresh` those that no container has.
             let free = state.ledger.free(deviceRequest.resource, reusable: reusable)
             let byLocality = state.ledger.sorted(free.reused + free.fresh, of: deviceRequest.resource, near: nodes)
             return (free, byLocality, state.plugins[deviceRequest.resource])
@@ -262,13 +265,15 @@ package final class DevicePlugins: Sendable {
             if Set(preferred).count == deviceRequest.count, Set(preferred).isSubset(of: available) { ids = preferred }
         }
         var request = ProtobufWriter()
+        // An `AllocateRequest` with one container request, which lists the device IDs.
         request.message(1) { $0.strings(1, ids) }
         let response = try await plugin.channel.unary(
             DevicePluginAPI.allocate, request.bytes, timeout: Self.callTimeout)
         return DeviceGrant(resource: deviceRequest.resource, ids: ids, response: response)
     }
 
-    /// Calls `GetPreferredAllocation`, and returns the IDs that the plugin prefers.
+    /// Calls `GetPreferredAllocation`, and returns the IDs that the plugin prefers. The plugin chooses `count` of the
+    /// `available` IDs, which must include those in `mustInclude`.
     private func preferredAllocation(
         _ channel: GRPCChannel, _ available: [String], _ mustInclude: [String], _ count: Int
     ) async throws -> [String] {
@@ -280,6 +285,7 @@ package final class DevicePlugins: Sendable {
         }
         let response = try await channel.unary(
             DevicePluginAPI.preferredAllocation, request.bytes, timeout: Self.callTimeout)
+        // The response has a list of IDs for each container request, and there is only one.
         return try RepeatedMessage<RepeatedString>(proto: response).values.first?.values ?? []
     }
 
@@ -296,6 +302,7 @@ package final class DevicePlugins: Sendable {
                 _ = try await plugin.channel.unary(
                     DevicePluginAPI.preStart, request.bytes, timeout: Self.callTimeout)
             }
+            // `grant.response` is the saved `Allocate` response, with one entry for each container request.
             for part in try RepeatedMessage<DeviceAccess>(proto: grant.response).values { access.add(part) }
         }
         return access

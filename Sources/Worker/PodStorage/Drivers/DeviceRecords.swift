@@ -11,6 +11,7 @@ struct DeviceRecords: Sendable {
 
     private func path(_ uid: String) -> String { "\(podsDirectory)/\(uid)/\(Self.fileName)" }
 
+    /// Saves a pod's devices, by container name. The key `answer` holds the plugin's encoded `Allocate` response.
     func write(_ uid: String, _ grants: DeviceLedger.PodGrants) throws(FileError) {
         let members = grants.sorted { $0.key < $1.key }.map { container, list in
             JSONObject.Member(

@@ -59,6 +59,8 @@ package enum DriverAnnouncement {
         return ids.removeValue(forKey: driver) == nil ? nil : patch(node, ids)
     }
 
+    /// Returns a merge patch that sets the annotation to `ids`, the node ID by driver name. The `resourceVersion` makes
+    /// it fail if the Node has changed meanwhile.
     private static func patch(_ node: JSON, _ ids: [String: String]) -> JSON {
         let text = String(decoding: JSON(ids).serialized(), as: UTF8.self)
         return [

@@ -12,6 +12,7 @@ struct DriverClient: Sendable {
 
     let name: String
     private let channel: GRPCChannel
+    /// The driver's node capabilities; empty until `fetchIdentity` has run.
     private(set) var capabilities: Set<DriverCapability> = []
 
     init(name: String, socket: String, group: any EventLoopGroup) {
@@ -21,6 +22,7 @@ struct DriverClient: Sendable {
 
     func close() async { await channel.close() }
 
+    /// Calls a method of CSI's `Node` service. `build` writes the request's fields, by their numbers in `csi.proto`.
     private func call(
         _ method: String, _ build: (inout ProtobufWriter) -> Void = { _ in }
     ) async throws(VolumeError) -> [UInt8] {
@@ -112,7 +114,8 @@ struct DriverClient: Sendable {
         try await release("NodeUnpublishVolume", handle, target)
     }
 
-    /// Expands the file system after the underlying volume has been resized.
+    /// Expands the file system after the underlying volume has been resized. `target` and `staging` are as for
+    /// `publish`, and `bytes` is the new size.
     func expand(
         _ volume: DriverVolume, at target: String, staging: String?, bytes: Int64, secrets: [String: String]
     ) async throws(VolumeError) {

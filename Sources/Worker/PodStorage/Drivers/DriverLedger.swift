@@ -2,7 +2,8 @@
 // of volumes for the Node's status. No I/O.
 
 package struct DriverLedger: Sendable, Equatable {
-    /// The UIDs of the pods that use each volume.
+    /// The UIDs of the pods that use each volume. Here and below, a volume is identified by its name in the Node's
+    /// status, `kubernetes.io/csi/<driver>^<handle>`.
     private var users: [String: Set<String>] = [:]
     private var staged: Set<String> = []
     /// The volumes that need an attachment, and that are staged or used by a pod.

@@ -69,6 +69,7 @@ struct DriverCapabilityEntry: ProtobufMessage {
     var number: Int64 = 0
     mutating func read(_ reader: inout ProtobufReader) throws(ProtobufError) {
         guard reader.field == 1 else { return }
+        // Field 1 is the message `RPC`, whose own field 1 is the capability's number.
         var inner = try reader.message()
         while try inner.next() { if inner.field == 1 { number = try inner.int64() } }
     }
@@ -85,6 +86,7 @@ package struct VolumeCapability: Sendable, Equatable {
 
     /// Encodes the volume capability. `group` is for drivers that set the volume's group ownership themselves.
     func write(_ writer: inout ProtobufWriter, group: Int64?, _ capabilities: Set<DriverCapability>) {
+        // Field 1 is `block`, an empty message. Field 2 is `mount`, and field 3 is `access_mode`.
         if isBlock {
             writer.message(1) { _ in }
         } else {

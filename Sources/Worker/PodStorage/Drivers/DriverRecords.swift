@@ -9,8 +9,10 @@ struct DriverRecord: Sendable, Equatable {
     static let fileName = "vol_data.json"
     private static let bytesMax = 64 << 10
 
+    /// The name of the PersistentVolume, or of an inline volume in its pod.
     var volume: String
     var driver: String
+    /// The driver's ID for the volume (`volumeHandle`).
     var handle: String
     var node: String
     var isEphemeral: Bool
@@ -19,6 +21,7 @@ struct DriverRecord: Sendable, Equatable {
     /// Whether publishing is complete, including the change of ownership for `fsGroup`.
     var isPublished = false
 
+    /// `isAttached` says that the driver requires a VolumeAttachment.
     init(_ volume: DriverVolume, node: String, isAttached: Bool) {
         (self.volume, driver, handle, isEphemeral) = (volume.name, volume.driver, volume.handle, volume.isEphemeral)
         self.node = node
@@ -83,6 +86,7 @@ struct DriverPaths: Sendable {
         "\(root)/plugins/kubernetes.io/csi/\(driver)/\(NameHash.hex(handle))"
     }
 
+    /// The directory that has the bind mounts of a pod's subPaths.
     func subPaths(of uid: String) -> String { "\(root)/pods/\(uid)/volume-subpaths" }
 
     /// Lists the directories and records of a pod's volumes. If a record is unreadable, the volume's staging record is

@@ -35,16 +35,20 @@ package final class DriverRegistry: Sendable {
         var socket: String
     }
     private struct State {
+        /// All registration sockets that were found, by path.
         var plugins: [String: Plugin] = [:]
+        /// The registered CSI drivers, by name.
         var drivers: [String: Driver] = [:]
         /// The drivers that have left but are not yet removed from the API.
         var departedDrivers: Set<String> = []
+        /// The time at which the drivers are next published to the API; 0 for immediately.
         var announceAt: Nanoseconds = 0
     }
 
     private let root: String
     private let nodeName: String
     private let client: any ObjectClient
+    /// The manager of DRA drivers.
     private let claims: ClaimDrivers
     private let devices: DevicePlugins
     private let group: any EventLoopGroup
@@ -77,6 +81,7 @@ package final class DriverRegistry: Sendable {
     /// Names of the drivers that can be used.
     package var names: [String] { state.withLock { $0.drivers.keys.sorted() } }
 
+    /// Reads the settings from the driver's CSIDriver object. Without that object, the defaults apply.
     func policy(of driver: String) async throws(StatusError) -> DriverPolicy {
         do throws(StatusError) {
             return DriverPolicy(try await client.get(AttachedVolume.drivers, namespace: nil, name: driver))
@@ -197,6 +202,7 @@ package final class DriverRegistry: Sendable {
     private func registerByType(_ info: PluginInfo, _ path: String, _ pin: SocketPin) async throws -> String {
         if info.type == ClaimAPI.pluginType {
             try claims.register(info, socket: path)
+            // A missing or different pin means that the socket was removed or recreated during the registration.
             if state.withLock({ $0.plugins[path]?.pin === pin }) { return info.name }
             claims.deregister(path)
             throw VolumeError("the socket \(path) is gone")
@@ -284,6 +290,7 @@ extension DriverRegistry {
                         _ = try await self.mergePatch(.nodes, patch)
                     }
                     var csiNode = try await self.ensureCSINode(of: node)
+                    // Replacing an outdated entry takes two patches, because its fields are immutable.
                     while let patch = DriverAnnouncement.patchCSINode(csiNode, adding: driver) {
                         csiNode = try await self.mergePatch(.csiNodes, patch)
                     }

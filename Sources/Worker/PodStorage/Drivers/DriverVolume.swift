@@ -15,6 +15,7 @@ package struct DriverVolume: Sendable, Equatable {
     var hasOneWriter = true
     package var capability = VolumeCapability()
     package var attributes: [String: String] = [:]
+    /// The Secrets for `NodeStageVolume`, `NodePublishVolume` and `NodeExpandVolume`, in this order.
     var stageSecret: ObjectName?
     var publishSecret: ObjectName?
     var expandSecret: ObjectName?

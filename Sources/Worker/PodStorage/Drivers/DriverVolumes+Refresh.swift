@@ -6,7 +6,7 @@ import Logging
 import Pods
 
 extension DriverVolumes {
-    /// Refreshes the pod's mounted volumes, and returns the errors.
+    /// Refreshes the pod's mounted volumes, and returns the errors. `group` is the pod's `fsGroup`.
     package func refresh(_ pod: JSON, group: gid_t?) async -> [VolumeError] {
         var errors: [VolumeError] = []
         for mountedVolume in mounted(pod.uid) {
@@ -25,6 +25,7 @@ extension DriverVolumes {
         let driver = try registry.driver(volume.driver)
         let policy = try await registry.policy(of: volume.driver)
         if policy.requiresRepublish {
+            // The publish context comes from the VolumeAttachment, and is empty for a volume that needs none.
             let context = policy.requiresAttach && !volume.isEphemeral ? try await waitForAttachment(of: volume) : [:]
             let directory = paths.published(volume, to: pod.uid)
             try await publish(volume, in: directory, for: pod, driver, policy, context, group)

@@ -20,6 +20,8 @@ package final class DriverVolumes: Sendable {
         var claim: String?
     }
     private struct State {
+        /// The pods that use each volume, and the volumes that are staged, including those of a previous kubelet
+        /// process. Volumes are identified by their `key`, which is their name in the Node's status.
         var ledger = DriverLedger()
         /// The mounted volumes, by pod and volume.
         var mounted: [String: [String: MountedVolume]] = [:]
@@ -80,7 +82,7 @@ package final class DriverVolumes: Sendable {
     // MARK: mounting
 
     /// Publishes a volume for a pod. A volume that is already mounted is reused, even if its driver is unavailable.
-    /// `group` is the pod's `fsGroup`.
+    /// `claim` is the name of its PersistentVolumeClaim, or nil for an inline volume. `group` is the pod's `fsGroup`.
     package func mount(
         _ volume: DriverVolume, claim: String? = nil, for pod: JSON, group: gid_t?
     ) async throws -> ReadyVolume {
@@ -147,6 +149,8 @@ package final class DriverVolumes: Sendable {
         try record.write(to: directory)
     }
 
+    /// Calls `NodeStageVolume`, unless this kubelet process has already staged the volume. `context` is the result of
+    /// `waitForAttachment`. A driver with the capability `mountGroup` applies the `fsGroup` (`group`) itself.
     private func stage(
         _ volume: DriverVolume, _ driver: DriverClient, _ record: DriverRecord, _ context: [String: String],
         _ group: gid_t?
@@ -192,6 +196,7 @@ package final class DriverVolumes: Sendable {
         return paths.staged(volume.driver, volume.handle) + "/globalmount"
     }
 
+    /// Returns the data of a Secret for a call to the driver; empty if `name` is nil.
     func secrets(_ name: ObjectName?) async throws -> [String: String] {
         guard let name else { return [:] }
         guard let keys = try await objects.get(name) else {
@@ -211,6 +216,7 @@ package final class DriverVolumes: Sendable {
         // `AttachedVolume`).
         var node = try await writeVolumesInUse()
         while true {
+            // Both the Node's `status.volumesAttached` and the VolumeAttachment must show the volume as attached.
             if AttachedVolume.attached(to: node).contains(volume.key) {
                 let volumeAttachment = try await client.get(AttachedVolume.attachments, namespace: nil, name: name)
                 if volumeAttachment["status", "attached"] == true && !volumeAttachment.isBeingDeleted {

@@ -20,6 +20,7 @@ package final class ObjectCache: Sendable {
 
     private typealias Watcher = Informer<KeyedObject>
     private struct Entry {
+        /// The content; nil if the object did not exist.
         var value: KeyedObject?
         var readAt: Nanoseconds
     }
@@ -67,6 +68,7 @@ package final class ObjectCache: Sendable {
         return watcher
     }
 
+    /// Caches content that a watch has delivered, and calls the handler if it replaces different cached content.
     private func handleUpdate(_ name: ObjectName, _ value: KeyedObject) {
         let hasChanged = entries.withLock { entries in
             guard let cached = entries[name], cached.value != value else { return false }
@@ -93,6 +95,7 @@ package final class ObjectCache: Sendable {
             return value
         }
         let cached = entries.withLock { $0[name] }
+        // A missing object is requested again each time, so that it is used as soon as it is created.
         if let cached, !mustBeFresh, now &- cached.readAt < Self.timeToLive, cached.value != nil { return cached.value }
         do throws(StatusError) {
             let object = try await client.get(Self.resource(name), namespace: name.namespace, name: name.name)

@@ -26,11 +26,13 @@ package final class PodCertificates: Sendable {
         var volume: String
         var source: Int
     }
+    /// A PodCertificateRequest that the signer has not answered yet, and its private key. `createdAt` is monotonic.
     private struct Pending {
         var name: String
         var key: String
         var createdAt: Nanoseconds
     }
+    /// An issued certificate. Its times are on the wall clock.
     private struct Issued {
         var credentials: Credentials
         var refreshAt: Nanoseconds
@@ -70,6 +72,8 @@ package final class PodCertificates: Sendable {
     package func stop() { requests.stop() }
 
     /// Returns the key and certificate chain for one projection. Throws until the signer has issued a certificate.
+    /// `source` is the `podCertificate` object, and `index` its position among the sources of the volume named
+    /// `volume`.
     package func credentials(
         _ source: JSON, at index: Int, of volume: String, for pod: JSON
     ) async throws -> Credentials {
@@ -120,6 +124,7 @@ package final class PodCertificates: Sendable {
 
     // MARK: the request
 
+    /// Generates a key and creates a PodCertificateRequest for it.
     private func request(_ source: JSON, _ pod: JSON) async throws -> Pending {
         guard let type = PodKeyType(rawValue: source["keyType"]?.string ?? "") else {
             throw VolumeError("unknown key type \(source["keyType"]?.string ?? "")")
@@ -127,6 +132,7 @@ package final class PodCertificates: Sendable {
         let account = pod["spec", "serviceAccountName"]?.string?.nonEmpty ?? "default"
         let accountUID = try await client.get(.serviceAccounts, namespace: pod.namespace, name: account).uid
         let nodeUID = try await client.get(.nodes, namespace: nil, name: nodeName).uid
+        // Generating a key can take long, so it runs on its own thread. The two strings only label errors.
         let keyMaterial = try await TimedFileOperation.run("make", "a key") { try type.make() }
         var spec: JSON = [
             "signerName": source["signerName"] ?? "", "podName": .string(pod.name), "podUID": .string(pod.uid),
@@ -181,6 +187,7 @@ package final class PodCertificates: Sendable {
     private func applyResult(_ condition: JSON, _ request: JSON, _ pending: Pending, _ pod: JSON, _ entry: inout Entry)
     {
         let type = condition["type"]?.string ?? ""
+        // The body of this guard handles the issued certificate.
         guard type != "Issued" else {
             let blocks = PEMBlock.all(in: request["status", "certificateChain"]?.string ?? "")
             func time(_ member: String) -> Nanoseconds {

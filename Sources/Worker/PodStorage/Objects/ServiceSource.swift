@@ -19,6 +19,7 @@ package final class ServiceSource: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
+    /// Returns the pod's Service variables, such as `KUBERNETES_SERVICE_HOST`.
     package func variables(for pod: JSON) async throws(StatusError) -> [EnvironmentVariable] {
         guard StaticPod.source(of: pod) != nil else { return try await fetchVariables(for: pod) }
         // A static pod must start even if the API is unreachable, in which case it gets no Service variables.

@@ -15,6 +15,7 @@ package final class TokenSource: Sendable {
         var audience: String
         var seconds: Int64
     }
+    /// A token, with times on the monotonic clock (`Clock.steady`).
     private struct Token {
         var bytes: [UInt8]
         var renewAt: Nanoseconds
@@ -26,7 +27,8 @@ package final class TokenSource: Sendable {
 
     package init(client: any ObjectClient) { self.client = client }
 
-    /// Returns a valid token. If renewing fails, the cached token is used until it expires.
+    /// Returns a valid token. If renewing fails, the cached token is used until it expires. An empty `audience` selects
+    /// the API server's default. `seconds` is the requested lifetime.
     package func token(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> [UInt8] {
         try await validToken(for: pod, audience, seconds).bytes
     }
@@ -34,6 +36,7 @@ package final class TokenSource: Sendable {
     /// A token with its expiry time, in the form of a TokenRequest's status.
     package func status(for pod: JSON, audience: String, seconds: Int64) async throws(StatusError) -> JSON {
         let token = try await validToken(for: pod, audience, seconds)
+        // Convert from the monotonic clock to the wall clock.
         let expiry = Clock.now() &+ (token.expiresAt &- Clock.steady())
         return [
             "token": .string(String(decoding: token.bytes, as: UTF8.self)),

@@ -26,7 +26,8 @@ package final class TrustBundles: Sendable {
         }
     }
 
-    /// Returns the certificates that a projection selects, as PEM and without duplicates.
+    /// Returns the certificates that a projection selects, as PEM and without duplicates. `source` is the
+    /// `clusterTrustBundle` object of a projected volume.
     package func text(for source: JSON) async throws(VolumeError) -> String {
         try await waitForSync()
         let isOptional = source["optional"]?.bool == true
@@ -39,6 +40,7 @@ package final class TrustBundles: Sendable {
         guard let signer = source["signerName"]?.string else {
             throw VolumeError("ClusterTrustBundle projection requires either name or signerName to be set")
         }
+        // A missing selector matches nothing, and an empty one matches everything.
         let selector = MatchSelector(source["labelSelector"])
         let matching = bundles.all.filter { $0.signer == signer && selector.matches($0.labels) }
         if matching.isEmpty && !isOptional {

@@ -28,12 +28,15 @@ package enum AtomicWriter {
         throws(FileError) -> Bool
     {
         for name in files.keys { guard isSafe(name) else { throw FileError("project", name, EINVAL) } }
+        // `TenantDirectory` keeps all paths inside the volume, even if the pod changes it meanwhile.
         let volume = try TenantDirectory(directory)
         let oldVersion = volume.readLink("..data")
         if let oldVersion, hasSameContent(files, volume, oldVersion) { return false }
         let version = "..\(stamp)"
+        // `.refused` makes a symbolic link in the path an error, and `making` is the mode of missing directories.
         let target = try volume.directory(version, links: .refused, making: 0o755)
         for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeFile(name, file, target, group) }
+        // Replacing the link `..data` switches all files to the new version at once.
         try volume.link(version, at: "..data")
         try linkTopLevelNames(files.keys, volume)
         // The pod may have changed the link, so remove its target only if that is the name of an older version.
@@ -82,6 +85,7 @@ package enum AtomicWriter {
             var count = 0
             try versionDirectory.forEachFile { entry throws(FileError) in
                 if !entry.status.isDirectory { count += 1 }
+                // Stop descending into directories once there are too many files.
                 return count <= files.count
             }
             guard count == files.count else { return false }

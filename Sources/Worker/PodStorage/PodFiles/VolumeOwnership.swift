@@ -11,6 +11,7 @@ enum VolumeOwnership {
     /// Sets the group of a volume's files. With `skipIfRootMatches`, a volume whose root directory has the right group
     /// and mode is skipped.
     static func setGroup(_ path: String, to group: gid_t, skipIfRootMatches: Bool) async throws {
+        // The closure runs on its own thread. "chown" and `path` only label errors.
         try await TimedFileOperation.run("chown", path, seconds: timeoutSeconds) {
             let volume = try TenantDirectory(path)
             let root = try volume.open(".")
@@ -21,6 +22,7 @@ enum VolumeOwnership {
             }
             try volume.forEachFile { entry throws(FileError) in
                 if let file = try entry.open() { try setGroup(file, group) }
+                // Returning true descends into a directory.
                 return true
             }
             // The root is changed last, so that an interrupted run is repeated in full.

@@ -11,8 +11,9 @@ package struct ClaimedVolumes {
     private let client: any ObjectClient
     /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
+    /// Runs the machine's programs, such as mkfs and mount.
     private let programs: ProgramRunner
-    /// Mounts a directory of an NFS server with these options.
+    /// Mounts an NFS share. The arguments are the PersistentVolume's `spec.nfs` and its mount options.
     private let mountShare: (JSON, [String]) async throws -> ReadyVolume
     private let usage: LocalVolumeUsage
     /// Serializes the `fsGroup` changes of a volume.
@@ -99,6 +100,7 @@ package struct ClaimedVolumes {
             let path = try LocalVolumeCleaner.path(volume.name, below: rootDirectory)
             // Record the use first, so that the directory is not deleted before the pod's containers have stopped.
             try usage.addUser(volume.name, by: uid)
+            // The closure runs on its own thread, with a timeout. "mkdir" and `path` only label errors.
             return try await TimedFileOperation.run("mkdir", path) { [rootDirectory] in
                 LocalVolumeCleaner.restrictParentDirectory(below: rootDirectory)
                 return try Self.makeDirectory(path, group)
@@ -118,7 +120,8 @@ package struct ClaimedVolumes {
     }
 
     /// Records the pod as a user of a local volume, and applies its `fsGroup` if it is the only user. A volume that
-    /// another pod already uses keeps its ownership.
+    /// another pod already uses keeps its ownership. `volume` is the PersistentVolume's name, and a nil `group` leaves
+    /// the ownership unchanged.
     private func recordUseAndSetGroup(_ path: String, _ volume: String, _ pod: JSON, _ group: gid_t?) async throws {
         guard let group else { return try usage.addUser(volume, by: pod.uid) }
         try await Self.turns.withLock("\(rootDirectory) \(volume)") { [usage] in

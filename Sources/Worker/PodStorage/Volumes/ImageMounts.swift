@@ -22,12 +22,15 @@ package struct ImageMounts: Sendable {
     private func directory(_ uid: String) -> String { "\(podsDirectory)/\(uid)/volumes/kubernetes.io~image" }
     private static func snapshotKey(_ uid: String, _ volume: String) -> String { "tern-volume/\(uid)/\(volume)" }
 
-    /// Mounts the image and returns the path of its files.
+    /// Mounts the image and returns the path of its files. `image` is the image's ID, `volume` the name of the pod's
+    /// volume, and `uid` the pod's UID.
     package func mount(_ image: String, volume: String, uid: String) async throws -> String {
         guard AtomicWriter.isSafe(volume), !volume.contains("/") else {
             throw VolumeError("invalid volume name \(volume)")
         }
         let path = "\(directory(uid))/\(volume)"
+        // `viewImage` creates a read-only snapshot of the image, which the runtime keeps under `key` until
+        // `removeView`.
         let snapshotMounts = try await runtime.viewImage(image, key: Self.snapshotKey(uid, volume))
         guard snapshotMounts.count == 1, let snapshot = snapshotMounts.first else {
             throw VolumeError("image \(image) consists of \(snapshotMounts.count) file systems")
@@ -60,6 +63,7 @@ package struct ImageMounts: Sendable {
 /// The mount arguments for an image's snapshot. Layer paths are made relative to a common directory, because mount
 /// options are limited to one memory page and an image may have many layers.
 package struct ImageFiles: Sendable, Equatable {
+    /// The file system type, such as `overlay`, or `bind` for a directory that is bind-mounted.
     package var type: String
     package var source: String
     /// The common parent directory of the layers. The paths in `options` are relative to it.
@@ -90,6 +94,8 @@ package struct ImageFiles: Sendable, Equatable {
 
     /// Mounts the image read-only. Changes the calling thread's working directory.
     func mount(at path: String) throws(FileError) {
+        // `tern_mount_from` changes to the directory in its first argument, and then calls mount(2) with the rest:
+        // source, target, type, flags and options. A bind mount becomes read-only only by a remount.
         if type == "bind" {
             try Files.bindMount(source, at: path)
             guard tern_mount_from("/", "", path, "", UInt(MS_REMOUNT | MS_BIND | MS_RDONLY), "") == 0 else {

@@ -19,6 +19,7 @@ struct LocalDevice: Sendable {
 
     /// The device's path, with symbolic links resolved.
     private let device: String
+    /// The file system type.
     private let type: String
     private let options: [String]
     private let programs: ProgramRunner
@@ -55,7 +56,8 @@ struct LocalDevice: Sendable {
         }
     }
 
-    /// Mounts the device. With `access` set to `-w`, mount fails instead of falling back to read-only.
+    /// Mounts the device. With `access` set to `-w`, mount fails instead of falling back to read-only. With `-r`, it
+    /// mounts read-only.
     private func mount(_ path: String, access: String) async throws -> ProgramRunner.Outcome {
         let optionArguments = options.isEmpty ? [] : ["-o", options.joined(separator: ",")]
         return try await run(["mount", "-t", type] + optionArguments + [access, "--", device, path])
@@ -103,11 +105,13 @@ struct LocalDevice: Sendable {
 
 // Reading the device.
 extension LocalDevice {
+    /// The content of one slice: only zeros, only zeros up to the end of the device, or at least one other byte.
     private enum SliceContent { case zeros, zerosToEnd, data }
 
     /// Whether the device is mounted, or held by RAID, LVM or a program.
     private func isInUse() async throws -> Bool {
         try await TimedFileOperation.run("open", device) {
+            // Opening a block device with `O_EXCL` fails with `EBUSY` while it is in use.
             let file = open(device, O_RDONLY | O_EXCL | O_CLOEXEC)
             guard file >= 0 || errno == EBUSY else { throw FileError("open", device) }
             if file >= 0 { close(file) }

@@ -60,6 +60,7 @@ package final class LocalVolumeCleaner: Sendable {
         }
         nodeInformer.start()
         for await _ in triggers {
+            // If volumes remain, trigger another attempt after a delay.
             if await removeAll() { continue }
             do { try await Task.sleep(for: Self.retryDelay) } catch { break }
             continuation.yield()

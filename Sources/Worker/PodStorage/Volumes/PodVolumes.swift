@@ -15,6 +15,7 @@ package struct PodVolumes: Sendable {
     private let programs: ProgramRunner
     /// Handles the volumes of CSI drivers; nil if they are not supported.
     private let drivers: DriverVolumes?
+    /// The metrics that record the duration of each volume's setup.
     private let times: OperationMetrics?
 
     package init(
@@ -35,6 +36,7 @@ package struct PodVolumes: Sendable {
     }
 
     /// Prepares the pod's volumes and returns them by name. Image volumes are skipped; they are prepared per container.
+    /// `facts` has the values for the downward API, and the node's allocatable amounts.
     package func prepare(_ pod: JSON, _ facts: PodFacts) async throws(VolumeError) -> [String: ReadyVolume] {
         guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
             throw VolumeError("invalid pod UID \(pod.uid)")
@@ -62,7 +64,8 @@ package struct PodVolumes: Sendable {
         return ready
     }
 
-    /// Returns the volume's type, that is, the name of its source field, such as `emptyDir`.
+    /// Returns the volume's type, that is, the name of its source field, such as `emptyDir`. In contrast,
+    /// `VolumeFiles.kind(of:)` returns a directory name, and only for volumes with content from the API.
     package static func kind(_ volume: JSON) -> String { volume.object?.keys.first { $0 != "name" } ?? "" }
 
     private func prepare(_ volume: JSON, _ name: String, _ pod: JSON, _ facts: PodFacts) async throws -> ReadyVolume {
@@ -88,6 +91,7 @@ package struct PodVolumes: Sendable {
         }
         let path = directory(pod.uid, kind, name)
         try Files.makeDirectory(path)
+        // Keep secrets and tokens in memory, so that they are not written to the disk.
         if (kind == "secret" || kind == "projected") && !Files.isMountPoint(path) {
             try Files.mountTmpfs(at: path, sizeBytes: nil)
         }
@@ -223,7 +227,8 @@ package struct PodVolumes: Sendable {
     }
 
     /// Mounts an NFS share with the machine's `mount` program. An existing mount is reused without accessing it,
-    /// because the server may be unreachable.
+    /// because the server may be unreachable. `share` is the `nfs` source of a pod's volume or a PersistentVolume, and
+    /// `name` the volume's name in the pod.
     private func mountNFS(
         _ share: JSON, _ name: String, _ uid: String, options: [String] = []
     ) async throws -> ReadyVolume {

@@ -26,6 +26,7 @@ package struct VolumeFiles: Sendable {
         return volume["projected"] != nil ? "projected" : nil
     }
 
+    /// Returns the volume's files, by relative path. `facts` has the values for the downward API.
     package func content(of volume: JSON, _ pod: JSON, _ facts: PodFacts) async throws -> [String: ProjectedFile] {
         if let source = volume["configMap"] {
             return try await objectFiles(
@@ -58,6 +59,7 @@ package struct VolumeFiles: Sendable {
         UInt32(truncatingIfNeeded: source["defaultMode"]?.int ?? 0o644) & 0o777
     }
 
+    /// Returns the files of one source of a projected volume, other than a `podCertificate`.
     private func projectedFiles(
         _ source: JSON, _ mode: UInt32, _ pod: JSON, _ facts: PodFacts
     ) async throws -> [String:

@@ -16,6 +16,7 @@ package struct VolumeMounts: Sendable {
         self.supportsRecursiveReadOnly = canRecurse
     }
 
+    /// Whether the mount is recursively read-only. `name` is the volume's name, for the error message.
     private func isRecursive(_ mount: JSON, _ name: String) throws(ConfigurationError) -> Bool {
         switch mount["recursiveReadOnly"]?.string {
         case "IfPossible": return supportsRecursiveReadOnly
@@ -30,7 +31,7 @@ package struct VolumeMounts: Sendable {
     }
 
     /// Returns the mounts of one container. `volumes` has the pod's volumes by name. The call blocks on file system
-    /// access.
+    /// access. `environment` has the container's variables, for expanding `subPathExpr`.
     package func mounts(
         _ container: JSON, volumes: [String: ReadyVolume], environment: [EnvironmentVariable]
     ) throws(ConfigurationError) -> [ContainerMount] {
@@ -52,9 +53,11 @@ package struct VolumeMounts: Sendable {
                 isReadOnly: volume.isReadOnly || (mount["readOnly"]?.bool ?? false))
             result.isRelabelled = volume.isPodExclusive && Self.hasSELinux
             result.isReadOnlyRecursively = try isRecursive(mount, name)
+            // For an image volume that the runtime mounts itself, the runtime also resolves the subPath.
             if !volume.image.isEmpty {
                 (result.image, result.imageSubPath) = (volume.image, subPath ?? "")
             } else if let subPath {
+                // In an immutable volume a missing subPath cannot appear later, so the failure gets a different reason.
                 let reason = volume.isImmutable ? "CreateContainerError" : ConfigurationError.reasonDefault
                 do throws(ConfigurationError) {
                     result.hostPath = try bindSubPath(volume.path, subPath, name, container["name"]?.string ?? "", i)
@@ -89,7 +92,9 @@ package struct VolumeMounts: Sendable {
 
     private static let hasSELinux = Files.exists("/sys/fs/selinux/enforce")
 
-    /// Bind-mounts a subPath of the volume under the pod's directory, and returns the path of that mount.
+    /// Bind-mounts a subPath of the volume under the pod's directory, and returns the path of that mount. `volume` is
+    /// the volume's path on the machine, and `name` its name. `index` is the position in the container's
+    /// `volumeMounts`.
     private func bindSubPath(
         _ volume: String, _ subPath: String, _ name: String, _ container: String, _ index: Int
     )
@@ -122,8 +127,8 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// Bind-mounts the open file at `target`. It uses the descriptor, so a path that has changed meanwhile has no
-    /// effect.
+    /// Bind-mounts the open file at `target`, and returns `target`. It uses the descriptor (`pinnedPath` is
+    /// `/proc/self/fd/<n>`), so a path that has changed meanwhile has no effect.
     private func bind(_ file: OpenFile, _ target: String) throws(FileError) -> String {
         try Files.makeDirectory(Files.parent(of: target))
         if Files.exists(target) { try Files.unmount(target) }
