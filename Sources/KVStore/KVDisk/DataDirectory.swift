@@ -20,6 +20,7 @@ package final class DataDirectory: Sendable {
 
     deinit { close(lockDescriptor) }
 
+    /// The directory that holds the segment files of the Raft log.
     var logPath: String { path + "/raft.log" }
     var statePath: String { path + "/state.sqlite" }
     /// Renames the state database, so that it can be examined later. Only the first and the latest such file are kept.
@@ -47,6 +48,7 @@ package final class DataDirectory: Sendable {
 
     /// Opens `raft.mark`. If it is unreadable, opens a new file beside it instead. The old file stays until
     /// `replaceMark`, which is called once it is certain that other members can supply lost entries.
+    /// `read` is `pread`, or a substitute in tests.
     func openMark(_ read: @escaping ReadCall) throws(DiskError) -> (file: LogMarkFile, wasUnreadable: Bool) {
         let mark = try LogMarkFile(path: markPath, read: read)
         guard try mark.isUnreadable() else { return (mark, false) }

@@ -36,6 +36,7 @@ enum SQLiteIOError {
 final class Database: @unchecked Sendable {
     /// After a checkpoint, a longer write-ahead log (WAL) is truncated to this size.
     static let walBytesKept = 32 << 20
+    /// SQLite's `synchronous` setting. `full` syncs at each commit, `normal` only at checkpoints.
     enum Durability: String { case full = "FULL", normal = "NORMAL" }
     private let handle: OpaquePointer
     private let path: String
@@ -49,7 +50,7 @@ final class Database: @unchecked Sendable {
         SQLiteIOError.read, SQLiteIOError.shortRead, SQLiteIOError.data, SQLiteIOError.corruptFileSystem
     ]
 
-    /// `vfs` names the SQLite file layer to use; nil selects `PacedFiles`.
+    /// `vfs` names the SQLite file layer to use; nil selects `PacedFiles`, which starts writeback early.
     init(path: String, durability: Durability, vfs: String? = nil) throws(DiskError) {
         var opened: OpaquePointer?
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
@@ -59,6 +60,7 @@ final class Database: @unchecked Sendable {
         self.path = path
         try check(code)
         guard !isReadOnly else { throw .failed("\(path) is read-only") }
+        // If the previous process exited after a failed sync, parts of the WAL may be only in the page cache.
         try WALRewriter.run(path, vfs: vfs ?? PacedFiles.name)
         try check(tern_sqlite_no_checkpoint_on_close(handle))
         for pragma in [
@@ -165,7 +167,7 @@ final class Database: @unchecked Sendable {
     }
 }
 
-/// A prepared statement of one database.
+/// A prepared statement of one database. As in SQLite, parameter positions start at 1 and result columns at 0.
 final class Statement {
     let handle: OpaquePointer
     private unowned let database: Database

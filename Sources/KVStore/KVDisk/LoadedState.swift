@@ -4,7 +4,9 @@ import KVCore
 import Raft
 
 package struct LoadedState: Sendable {
+    /// The state database on disk.
     package let store: StateStore
+    /// The state in memory.
     package let machine: StateMachine
     /// The Raft configuration at the state's applied index.
     package let configuration: Configuration
@@ -31,19 +33,22 @@ package struct LoadedState: Sendable {
             store.requireRebuild(reason)
             loaded = try store.load()
         }
+        // `StateStart` chooses the state to begin with. `copiedMembers` is the member list kept outside the database.
         let start = try StateStart(loaded, store.copiedMembers(), log, initial)
         self.store = store
         (machine, configuration) = (start.machine, start.configuration)
         (damage, isRebuilt, isNew) = (start.damage, start.isRebuilt, start.isNew)
         // Store the members of a new cluster before the log gets its first entry.
         if isNew { try store.create(initial) }
+        // `requireRebuild` makes the next `install` overwrite the whole database file.
         if let damage { store.requireRebuild(damage) }
         if isRebuilt {
             store.requireRebuild("rebuilt from the log")
             try store.install(machine, configuration)
         }
         let applied = machine.counters.applied
-        // The log will begin after this state, so a power cut must not undo the state.
+        // If the log lacks the state's last entry, it will be reset to begin after this state. The state is synced
+        // first, because the log could not restore it after a power cut.
         if log.term(at: applied.index) != applied.term { _ = try store.checkpoint() }
     }
 }

@@ -64,6 +64,7 @@ final class LogMarkFile: Sendable {
 
     deinit { close(descriptor) }
 
+    /// The stored bytes; nil if the file is too short or cannot be read.
     func read() -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: LogMark.bytes)
         return readCall(descriptor, &bytes, bytes.count, 0) == bytes.count ? bytes : nil

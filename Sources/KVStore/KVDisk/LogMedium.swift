@@ -18,7 +18,7 @@ extension LogMediumSegment {
     package func readAllowingLoss() throws(DiskError) -> (bytes: [UInt8], lost: Int) { (try read(), 0) }
 }
 
-/// The storage of one log: its numbered segments and its `LogMark`.
+/// The storage of one log: its numbered segments and its mark (`LogMark`), which records how far the log was saved.
 package protocol LogMedium: AnyObject {
     /// Opens the existing segments, ordered by number.
     func open() throws(DiskError) -> [any LogMediumSegment]
@@ -30,6 +30,7 @@ package protocol LogMedium: AnyObject {
     func replace(_ segment: any LogMediumSegment, with bytes: [UInt8]) throws(DiskError) -> any LogMediumSegment
     /// Whether a preallocated file is ready, so that `make` returns quickly.
     var hasSpare: Bool { get }
+    /// Preallocates a file for a later `make`.
     func prepareSpare() throws(DiskError)
     /// The stored mark; nil if there is none.
     func readMark() -> [UInt8]?

@@ -11,6 +11,7 @@ struct SegmentHeader: Hashable, Sendable {
     /// The chained checksum at the end of the previous segment.
     var previousChecksum: UInt64
     var hardState: HardState
+    /// The last entry that was compacted away when this segment began.
     var base: EntryID
     /// The last entry before this segment.
     var last: EntryID
@@ -38,6 +39,7 @@ struct LogBatch {
     /// The bytes around a record's body.
     static let overheadBytes = lengthBytes + kindBytes + checksumBytes
     private var writer = ByteWriter()
+    /// The chained checksum of the last record added; before that, of the record that precedes the batch.
     private(set) var checksum: UInt64
 
     init(after checksum: UInt64) { self.checksum = checksum }
@@ -80,6 +82,7 @@ struct LogRecordReader {
     /// Set if the next record is intact but cannot be decoded, which means that a newer version of Tern wrote it.
     private(set) var hasUnknownRecord = false
 
+    /// `checksum` starts the chain; it is 0 at the beginning of a segment.
     init(_ bytes: [UInt8], after checksum: UInt64) {
         self.bytes = bytes
         self.checksum = checksum
@@ -118,6 +121,7 @@ struct LogRecordReader {
 }
 
 extension ByteWriter {
+    /// Writes a record's kind byte and body. `put(fixed:)` writes 8 bytes, and a plain `put` of a number a varint.
     fileprivate mutating func put(_ record: LogRecord) {
         switch record {
         case .header(let header):

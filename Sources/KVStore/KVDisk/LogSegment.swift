@@ -44,6 +44,7 @@ final class LogSegment: LogMediumSegment, Sendable {
         }
     }
 
+    /// The error for the current `errno`.
     static func error(_ context: String) -> DiskError {
         let code = errno
         return code == ENOSPC || code == EDQUOT
@@ -63,6 +64,7 @@ final class LogFolder: LogMedium {
     private let path: String
     private let mark: LogMarkFile
     private let readCall: ReadCall
+    /// The paths of the spare files.
     private var spares: [String] = []
     private var lastSpareNumber = 0
 

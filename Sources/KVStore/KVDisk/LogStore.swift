@@ -20,6 +20,7 @@ package final class LogStore: @unchecked Sendable {
     private var segments: [any LogMediumSegment] = []
     /// The offset in the last segment at which the next record is written.
     private var writeOffset = 0
+    /// The term, vote and commit index.
     package private(set) var hardState = HardState()
     /// The hard state as the log's records have it. `hardState` may be newer, if `raft.mark` supplied a term or vote.
     private var recordedHardState = HardState()
@@ -58,7 +59,9 @@ package final class LogStore: @unchecked Sendable {
 
     package func term(at index: LogIndex) -> Term? { index == base.index ? base.term : entryInfo(of: index)?.term }
 
-    /// Writes saves in order, as one durable step. If it throws, none of them is saved.
+    /// Writes saves in order, as one durable step. If it throws, none of them counts as saved. A `Save` is one request
+    /// of Raft: the hard state, entries that replace the log from their first index on, and optionally a snapshot's
+    /// position.
     package func save(_ saves: [Save]) throws(DiskError) {
         if let keptIndex = lastKeptIndex(after: saves) { try lowerMark(to: keptIndex) }
         // An upper bound of the encoded size: 64 bytes for the batch and for each save, and 80 around each entry.
@@ -187,8 +190,8 @@ package final class LogStore: @unchecked Sendable {
         try segment.write([0, 0, 0, 0], at: writeOffset)
     }
 
-    /// The index up to which the log keeps its entries; nil if the saves remove none. It covers the whole batch,
-    /// because a crash may leave any prefix of the batch on disk.
+    /// The index up to which the log keeps its entries; nil if the saves remove none, and zero if a snapshot resets the
+    /// log. It covers the whole batch, because a crash may leave any prefix of the batch on disk.
     private func lastKeptIndex(after saves: [Save]) -> LogIndex? {
         var keptIndex: LogIndex?
         for save in saves {
@@ -290,6 +293,7 @@ extension LogStore {
             throw .damaged("the log has \(storedSegments.count) segments and no beginning")
         }
         for segment in storedSegments.dropFirst(segments.count) { try medium.retire(segment) }
+        // A first segment that begins after the base means that the entries in between are lost.
         guard replay.start.index <= replay.base.index || segments.isEmpty else {
             throw .damaged("the log begins after \(replay.start.index), its base is \(replay.base.index)")
         }
@@ -327,6 +331,7 @@ extension LogStore {
 
     /// Combines log and state into Raft's restart data. A state that is ahead of the log or conflicts with it comes
     /// from an installed snapshot, so the log is reset to continue after that state.
+    /// `applied` is the state's last applied entry, and `configuration` the Raft configuration at that entry.
     package func restored(
         _ contents: Contents, applied: EntryID, configuration: Configuration
     ) throws(DiskError) -> Restored {
@@ -365,6 +370,7 @@ struct LogReplay {
     private(set) var base = EntryID.zero
     private(set) var last = EntryID.zero
     /// The entry just before the first element of `entries`.
+    /// It may be before `base`, because a segment still holds the entries that were compacted away.
     private(set) var start = EntryID.zero
     private(set) var entries: [Entry] = []
     private(set) var entryInfos: [LogStore.EntryInfo] = []

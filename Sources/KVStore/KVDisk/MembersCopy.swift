@@ -7,8 +7,11 @@ import Raft
 
 /// The members as of some entry of the log; later changes are in the log.
 package struct MembersCopy: Hashable, Sendable {
+    /// The cluster's ID; nil if it is not known.
     package var cluster: UInt64?
+    /// The Raft configuration: the IDs of voters and learners.
     package var configuration = Configuration.empty
+    /// The members' names and addresses.
     package var members: [Member] = []
     private static let magic: UInt64 = 0x7465_726e_6d65_6d31
 
@@ -28,6 +31,7 @@ package struct MembersCopy: Hashable, Sendable {
             members = try reader.list { (r: inout ByteReader) throws(DecodeError) in try r.member() }
             let checksum = try reader.fixed()
             guard reader.isAtEnd, checksum == StateStore.checksum([Array(bytes.dropLast(8))]) else { return nil }
+            // No bytes stand for the empty configuration.
             guard !encodedConfiguration.isEmpty else { return }
             guard let configuration = Configuration(decoding: encodedConfiguration) else { return nil }
             self.configuration = configuration

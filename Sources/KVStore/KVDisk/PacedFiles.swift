@@ -15,6 +15,7 @@ enum PacedFiles {
 
     /// The pacing state of a file, stored in memory right after SQLite's own file structure.
     fileprivate struct PacingState {
+        /// The file's original methods, to which the replaced ones forward.
         let methods: UnsafePointer<sqlite3_io_methods>
         /// A second descriptor, used for starting writeback. The kernel reports a failed write once per descriptor, so
         /// SQLite's own descriptor still gets the error.
@@ -57,6 +58,7 @@ enum PacedFiles {
     /// address of the original table.
     private static let tables = Mutex<[UInt: UInt]>([:])
 
+    /// Returns the copy of a method table with the replaced methods, and creates it at first use.
     fileprivate static func methods(
         for original: UnsafePointer<sqlite3_io_methods>
     ) -> UnsafePointer<sqlite3_io_methods>? {

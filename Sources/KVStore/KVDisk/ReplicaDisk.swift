@@ -9,7 +9,9 @@ package struct ReplicaDisk: Sendable {
     /// Holds the directory's lock; nil in simulations, which use fake files.
     private let directory: DataDirectory?
     package let log: LogStore
+    /// The state in memory, its database, and any damage that was found in it.
     package let loadedState: LoadedState
+    /// The data from which Raft restarts: term, vote, log entries and the position of the state.
     package private(set) var restored: Restored
 
     package var state: StateStore { loadedState.store }

@@ -6,11 +6,15 @@ import Raft
 
 package struct ReplicaFolder: Sendable {
     package let directory: DataDirectory
+    /// The copy of the member list that is kept outside the state database.
     private let members: MembersFile
+    /// The members of a new cluster; used only if the directory is empty.
     private let initial: Configuration
+    /// The ID of the cluster to which the state must belong; nil accepts any.
     private let cluster: UInt64?
     /// Whether an empty log may be the result of a lost disk. See `ReplicaDisk(path:)`.
     private let mayHaveLostDisk: Bool
+    /// Whether `raft.mark`, which records how far the log was durably saved, cannot be read.
     private let isMarkUnreadable: Bool
     private let logContents: LogStore.Contents
     package let log: LogStore
@@ -57,6 +61,7 @@ package struct ReplicaFolder: Sendable {
     package func loadDisk() throws(DiskError) -> ReplicaDisk {
         let state = try readState()
         if isMarkUnreadable { try recoverFromUnreadableMark(state) }
+        // The "newborn" marker file keeps the member from voting until it has caught up, also across restarts.
         if mayHaveLostDisk && logContents.isNew { try directory.createNewbornMarker() }
         return try ReplicaDisk((log, logContents), state, directory: directory)
     }
@@ -77,6 +82,7 @@ package struct ReplicaFolder: Sendable {
 
 /// The data with which Raft and the state machine of a replica begin.
 package struct ReplicaStart: Sendable {
+    /// The data from which Raft restarts: term, vote, log entries and the position of the state.
     package var restored: Restored
     /// The state from disk. While the state is not loaded yet, this holds only the members and their addresses.
     package let machine: StateMachine

@@ -12,9 +12,12 @@ struct StateStart {
     /// Whether the state is rebuilt by replaying the log from its first entry. It then replaces the database's
     /// contents.
     private(set) var isRebuilt = false
+    /// Whether there is neither a state nor a log.
     private(set) var isNew = false
     private let log: LogStore.Contents
 
+    /// `loaded` is the result of reading the state database, `copy` the member list that is kept outside it, and
+    /// `initial` the members of a new cluster. The log's base is the last entry that was compacted away.
     init(
         _ loaded: StateStore.LoadResult, _ copy: MembersCopy?, _ log: LogStore.Contents, _ initial: Configuration
     ) throws(DiskError) {
@@ -61,6 +64,8 @@ struct StateStart {
     ) throws(DiskError) {
         let loggedConfiguration = log.configuration
         let isOnlyVoter = (loggedConfiguration ?? storedConfiguration ?? initial).allVoters.count == 1
+        // The replay needs a configuration to start from. `initial` serves only for a single member whose log has no
+        // membership change.
         let replayConfiguration = storedConfiguration ?? (isOnlyVoter && loggedConfiguration == nil ? initial : nil)
         if let replayConfiguration, log.base == .zero, !log.entries.isEmpty, !log.hasLostEntries {
             (machine, configuration, damage, isRebuilt) = (StateMachine(), replayConfiguration, nil, true)

@@ -63,6 +63,7 @@ extension StateStore {
     }
 
     /// Runs `body` under the lock, and marks the database as damaged if `body` finds damage.
+    /// `MutableState` holds the fields of the store that the lock protects.
     func recordingDamage<T: Sendable>(_ body: (inout MutableState) throws(DiskError) -> T) throws(DiskError) -> T {
         try locked { mutable throws(DiskError) in
             do throws(DiskError) { return try body(&mutable) } catch {

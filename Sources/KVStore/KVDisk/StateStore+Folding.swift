@@ -15,6 +15,7 @@ struct Folding {
     private(set) var writtenRevision = Revision(1)
     /// The changed records by key; nil for a deleted key.
     private(set) var pending: [Key: KeyValue?] = [:]
+    /// The number of writes to the database since the first pending change.
     private var writeCount = 0
 
     init(through revision: Revision = Revision(1)) {
@@ -22,6 +23,7 @@ struct Folding {
         writtenRevision = revision
     }
 
+    /// Records one write to the database, which brought the history table up to `revision`.
     mutating func add(_ items: [RevisionEvents], through revision: Revision) {
         for item in items { add(item) }
         writtenRevision = revision
@@ -43,6 +45,7 @@ struct Folding {
 extension StateStore {
     /// Writes the pending changes to the table of records if that is due. They are written in one transaction and in
     /// key order, because neighbouring keys share a page.
+    /// `revision` is the compaction revision: the history below it is about to be removed.
     func foldIfDue(needs revision: Revision, _ mutable: inout MutableState) throws(DiskError) {
         guard mutable.folding.isDue(needs: revision) else { return }
         let writtenRevision = mutable.folding.writtenRevision
@@ -88,6 +91,7 @@ extension StateStore {
         let statement = try database.prepare("SELECT events FROM history WHERE revision > ?1 ORDER BY revision")
             .bind(1, next.rawValue)
         defer { statement.reset() }
+        // A large revision continues in further rows, which `assemble` appends to its first row.
         let parts = try HistoryParts(self)
         while try statement.step() {
             let item = try parts.assemble(try revisionEvents(statement.bytes(0)))
@@ -97,6 +101,7 @@ extension StateStore {
             folding.add(item)
         }
         guard next == revision else { throw .damaged("state.sqlite: no history from \(next) to \(revision)") }
+        // Advances `writtenRevision`; the replayed changes were added above.
         folding.add([], through: revision)
         return folding
     }

@@ -23,6 +23,7 @@ extension StateStore {
     /// Writes the changes. On a full disk it retries while `wait` returns true, and then throws. The WAL itself may
     /// have filled the disk, so a checkpoint lets SQLite reuse it. That is tried only after failure 1, 2, 4, 8 and so
     /// on, because a checkpoint on a full disk wastes writes.
+    /// `wait` pauses between the attempts.
     package func write(_ changes: StateChanges, wait: () -> Bool) throws(DiskError) {
         var failures = 0
         while true {
@@ -49,8 +50,8 @@ extension StateStore {
         try retryingOnFullDisk(wait) { () throws(DiskError) in try install(state, configuration) }
     }
 
-    /// Makes a checkpoint; nil if the disk is full. Nothing is lost then, because a later checkpoint includes the
-    /// changes.
+    /// Makes a checkpoint and returns the applied index that is now durable; nil if the disk is full. Nothing is lost
+    /// then, because a later checkpoint includes the changes.
     package func checkpointIfRoom() throws(DiskError) -> LogIndex? {
         do throws(DiskError) { return try checkpoint() } catch {
             guard case .full = error else { throw error }

@@ -4,6 +4,7 @@ import KVCore
 import Synchronization
 
 extension StateStore {
+    /// The maximum number of revisions in one answer.
     package static let historyRowsMax: Int64 = 256
     /// Beyond this many bytes no more revisions are added to an answer.
     package static let historyBytesMax = 4 << 20
@@ -26,6 +27,8 @@ extension StateStore {
         }
     }
 
+    /// Reads the history rows in (`after`, `through`]. `item` decodes one row, and returns the result with its revision
+    /// and its size.
     private func rows<Item: Sendable>(
         _ after: Revision, _ through: Revision,
         _ item: ([UInt8], HistoryParts) throws(DiskError) -> (Item, Revision, bytes: Int)
@@ -90,7 +93,7 @@ extension StateStore {
     }
 }
 
-/// The continuation rows of large revisions. Most stores have none, and then no lookup is made.
+/// The continuation rows of large revisions, in the table `more`. Most stores have none, and then no lookup is made.
 struct HistoryParts {
     private let store: StateStore
     private let isEmpty: Bool

@@ -24,6 +24,7 @@ extension StateStore {
             guard case .damaged(let text) = error else { throw error }
             result = .unusable(text)
         }
+        // The copy of the member list that is kept in a separate file.
         let savedMembers = copiedMembers()
         mutable.withLock { mutable in
             switch result {
@@ -38,6 +39,7 @@ extension StateStore {
         return result
     }
 
+    /// Reads and verifies the database. `format` is the version of the row format; `StateStore.format` lists them.
     private func read() throws(DiskError) -> LoadResult {
         let (damage, schema) = mutable.withLock { ($0.damage, $0.schema) }
         if let damage { return .unusable(damage) }
@@ -81,11 +83,13 @@ extension StateStore {
     /// The contents of the `meta` row: the applied index and other counters, the state's hash, and the members.
     private struct Metadata {
         var counters: StateCounters
+        /// Nil in a new database, and if an earlier version wrote the row.
         var hash: UInt64?
         var members: [Member]
         var configuration: Configuration
     }
 
+    /// Decodes the `meta` row, whose columns are: 0 format, 1 counters, 2 Raft configuration, 3 members.
     private func decodeMetadata(of meta: Statement, _ format: Int64) throws(DiskError) -> Metadata {
         let encodedCounters = try verifiedCounters(of: meta, hasChecksum: format > 2)
         let (counters, hash, storedCluster) = try decode(encodedCounters) { (r: inout ByteReader) throws(DecodeError) in
@@ -114,6 +118,7 @@ extension StateStore {
             builder.append($0)
         }
         guard var records = builder.finish() else { throw .damaged("state.sqlite: keys out of order") }
+        // The table `current` lags behind the history, so the newer revisions are applied to its records.
         let folding = try replay(onto: &records, through: counters.revision, isFormat1: isFormat1)
         var leases: [Lease] = []
         try forEachRow(
@@ -133,6 +138,7 @@ extension StateStore {
         )
     }
 
+    /// Reads the newest revisions, as many as the in-memory window of recent changes holds. Returns them oldest first.
     private func loadHistory(_ counters: StateCounters) throws(DiskError) -> [RevisionEvents] {
         let first = max(
             counters.compactRevision.rawValue, counters.revision.rawValue &- Int64(EventWindow.revisionsMaxDefault))
@@ -152,6 +158,7 @@ extension StateStore {
     }
 
     /// The encoded counters from the `meta` row. If the row has a checksum, the whole row is verified.
+    /// The checksum is the last 8 bytes of the counters column.
     private func verifiedCounters(of meta: Statement, hasChecksum: Bool) throws(DiskError) -> [UInt8] {
         let bytes = meta.bytes(1)
         guard hasChecksum else { return bytes }
@@ -183,6 +190,7 @@ extension StateStore {
     /// The number of rows between two calls of `shouldContinue`.
     private static var rowsPerCancellationCheck: Int { 1024 }
 
+    /// Decodes a whole row. Malformed or left-over bytes count as damage.
     func decode<T>(
         _ bytes: [UInt8], _ decodeRow: (inout ByteReader) throws(DecodeError) -> T
     ) throws(DiskError) -> T {

@@ -5,6 +5,7 @@ extension StateStore {
     /// `meta` has the applied index and the members, `current` the latest record of each key, and `folded` the revision
     /// up to which `current` is complete. `history` has one row for each revision, continued in `more` if it is large.
     /// `times` maps revisions to wall-clock times. The SQL text is compared with the stored one, so it must not change.
+    /// `sessions` has the client sessions, by which a repeated proposal is executed only once.
     private static let tables: [(name: String, body: String)] = [
         (
             "meta",

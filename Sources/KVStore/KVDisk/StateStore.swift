@@ -1,7 +1,10 @@
 // The applied state on disk, in SQLite: records, retained history, leases, sessions, members and the applied log index.
 // The index is always written in the same transaction as its effects. Changes are written in batches and synced only by
 // checkpoints. After a power cut the lost ones are replayed from the Raft log, which is never compacted beyond a
-// checkpoint. See also `StateStore+Folding.swift`.
+// checkpoint.
+//
+// A write appends to the history at once, but updates the table of current records only now and then. That update is
+// called "folding"; see `StateStore+Folding.swift`.
 import KVCore
 import Raft
 import Synchronization
@@ -11,9 +14,11 @@ import Synchronization
 package final class StateStore: Sendable {
     /// The mutable fields, which the lock protects.
     struct MutableState {
+        /// The log index up to which changes have been written, synced or not.
         var applied = LogIndex.zero
         /// The revision below which all history rows have been deleted.
         var compacted = Revision.zero
+        /// The changes that the table of current records still lacks.
         var folding = Folding()
         /// Why the database counts as damaged.
         var damage: String?
@@ -33,6 +38,7 @@ package final class StateStore: Sendable {
     static let format: Int64 = 5
     /// The format of a database with users and roles, which earlier programs must refuse.
     static let formatWithAuth: Int64 = 6
+    /// The formats that this program can read.
     static let formats: ClosedRange<Int64> = 1...6
     let database: Database
     let mutable = Mutex(MutableState())
@@ -103,6 +109,7 @@ package final class StateStore: Sendable {
     package func write(_ changes: StateChanges) throws(DiskError) {
         try recordingDamage { mutable throws(DiskError) in
             guard changes.counters.applied.index > mutable.applied else { return }
+            // `changes.after` is the applied index that the changes build on.
             guard changes.after <= mutable.applied else {
                 throw .failed("state.sqlite: changes after \(changes.after) do not follow on \(mutable.applied)")
             }
@@ -195,6 +202,7 @@ package final class StateStore: Sendable {
 // MARK: Writing
 
 extension StateStore {
+    /// Writes one row of `history` for each revision. The further parts of a large revision go to the table `more`.
     private func writeHistory(_ items: [RevisionEvents]) throws(DiskError) {
         guard !items.isEmpty else { return }
         let statement = try database.prepare("INSERT OR REPLACE INTO history(revision, events) VALUES(?1, ?2)")
@@ -215,6 +223,7 @@ extension StateStore {
         return writer.bytes
     }
 
+    /// Stores a lease, or deletes it if `lease` is nil.
     private func write(_ id: LeaseID, _ lease: Lease?) throws(DiskError) {
         guard let lease else {
             return try database.prepare("DELETE FROM leases WHERE id = ?1").bind(1, id.rawValue).run()
@@ -225,6 +234,7 @@ extension StateStore {
             .bind(2, writer.bytes).run()
     }
 
+    /// Stores a client's session, or deletes it if `session` is nil.
     private func write(_ client: ClientID, _ session: Session?) throws(DiskError) {
         guard let session else {
             return try database.prepare("DELETE FROM sessions WHERE client = ?1").bind(1, bits: client.rawValue).run()
@@ -237,6 +247,7 @@ extension StateStore {
         .bind(2, writer.bytes).run()
     }
 
+    /// Writes the single row of `meta`. `hash` is the state's hash, which is verified at startup; nil for a new store.
     private func writeMeta(
         _ counters: StateCounters, _ hash: UInt64?, _ configuration: Configuration, _ members: [Member]
     )

@@ -8,7 +8,7 @@ import Raft
 package struct ClusterIDs: Hashable, Sendable {
     package let cluster: UInt64
     package let peers: [PeerAddress]
-    /// The name of the witness, if there is one.
+    /// The name of the witness, if there is one: a member that votes but stores no keys.
     package let witnessName: String?
     package typealias NamedAddress = (name: String, host: String, port: Int)
 
@@ -48,6 +48,7 @@ package struct ClusterIDs: Hashable, Sendable {
             return
         }
         let legacy = ClusterIDs(legacy: token, members: members, witness: witness)
+        // Data without an `identity` file keeps the legacy IDs.
         guard let identity = try StoreIdentity(directory) else {
             self = legacy
             return
@@ -57,6 +58,8 @@ package struct ClusterIDs: Hashable, Sendable {
             .map { ClusterIDs(token: token, members: members, witness: $0) }
             .first { $0.cluster == identity.cluster }
         guard let original else {
+            // The stored cluster ID does not follow from the flags, so the stored member ID tells which derivation
+            // applies.
             let legacyID = legacy.peers.first { $0.name == name }?.id
             self = identity.member == legacyID ? legacy : derived
             return

@@ -38,6 +38,7 @@ struct FoundingCheck: Sendable {
         var foundingDecision = FoundingDecision(
             question, members: configuration.initialPeers.map(\.id), witness: configuration.witness)
         return await withTaskGroup(of: Answer?.self) { tasks in
+            // The witness is not asked, because it stores no data.
             for peer in configuration.initialPeers where peer.id != configuration.id && peer.id != configuration.witness
             {
                 tasks.addTask { await ask(peer, round: 0) }
@@ -48,6 +49,7 @@ struct FoundingCheck: Sendable {
                 let previousRound = foundingDecision.round
                 foundingDecision.note(answer.answer, by: answer.peer.id, asked: answer.round)
                 let round = foundingDecision.round, isNewRound = round != previousRound
+                // Asks the same peer again, so that each peer always has one open question.
                 tasks.addTask { await ask(answer.peer, round: round, pausesFirst: !isNewRound) }
             }
             return foundingDecision
@@ -83,6 +85,7 @@ struct FoundingCheck: Sendable {
         return nil
     }
 
+    /// Waits before a retry. Returns false if the task was cancelled.
     private func pause() async -> Bool {
         do { try await Task.sleep(for: .milliseconds(Self.retryMilliseconds)) } catch { return false }
         return true

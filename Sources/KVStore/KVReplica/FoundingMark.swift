@@ -14,7 +14,7 @@ package struct FoundingMark: Hashable, Sendable {
     package private(set) var hasBegun = false
     /// Whether the other members have refused this member, because the cluster has data and this member has none.
     package private(set) var isRefused = false
-    /// The directories of the founding members. Empty if this member joined a cluster whose founders had no such IDs.
+    /// The directory ID of each founder, by member ID. Empty if this member joined a cluster whose founders had none.
     package private(set) var founders: Founders = [:]
 
     /// The mark of a directory that is used for the first time.

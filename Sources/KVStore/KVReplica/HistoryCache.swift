@@ -13,7 +13,7 @@ package struct HistoryPiece: Sendable {
 /// The cached history. Each entry, a `Batch`, holds the consecutive revisions of one read from disk.
 package struct HistoryCache: Sendable {
     package static let bytesMax = 32 << 20
-    /// The maximum number of ranges whose deliveries are cached with a piece.
+    /// The maximum number of ranges whose deliveries are cached with one batch.
     package static let rangesMax = 8
 
     private struct Batch {
@@ -65,6 +65,7 @@ package struct HistoryCache: Sendable {
         guard let index = batches.lastIndex(where: { $0.after <= after && after < $0.last }) else { return nil }
         var batch = batches.remove(at: index)
         bytes -= batch.bytes
+        // Puts the batch back at the end, as the most recently used.
         defer {
             batches.append(batch)
             bytes += batch.bytes
@@ -86,6 +87,7 @@ package struct HistoryCache: Sendable {
 extension HistoryPiece {
     /// The size of the piece in bytes. The events' keys and values do not count, because the batch already holds them.
     fileprivate var overheadBytes: Int {
+        // 64 bytes are an estimate for the piece itself.
         deliveries.reduce(64) { sum, delivery in
             guard case .events(_, let events) = delivery else { return sum }
             return sum + MemoryLayout<WatchDelivery>.stride + events.count * MemoryLayout<KVEvent>.stride

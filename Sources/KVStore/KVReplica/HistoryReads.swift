@@ -13,6 +13,7 @@ package final class HistoryReads: Sendable {
     private struct State {
         var viewCount = 0
         var isReplayReading = false
+        /// The replays that wait for their turn to read.
         var waiting = CircularBuffer<UnsafeContinuation<Void, Never>>()
         var readCount = 0
     }

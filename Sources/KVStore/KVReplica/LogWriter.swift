@@ -16,15 +16,18 @@ package final class LogWriter: Sendable {
     }
     private struct Queue {
         var steps: [Step] = []
+        /// Whether `drain` is queued or running on the thread.
         var isScheduled = false
     }
     private let log: LogStore
     private let state: Mutex<StateStore?>
     private let thread = WorkerThread("log", niceness: WorkerThread.urgentNiceness)
+    /// The metric for the durations of saves.
     private let syncs: DurationHistogram
     private let queue = Mutex(Queue())
     private let saved: @Sendable (SaveID, _ count: Int, _ seconds: Double) -> Void
     private let failed: @Sendable (DiskError) -> Void
+    /// Set by `end` when the remaining work is to be dropped.
     private let isAbandoned = Atomic<Bool>(false)
 
     /// `state` is nil while the database is being read; `use` provides it later. After each batch, `saved` gets the ID
@@ -72,6 +75,7 @@ package final class LogWriter: Sendable {
         }
     }
 
+    /// Drops the log entries up to `index`. On a full disk this is skipped, and a later compaction drops them.
     func compact(to index: LogIndex) {
         thread.submit { [self] in
             guard !isAbandoned.load(ordering: .relaxed) else { return }
@@ -98,6 +102,7 @@ package final class LogWriter: Sendable {
             guard reportingFailure({ () throws(DiskError) in progress = try perform(batch) }) else { return }
             if let progress { saved(progress.last, progress.count, Double(Clock.milliseconds() - startTime) / 1000) }
         }
+        // Nothing waits now, so there is time to preallocate the log's next segment file.
         reportingFailure { () throws(DiskError) in try ignoringFullDisk { () throws(DiskError) in try log.prepare() } }
     }
 
@@ -127,6 +132,8 @@ package final class LogWriter: Sendable {
                 continue
             }
             progress = (save.raft.id, (progress?.count ?? 0) + 1)
+            // This save carries a snapshot from the leader. The earlier saves are written first, then the snapshot's
+            // state, and only then Raft's part of this save (`save.raft`), which resets the log.
             if let machine = save.state, let snapshot = save.raft.snapshot {
                 try saveRetrying(pendingSaves)
                 pendingSaves = []

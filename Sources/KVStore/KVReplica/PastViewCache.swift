@@ -11,6 +11,7 @@ package struct PastViewCache: Sendable {
     private struct CachedView: Sendable {
         var view: KVView
         var revision: Revision
+        /// In milliseconds of a monotonic clock, like every `now` here.
         var lastUsed: Int64
     }
     private var entries: [CachedView] = []

@@ -8,6 +8,7 @@ import Raft
 struct PeerFounding: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1004
     var cluster: UInt64
+    /// The asking member's ID, the random ID of its data directory, and whether it joins a running cluster.
     var question: FoundingQuestion
 
     init(cluster: UInt64, _ question: FoundingQuestion) {
@@ -38,6 +39,8 @@ struct PeerFounding: Hashable {
 
 /// The response to `PeerFounding`.
 enum PeerFoundingAnswer: Hashable {
+    /// One of: `nothing` (the responder has no data either), `founded` (it founded the cluster together with these data
+    /// directories), `isUnknown` (the requester never took part), `tookPart` (it may have), and `cannotTell`.
     case answer(FoundingAnswer)
     /// The responding member has data of the cluster with this ID, which is not the cluster that the requester would
     /// bootstrap.
@@ -112,8 +115,10 @@ extension PeerFounding {
             try await PeerInquiry(cluster: cluster, member: member).ask(
                 host: host, port: port, tls: tls, group: group, seconds: seconds)
         }
+        // Only a current version answers true for this ID.
         if try await hasTakenPart(PeerInquiry.versionProbeID) { throw PeerProtocolError.refusedToAnswer }
         if try await hasTakenPart(question.member) { return .tookPart }
+        // An older version has no directory ID, so 0 stands in for it.
         return question.joins ? .isUnknown : .nothing(directory: 0)
     }
 }

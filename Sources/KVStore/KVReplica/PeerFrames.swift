@@ -70,7 +70,9 @@ final class FrameReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     private var pending = ByteBuffer()
     private let onFrame: ([UInt8]) throws -> Void
+    /// Called after the frames of one read from the socket.
     private let onBatchEnd: () -> Void
+    /// Called when the connection has closed, with the first error if there was one.
     private let onEnd: ((any Error)?) -> Void
     private var failure: (any Error)?
     /// The longest frame that is accepted now.

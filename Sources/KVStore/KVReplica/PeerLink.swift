@@ -51,6 +51,8 @@ final class PeerLink: @unchecked Sendable {
     /// member would lose the messages in flight.
     func hasSameAddress(as other: Member) -> Bool { other.host == member.host && other.port == member.port }
 
+    /// Connects, unless a connection exists or is being made. `TCP_USER_TIMEOUT` ends the connection if sent data stays
+    /// unacknowledged for 5 s.
     func dial() {
         guard !isClosed, !isDialling, channel == nil else { return }
         isDialling = true
@@ -116,6 +118,7 @@ final class PeerLink: @unchecked Sendable {
         guard let old = channel, !old.isActive else { return }
         channel = nil
         metrics.isConnected.store(false, ordering: .relaxed)
+        // Reports that messages to this peer may have been lost.
         events.dropped(member.id)
         let wasShortLived = Clock.milliseconds() - connectedAt <= Self.shortLifeMilliseconds
         if wasShortLived || PeerLink.isRefusedByTLS(error) {
@@ -182,6 +185,7 @@ final class PeerLink: @unchecked Sendable {
     func sampleRoundTripTime() {
         guard let provider = channel as? any SocketOptionProvider else { return }
         provider.getTCPInfo().whenSuccess { [metrics] info in
+            // The kernel reports microseconds.
             metrics.roundTrips.observe(Double(info.tcpi_rtt) / 1e6)
         }
     }

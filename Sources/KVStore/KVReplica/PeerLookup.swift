@@ -12,6 +12,7 @@ import Raft
 /// The request for the cluster's ID and members. It is sent as the first frame, in place of `PeerHello`.
 package struct PeerLookup: Hashable {
     private static let magic: UInt64 = 0x7465_726e_6b76_1001
+    /// The cluster ID that the requester derived from its flags. The cluster's actual ID may differ from it.
     var cluster: UInt64
 
     package init(cluster: UInt64) { self.cluster = cluster }
@@ -37,6 +38,7 @@ package struct PeerLookup: Hashable {
         do throws(DecodeError) { return try reader.fixed() == magic } catch { return false }
     }
 
+    /// Prefixes the bytes with their four-byte length.
     static func frame(_ bytes: [UInt8]) -> ByteBuffer {
         var buffer = ByteBuffer()
         buffer.writeInteger(UInt32(clamping: bytes.count))
@@ -105,6 +107,7 @@ package struct PeerInquiry: Hashable {
         return writer.bytes
     }
 
+    /// Encodes the response.
     static func answer(_ tookPart: Bool) -> [UInt8] {
         var writer = ByteWriter()
         writer.put(fixed: tookPart ? 1 : 0)

@@ -104,6 +104,7 @@ final class PeerTransport: @unchecked Sendable {
         }
     }
 
+    /// Queues a message until the next `flush`, or reports it as dropped.
     func send(_ envelope: Envelope) {
         guard let link = links[envelope.to], link.write(envelope.message) else { return events.dropped(envelope.to) }
     }
@@ -124,6 +125,7 @@ final class PeerTransport: @unchecked Sendable {
 
     /// Tells a joining peer the members of this cluster, and ends the connection.
     private func answer(_ question: [UInt8], _ channel: any Channel) throws {
+        // The requester knows only the cluster ID that follows from the flags, which may differ from `clusterID`.
         guard try PeerLookup(question: question).cluster == configuration.configuredClusterID else {
             throw PeerProtocolError.rejected("a member of another cluster wants to join")
         }
@@ -132,6 +134,8 @@ final class PeerTransport: @unchecked Sendable {
         }
     }
 
+    /// Tells a peer with an empty disk whether it has taken part before. Older versions of Tern ask this way, and newer
+    /// ones with `PeerFounding`.
     private func answer(_ inquiry: PeerInquiry, _ channel: any Channel) throws {
         guard inquiry.cluster == configuration.clusterID else {
             throw PeerProtocolError.rejected("a member of another cluster asks about itself")
@@ -139,6 +143,7 @@ final class PeerTransport: @unchecked Sendable {
         guard !configuration.raft.isWitness else {
             throw PeerProtocolError.rejected("a witness does not know which members took part")
         }
+        // The answer true for the probe ID tells the requester that this member supports `PeerFounding`.
         let isVersionProbe = inquiry.member == PeerInquiry.versionProbeID
         guard let tookPart = isVersionProbe ? true : events.tookPart(inquiry.member) else {
             throw PeerProtocolError.rejected("the member list is not read yet: ask again")
@@ -187,6 +192,7 @@ final class PeerTransport: @unchecked Sendable {
             channel.close(promise: nil)
         }
         let session = InboundPeer()
+        // The result of the TLS handshake's certificate check, kept for the log message.
         var verdict: PeerVerification?
         if let serverTLS, let names = configuration.tls?.names {
             let (handler, handshakeVerdict) = serverTLS.makeHandler()
@@ -262,6 +268,7 @@ final class PeerTransport: @unchecked Sendable {
 
 /// The peer of an incoming connection. Confined to the event loop.
 private final class InboundPeer {
+    /// Nil until the hello is accepted.
     var sender: PeerID?
     var peerMetrics: PeerMetrics?
     /// Called for the first frame; throws when the certificate is not a member's.

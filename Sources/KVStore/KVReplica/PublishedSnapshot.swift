@@ -1,7 +1,8 @@
 // Shares the latest snapshot of the store between the replica's event loop and readers on other threads.
 import KVCore
 
-/// The snapshot for readers on other threads.
+/// The snapshot for readers on other threads: an immutable view of the keys with their recent changes, not a Raft
+/// snapshot.
 struct PublishedSnapshot: Sendable {
     private(set) var snapshot: StoreSnapshot
     /// A reader has taken the current snapshot.

@@ -15,7 +15,9 @@ package enum HistoryError: Error, Hashable, Sendable {
 }
 
 extension Replica {
+    /// The pause while a replay waits for history to be written, or for its client to read.
     private static let retryMilliseconds = 20
+    /// A replay ends after it has waited this many times for history to be written.
     private static let retriesMax = 250
 
     /// Builds a view of the store at an earlier revision; only the keys in `range` are guaranteed to be correct. Uses
@@ -26,6 +28,7 @@ extension Replica {
     ) {
         let snapshot = loop.published.withLock { $0.read() }
         do throws(ReadError) {
+            // Memory holds the changes after `windowFloor`.
             if revision >= snapshot.windowFloor { return done(.success(try view(at: revision))) }
             let past = try PastView(snapshot, at: revision, range)
             guard historyReads.beginView() else {
@@ -44,6 +47,8 @@ extension Replica {
         } catch { done(.failure(.refused(error))) }
     }
 
+    /// Adds revisions from disk to a `PastView` until memory has the rest. `seen` is the last revision that was added,
+    /// and `needsThrough` the last one that must come from disk.
     private func buildViewFromDisk(_ start: PastView) -> Result<KVView, HistoryError> {
         var past = start
         do throws(DiskError) {
@@ -79,6 +84,7 @@ extension Replica {
         return ReplicaLoop.isOnlyOnDisk(after, floor: snapshot.windowFloor, compacted: snapshot.view.compactRevision)
     }
 
+    /// Whether the watch still gets history from disk; false once it is cancelled.
     private func isReplaying(_ id: WatchID) -> Bool { loop.replays.withLock { $0.contains(id) } }
 
     /// Starts a watch whose first revisions must be read from disk.
@@ -108,6 +114,7 @@ extension Replica {
         _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
         _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) async -> WatchDelivery? {
+        // The last revision that was delivered; the next piece must begin with `next.next`.
         var next = after
         var retries = 0
         while isReplaying(id) {

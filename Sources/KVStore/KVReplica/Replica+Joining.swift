@@ -46,6 +46,7 @@ extension Replica {
                 updated.clientURLs = clientURLs
                 try await updateMember(updated)
             }
+            // `staysLearner` marks a permanent learner; any other learner is temporary.
             if ownStatus.role == .learner, !ownStatus.staysLearner { try await promoteMember(configuration.id) }
             // Removes this member's earlier IDs. They remain after the promotion only if the leader runs an older Tern
             // version.

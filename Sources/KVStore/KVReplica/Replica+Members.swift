@@ -7,6 +7,7 @@ import KVCore
 import Raft
 
 extension Replica {
+    /// The default timeout of a change.
     package static let changeSeconds: Int64 = 15
     /// The time after which a change is requested again, and how often its effect is checked meanwhile.
     private static let changeRetryMilliseconds = 200
@@ -22,6 +23,7 @@ extension Replica {
     package func addMember(_ peer: PeerAddress) async throws(ProposeError) { try await addMember(peer.member) }
 
     /// Adds a member, given its whole directory entry, as a learner or a witness.
+    /// A witness votes but stores no keys.
     package func addMember(_ member: Member, isWitness: Bool = false) async throws(ProposeError) {
         _ = try await execute(.setMember(member))
         let change = isWitness ? MemberChange.addWitness(member.id) : .addLearner(member.id)
@@ -77,6 +79,7 @@ extension Replica {
         let deadline = ContinuousClock.now + .seconds(seconds)
         var wasRequested = false
         while ContinuousClock.now < deadline {
+            // The answer is nil if the change is done. `orElse` is the result if the replica has stopped.
             let answer: MemberChangeAnswer? = await loop.call(orElse: .impossible) { loop in
                 if isDone(loop) { return nil }
                 // `processOutputs` sends the messages and saves the entries that the request produces.

@@ -5,9 +5,12 @@ import KVCore
 import Raft
 
 extension Replica {
+    /// Proposes the transaction and fills in its reads at past revisions. With a `fence`, it takes effect only if the
+    /// leader appends it in that term. `auth` is the version of the users and roles that permitted it.
     func proposeWithPastReads(_ txn: Txn, fence: Term?, auth: UInt64? = nil) async -> Result<TxnResult, ProposeError> {
         do throws(ProposeError) {
             let requests = txn.pastRanges
+            // A revision that is ahead of the local state may already be committed, so this member catches up first.
             if requests.contains(where: { $0.revision ?? .zero > view().revision }) { try await barrier() }
             var results: [RangeRequest: RangeResult] = [:]
             for request in requests where results[request] == nil {
@@ -18,6 +21,7 @@ extension Replica {
                 proposeUnchanged(txn, fence: fence, auth: auth) { continuation.resume(returning: $0) }
             }
             var missing: [RangeRequest] = []
+            // `filled` puts `results` into the result of the transaction, and lists the reads without one in `missing`.
             let filled = txn.filled(try result.get(), results, missing: &missing)
             // Reads the ranges whose revisions did not exist yet when the transaction was proposed.
             for request in missing where results[request] == nil {
@@ -46,6 +50,8 @@ extension Replica {
         case .failure(.unavailable): throw .overloaded
         case .failure(.refused(.future)): return nil
         case .failure(.refused(.compacted(let floor))):
+            // Below the compaction revision the transaction itself refuses. Otherwise only this member lacks the
+            // history.
             if revision < view().compactRevision { return nil }
             throw .refused(.compacted(floor))
         }

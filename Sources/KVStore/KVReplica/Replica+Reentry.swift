@@ -38,6 +38,7 @@ extension Replica {
     private func earlierMember(_ peer: PeerID) async -> Member? {
         let configured = configuration.initialPeers.first { $0.id == peer }?.member
         return await loop.call(orElse: nil) { loop in
+            // `former` lists the IDs of the removed members.
             if loop.core.raft.configuration.former.contains(peer) { return nil }
             return loop.core.members.first { $0.id == peer } ?? configured
         }

@@ -1,5 +1,6 @@
 // Checks that the members of a new cluster were started with the same `--initial-witness`. Members with different ones
 // have different cluster IDs, never connect, and would wait forever: this finds the difference and reports it.
+// A witness is a member that votes but stores no keys.
 import KVCore
 import Logging
 import NIOCore
@@ -27,6 +28,7 @@ extension ReplicaConfiguration {
             for other in others { tasks.addTask { await witnessMismatch(by: other, group) } }
             var mismatches: [String] = []
             for await answer in tasks { if let answer { mismatches.append(answer) } }
+            // Takes the alphabetically first, so that the result does not depend on the order of the answers.
             return mismatches.min()
         }
     }

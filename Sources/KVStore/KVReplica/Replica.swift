@@ -15,6 +15,7 @@ package final class Replica: Sendable {
     private let group: MultiThreadedEventLoopGroup
     private let port = Atomic<Int>(0)
     private let lastWatchID = Atomic<UInt64>(0)
+    /// Limits the concurrent reads of history from disk.
     package let historyReads = HistoryReads()
     /// Members that are being added again after they lost their disks.
     let readmitting = Mutex<Set<PeerID>>([])
@@ -39,6 +40,7 @@ package final class Replica: Sendable {
     /// Starts listening for peers, voting and acknowledging entries. Returns when the state has been read from disk and
     /// can be served. There may be no leader yet; `onLeadership` reports one.
     package func start() async throws {
+        // Sets the handler for peers that lost their disks and ask to be added again.
         loop.readmission.withLock { readmission in
             readmission = .init { [weak self] peer in
                 await self?.readmit(peer) ?? .refused("the member is shutting down")
@@ -73,6 +75,7 @@ package final class Replica: Sendable {
     package var metrics: ReplicaMetrics { loop.metrics }
 
     /// Starts measuring the round-trip times to the peers. The results appear in `metrics` shortly afterwards.
+    /// Here and below, the closure of a `.run` input gets the loop, or nil if the replica has ended.
     package func measurePeers() { loop.post(.run { $0?.measurePeers() }) }
 
     // MARK: Writes
@@ -133,6 +136,7 @@ package final class Replica: Sendable {
             (continuation: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
             loop.post(.keepAlive(id) { continuation.resume(returning: $0) })
         }
+        // `.kept` has the remaining milliseconds of each renewed lease, and 0 for an unknown one.
         guard case .kept(let remainingTTLs) = try ProposeError.checked(result).get(), let ttl = remainingTTLs.first
         else {
             throw .unknownOutcome
@@ -164,6 +168,7 @@ package final class Replica: Sendable {
         return result
     }
 
+    /// Proposes a command and waits until it is applied.
     func execute(_ command: Command) async throws(ProposeError) -> Outcome {
         let result = await withUnsafeContinuation {
             (continuation: UnsafeContinuation<Result<Outcome, ReplicaFailure>, Never>) in
@@ -252,6 +257,7 @@ package final class Replica: Sendable {
 
     /// Ends the watch; a delivery that is in progress may still arrive.
     package func cancel(_ watch: WatchID) {
+        // Stops a replay from disk, if the watch is still in one.
         loop.replays.withLock { _ = $0.remove(watch) }
         loop.post(.cancel(watch))
     }
@@ -292,6 +298,7 @@ extension ReplicaLoop {
             }
             switch mailbox.post(input) {
             case .queued: return
+            // The first input of a batch must wake the loop; later ones find it woken.
             case .first: wake()
             case .overloaded, .stopped: continuation.resume(returning: fallback)
             }

@@ -7,6 +7,7 @@ import Raft
 extension ReplicaConfiguration {
     /// This configuration with the identity of the data directory, if that has one.
     func withStoredIdentity() throws(ConfigurationError) -> ReplicaConfiguration {
+        // Refuses the data of a cluster that `tern member recover` has replaced.
         try SupersededMark.throwIfPresent(dataDirectory)
         var resolved = self
         let flagsNameThisWitness = witness == id
@@ -26,6 +27,7 @@ extension ReplicaConfiguration {
         resolved.id = identity.member
         resolved.supersedes = identity.supersedes
         resolved.raft.isWitness = identity.isWitness
+        // A stored ID that the flags do not list belongs to a member that was added later or restored.
         if !initialPeers.contains(where: { $0.id == identity.member }) { resolved.joins = true }
         return resolved
     }

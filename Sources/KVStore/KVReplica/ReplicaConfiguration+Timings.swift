@@ -36,6 +36,7 @@ extension ReplicaConfiguration {
         raft.heartbeatTicks = max(1, heartbeat / Int(tickMilliseconds))
         raft.electionTicksMin = election / Int(tickMilliseconds)
         raft.electionTicksMax = 2 * raft.electionTicksMin
+        // A leader whose save takes this long hands over leadership. The limit keeps its default ratio to the timeout.
         raft.saveStallTicks = raft.electionTicksMax * defaults.saveStallTicks / defaults.electionTicksMax
         // Lets requests wait for a leader long enough to survive an election.
         holdMilliseconds = min(ReplicaLimits().requestTimeoutMilliseconds, max(holdMilliseconds, Int64(3 * election)))

@@ -53,10 +53,11 @@ package struct ReplicaConfiguration: Sendable {
     var supersedes: [UInt64] = []
     /// The cluster ID derived from the flags. A joining member presents it when it asks a peer for the actual ID.
     package var configuredClusterID: UInt64
-    /// The members of a new cluster, this one included. Ignored when the data directory already has a log.
+    /// The members of a new cluster, this one included. Once the data directory has a log, the membership comes from
+    /// there.
     package var initialPeers: [PeerAddress]
-    /// The initial peer that is the witness, if any. It must be the same on every member, and is part of the cluster's
-    /// ID.
+    /// The initial peer that is the witness, if any: it votes but stores no keys. It must be the same on every member,
+    /// and is part of the cluster's ID.
     package var witness: PeerID?
     /// Whether this peer joins an existing cluster. It then waits until a leader adds it, and `initialPeers` lists the
     /// members that may contact it.
@@ -143,6 +144,7 @@ package struct ReplicaConfiguration: Sendable {
     /// lease.
     package mutating func useLeaseReads() {
         raft.leaseReads = true
+        // Followers promise not to vote during the lease, so a lost connection to the leader starts no early election.
         raft.usesConnectionLossHint = false
     }
 

@@ -9,7 +9,9 @@ typealias OutcomeHandler = @Sendable (Result<Outcome, ReplicaFailure>) -> Void
 
 /// One input of the loop.
 enum ReplicaInput: Sendable {
+    /// With a `fence`, the command takes effect only if the leader appends it in that term.
     case propose(Command, fence: Term?, OutcomeHandler)
+    /// Renews a lease.
     case keepAlive(LeaseID, OutcomeHandler)
     /// A linearizable read barrier. The closure gets nil once the local state has all earlier commits.
     case read(@Sendable (ReplicaFailure?) -> Void)
@@ -48,6 +50,7 @@ enum ReplicaInput: Sendable {
 final class Mailbox: Sendable {
     private struct State {
         var inputs: [ReplicaInput] = []
+        /// Whether the loop has been woken and has not taken the inputs yet.
         var isScheduled = false
         var isClosed = false
     }

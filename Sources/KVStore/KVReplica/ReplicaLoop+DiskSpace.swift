@@ -25,6 +25,7 @@ extension ReplicaLoop {
     private func recordDiskSpace(_ space: DiskSpace?) {
         isCheckingDiskSpace = false
         guard let space else { return }
+        // The free space inside the database file, which later writes reuse.
         let reusable = stateStore.withLock { $0?.reusableBytes } ?? 0
         let hasChanged = diskSpaceMonitor.update(space, reusableBytes: reusable)
         status.withLock { ($0.diskFreeBytes, $0.isDiskLow) = (space.freeBytes, diskSpaceMonitor.isLow) }

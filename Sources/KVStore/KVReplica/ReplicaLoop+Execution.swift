@@ -13,6 +13,7 @@ extension ReplicaLoop {
             eventLoop.execute { [self] in
                 guard !isEnded else { return }
                 let oldState = core.state
+                // Gives the core the current time, in case the loop was idle.
                 core.wake(at: Clock.milliseconds())
                 core.executed(result)
                 processOutputs()

@@ -8,6 +8,7 @@ import Raft
 extension ReplicaLoop {
     /// Asks the other members whether this member is new, and ends the process if it may have taken part before. The
     /// requests use another event loop, since this one may stop meanwhile.
+    /// `directory` is the random ID of this member's data directory.
     func runFoundingCheck(_ directory: UInt64) async {
         let foundingCheck = FoundingCheck(
             configuration, directoryID: directory, MultiThreadedEventLoopGroup.singleton,
@@ -25,6 +26,7 @@ extension ReplicaLoop {
 
     /// Records the founders' directory IDs on disk, and then starts to take part. By these IDs this member later
     /// recognises a founder whose start was delayed.
+    /// `founders` is empty if this member joins a running cluster.
     private func startAsNewMember(_ founders: Founders) {
         do {
             if !founders.isEmpty { try configuration.willBootstrap() }
@@ -51,12 +53,15 @@ extension ReplicaLoop {
     func answer(_ request: PeerFounding, _ reply: @escaping @Sendable (PeerFoundingAnswer) -> Void) {
         guard !isEnded, !configuration.raft.isWitness else { return reply(.answer(.cannotTell)) }
         let isOfThisCluster = request.cluster == configuration.clusterID
+        // While this member still asks the others itself, it has no data either.
         if awaitsFoundingCheck {
             guard isOfThisCluster, let foundingMark else { return reply(.answer(.cannotTell)) }
             return reply(.answer(.nothing(directory: foundingMark.directory)))
         }
         guard isOfThisCluster else { return reply(.otherCluster(configuration.clusterID)) }
         if let answer = answer(request.question) { return reply(.answer(answer)) }
+        // The local state may be outdated, so it is checked again after a linearizable read barrier. `.isUnknown` means
+        // that the asking member never took part.
         handle(
             .read { [self] failure in
                 guard failure == nil, !isEnded else { return reply(.answer(.cannotTell)) }
@@ -65,6 +70,7 @@ extension ReplicaLoop {
         processOutputs()
     }
 
+    /// The answer from the local state; nil if that has no record of the asking member having taken part.
     private func answer(_ question: FoundingQuestion) -> FoundingAnswer? {
         core.answer(question, founders: foundingMark?.founders ?? [:], hasJoined: configuration.joins)
     }

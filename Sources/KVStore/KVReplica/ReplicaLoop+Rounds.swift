@@ -29,6 +29,7 @@ extension ReplicaLoop {
         var startTime: Int64?
         for index in inputs.indices {
             handle(inputs[index])
+            // Only a new watch can take long here, because it is given its history from memory at once.
             guard case .watch = inputs[index] else { continue }
             let now = Clock.milliseconds(), start = startTime ?? now
             startTime = start

@@ -46,6 +46,7 @@ extension ReplicaLoop {
         switch result {
         case .failure(let error): return load.completion.fail(error)
         case .success(let loaded):
+            // Gives the core the current time, in case the loop was idle.
             core.wake(at: Clock.milliseconds())
             if loaded.damage == nil {
                 core.stateLoaded(loaded.machine, loaded.configuration)

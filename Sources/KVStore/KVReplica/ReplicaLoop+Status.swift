@@ -44,7 +44,7 @@ extension ReplicaLoop {
         status.compactRevision = numbers.compactRevision
         status.leaderlessSince = leaderlessSince
         status.stateTroubles = core.stateTroubles
-        // `lag` is the number of entries by which this replica trails the leader's commit index.
+        // `lag` is the number of committed entries that are not applied yet. A quarantined state is wrong or damaged.
         status.isBehind = core.isQuarantined || core.isLoadingState || core.lag > 1000
         status.keyCount = numbers.keyCount
         status.stateBytes = numbers.stateBytes
@@ -55,7 +55,7 @@ extension ReplicaLoop {
         status.entryVersion = numbers.entryVersion
         status.pendingProposals = outcomes.count
         status.isWitnessCounting = core.raft.isWitnessEngaged
-        // A "newborn" member started with an empty disk and has not caught up yet.
+        // `mayHaveLostItsDisk` is true from a start with an empty disk until the member has caught up.
         status.hasJoined =
             numbers.appliedIndex > .zero && !(configuration.joins && core.raft.mayHaveLostItsDisk)
             && core.raft.configuration.contains(configuration.id)

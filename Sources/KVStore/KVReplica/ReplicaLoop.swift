@@ -16,6 +16,7 @@ final class ReplicaLoop: @unchecked Sendable {
     let mailbox: Mailbox
     /// Inputs from the mailbox that wait for the next rounds.
     var pendingInputs: ArraySlice<ReplicaInput> = []
+    /// The latest state, for readers on other threads.
     let published: Mutex<PublishedSnapshot>
     /// The users and roles of the published state. Writers read them here, so that they never wait for `published`.
     let auth = Mutex<AuthRecord?>(nil)
@@ -36,7 +37,9 @@ final class ReplicaLoop: @unchecked Sendable {
     private var directory: DataDirectory?
     /// The opened storage, held from `init` until `start`. `state` is nil if the state is read after the start.
     private var openedStorage: (folder: ReplicaFolder, state: LoadedState?)?
+    /// The reading of the state in the background, while it runs.
     var stateLoad: StateLoad?
+    /// The outcome of that reading, which outlasts it; nil if the state was read in `init`.
     var stateLoadResult: EventLoopFuture<Void>?
     /// Watches that wait for the state.
     var watchesAwaitingState: [ReplicaInput] = []
@@ -58,6 +61,7 @@ final class ReplicaLoop: @unchecked Sendable {
     private var lastLeader: PeerID?
     var leaderlessSince: ContinuousClock.Instant? = .now
     private(set) var members: [ReplicaMember] = []
+    /// Whether `members` has changed since the status was last published.
     var hasNewMembers = true
     private var isProcessingOutputs = false
     /// The next round is scheduled, and continues with the waiting work.
@@ -140,7 +144,9 @@ final class ReplicaLoop: @unchecked Sendable {
                 guard !awaitsFoundingCheck else { return }
                 counters.messagesReceivedTotal += 1
                 let now = Clock.milliseconds()
+                // A promise not to vote, which this message may ask for, must count from now.
                 if configuration.raft.leaseReads { core.updateClock(now) }
+                // Gives the core the current time, in case the loop was idle.
                 core.wake(at: now)
                 core.receive(message, from: peer)
             },
@@ -175,6 +181,7 @@ final class ReplicaLoop: @unchecked Sendable {
         let bound = needsNetwork ? transport.listen() : eventLoop.makeSucceededFuture(0)
         return bound.map { [self] port in
             if awaitsFoundingCheck {
+                // A joining member has no founding mark, and sends 0 as its directory ID.
                 Task { [self] in await runFoundingCheck(foundingMark?.directory ?? 0) }
             } else {
                 startParticipating()
@@ -218,6 +225,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Messages do not postpone it, because the event loop would still wake up for the cancelled task.
     private func startTicking() {
         guard !isEnded else { return }
+        // `rest` returns the milliseconds that the loop may sleep.
         let ticker = Ticker(
             eventLoop, wait: { [self] in .milliseconds(core.rest()) }, tick: { [self] in processOutputs() })
         self.ticker = ticker
@@ -287,6 +295,7 @@ extension ReplicaLoop {
     }
 
     /// Whether the changes after this revision are no longer in memory, but still on disk.
+    /// Memory holds the changes after `floor`, and the disk those from `compacted` on.
     static func isOnlyOnDisk(_ after: Revision, floor: Revision, compacted: Revision) -> Bool {
         after < floor && after.rawValue >= compacted.rawValue - 1 && after >= .zero
     }
@@ -318,6 +327,7 @@ extension ReplicaLoop {
         }
         evictStalePastViews(now)
         checkDiskSpace(now)
+        // `readCore` reads the core without copying it.
         if let fault = readCore({ $0.fault }) { fatal("cannot go on: \(fault)") }
         if mayHaveLostItsDisk { removeNewbornMarker() }
         transport?.flush()
@@ -325,10 +335,12 @@ extension ReplicaLoop {
         if Clock.milliseconds() - now > Self.slowMilliseconds { counters.slowRoundsTotal += 1 }
         publishStatus(&core)
         isProcessingOutputs = false
+        // A timeout may now be due before the tick that is scheduled.
         if readCore({ $0.mustWakeEarlier }) { ticker?.restart() }
         if isRoundUsedUp { scheduleNextRound() }
     }
 
+    /// Removes the marker file of a member that started empty, once it has caught up and saved those entries.
     private func removeNewbornMarker() {
         guard !core.raft.mayHaveLostItsDisk, !core.raft.hasUnsaved, let directory else { return }
         mayHaveLostItsDisk = false
@@ -351,6 +363,7 @@ extension ReplicaLoop {
             if save.state != nil { counters.snapshotsReceivedTotal += 1 }
             logWriter?.submit(save)
         }
+        // Applying the remaining entries takes long, so the messages go out first.
         if readCore({ $0.hasMoreToApply }) { transport?.flush() }
         if let execution = output.execution { execute(execution) }
         if let index = output.compactLog { logWriter?.compact(to: index) }

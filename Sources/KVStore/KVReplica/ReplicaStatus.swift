@@ -1,5 +1,5 @@
 // The errors of proposals, and a replica's status for metrics and `tern status`. These are plain values, copied out
-// under a lock; the replica's own logic never reads them.
+// under a lock; the consensus logic never reads them.
 import KVCore
 import Raft
 
@@ -10,9 +10,11 @@ package enum ProposeError: Error, Sendable, Hashable {
     /// The proposal may or may not be applied, now or later.
     case unknownOutcome
     case tooLarge(bytes: Int)
+    /// Too many requests wait, or history cannot be read now. Nothing was proposed.
     case overloaded
     /// The proposal was not executed, because the term given as its fence has ended.
     case fenced
+    /// The state is at its size limit, or too many disks are nearly full.
     case noSpace
     case stopped
     /// Committed, but the state machine refused it.
@@ -65,7 +67,7 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
-    /// Whether this replica lags behind the leader's commit index by more than a limit.
+    /// Whether more than 1000 committed entries are not applied yet, or the state is quarantined or still being read.
     package var isBehind = false
     /// The members with a wrong state, as far as this member knows.
     package var stateTroubles = StateTroubles()
@@ -106,6 +108,7 @@ package struct ReplicaStatus: Sendable {
 package struct ReplicaCounters: Hashable, Sendable {
     package var proposalsTotal: UInt64 = 0
     package var proposalsFailedTotal: UInt64 = 0
+    /// The applied index; unlike the other counts, it does not start at 0 with the process.
     package var appliedTotal: UInt64 = 0
     package var changes = ChangeCounts()
     package var savesTotal: UInt64 = 0

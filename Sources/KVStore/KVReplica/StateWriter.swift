@@ -18,6 +18,7 @@ final class StateWriter: @unchecked Sendable {
     static let batchBytesMax = EventWindow.bytesMaxDefault / 4
     /// A checkpoint is made early once the Raft log has grown by this many bytes, so that the log can be compacted.
     static let logGrowthBytesMax = 8 << 20
+    /// The interval in use: the static one, or less if checkpoints are frequent.
     private let batchMilliseconds: Int64
     private let checkpointMilliseconds: Int64
     private let store: StateStore
@@ -34,6 +35,7 @@ final class StateWriter: @unchecked Sendable {
     private var lastWrite: Int64 = 0
     private var lastCheckpoint: Int64
     private var logBytesAtCheckpoint = 0
+    /// The wall-clock time of the first revision of each second. These times are stored with the changes.
     private(set) var times: RevisionTimes
 
     /// `revision` is the one that the store has. `durable` gets the applied index after each checkpoint. Both callbacks

@@ -7,12 +7,14 @@ import Synchronization
 
 /// The data of a snapshot file.
 package struct StoreExport: Sendable {
+    /// The keys and the recent changes, from memory.
     package var snapshot: StoreSnapshot
     package var leases: [Lease]
     package var members: [Member]
     package var learners: Set<PeerID>
     package var applied: EntryID
     package var cluster: UInt64
+    /// The state database, from which older history is read.
     let store: StateStore
     /// The times of the most recent revisions, which may not be on disk yet.
     let recentTimes: [RevisionTime]

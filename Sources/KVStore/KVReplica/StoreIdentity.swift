@@ -15,6 +15,7 @@ package struct StoreIdentity: Hashable, Sendable {
     private static let bytesMax = 4096
     package var cluster: UInt64
     package var member: PeerID
+    /// Whether the member is a witness, which votes but stores no keys.
     package var isWitness: Bool
     /// The IDs of the clusters that this cluster replaces, oldest first. Their members are told to stop when they
     /// connect.

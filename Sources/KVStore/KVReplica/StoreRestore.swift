@@ -8,9 +8,11 @@ import Raft
 
 /// The data with which a new cluster begins.
 package struct NewStore: Sendable {
+    /// The keys with their values.
     package var records: OrderedTree
     package var leases: [Lease]
     package var revision: Revision
+    /// The users and roles, if there are any.
     package var auth: AuthRecord?
 
     package init(records: OrderedTree, leases: [Lease], revision: Revision, auth: AuthRecord? = nil) {
@@ -34,10 +36,12 @@ package struct NewStore: Sendable {
             throw ConfigurationError("\(directory) has data already")
         }
         var counters = StateCounters()
+        // The state acts as a snapshot at index 1, so the new log begins after it.
         counters.applied = EntryID(index: LogIndex(1), term: Term(1))
         counters.revision = revision
         counters.compactRevision = revision
         counters.auth = auth
+        // Users and roles need this version of the entry format.
         if auth != nil { counters.clusterVersion = EntryFormat.auth }
         let isWitness = witness == me
         let configuration = Configuration(voters: members.map(\.id), witness: witness)
@@ -60,6 +64,7 @@ package struct NewStore: Sendable {
 package struct StoppedStore: Sendable {
     package let machine: StateMachine
     package let configuration: Configuration
+    /// The contents of the `identity` file; nil if the directory has none.
     package let identity: StoreIdentity?
     /// Entries of the log that were not known to be committed.
     package let uncommitted: UInt64
@@ -121,6 +126,7 @@ package struct StoppedStore: Sendable {
             records.put(record)
             return true
         }
+        // Deadlines count in the cluster's replicated clock, which starts at 0 in the new cluster.
         let leases = machine.leases.sorted.map { lease in
             Lease(id: lease.id, ttlMilliseconds: lease.ttlMilliseconds, deadline: lease.ttlMilliseconds)
         }

@@ -12,6 +12,7 @@ package enum UnusedStore {
 
     /// Removes the files of a member that never took part. Returns false, and removes nothing, for any other directory.
     package static func clear(_ directory: String) throws -> Bool {
+        // The founding mark is a file that records whether the other members refused this one, or let it begin.
         guard let mark = try FoundingMark(directory), mark.isRefused, !mark.hasBegun, StoreIdentity.hasData(directory)
         else {
             return false
@@ -25,6 +26,7 @@ package enum UnusedStore {
         return true
     }
 
+    /// Removes a file, or a directory with its contents. A missing one is no error.
     private static func remove(_ path: String) throws {
         if let folder = opendir(path) {
             defer { closedir(folder) }

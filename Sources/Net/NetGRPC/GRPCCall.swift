@@ -6,15 +6,18 @@ import Synchronization
 
 /// A streaming call. Cancel it, or read it to the end.
 package final class GRPCCall: Sendable {
+    /// The result of `next`: a message, nil at the end of a successful call, or the failing status.
     typealias Outcome = Result<[UInt8]?, GRPCStatus>
 
     private struct State {
+        /// The received messages. Those before `readIndex` have been read.
         var messages: [[UInt8]] = []
         var readIndex = 0
         var bufferedBytes = 0
         var end: Result<Void, GRPCStatus>?
         var waiter: CheckedContinuation<Outcome, Never>?
         var transport: (any GRPCClientTransport)?
+        /// The outgoing items that wait for the stream to open.
         var outbox: [GRPCOutgoing] = []
         var deadline: Scheduled<Void>?
     }
@@ -22,6 +25,7 @@ package final class GRPCCall: Sendable {
     let path: String
     let metadata: GRPCMetadata
     let timeout: TimeAmount?
+    /// Reading from the stream pauses while this many received bytes are unread.
     private let bytesMax: Int
     private let state = Mutex(State())
 
@@ -53,6 +57,7 @@ package final class GRPCCall: Sendable {
         return try outcome.get()
     }
 
+    /// Returns the next outcome if there is one. Otherwise stores the continuation for later, and returns nil.
     private func take(orWait continuation: CheckedContinuation<Outcome, Never>) -> Outcome? {
         let (outcome, transport) = state.withLock { state -> (Outcome?, (any GRPCClientTransport)?) in
             if state.readIndex < state.messages.count {
@@ -81,6 +86,7 @@ package final class GRPCCall: Sendable {
         transport?.send(outgoing)
     }
 
+    /// Stores the timer of the timeout, so that it is cancelled when the call ends.
     func setDeadline(_ task: Scheduled<Void>) {
         let hasEnded = state.withLock { state -> Bool in
             if state.end == nil { state.deadline = task }
@@ -137,8 +143,10 @@ extension GRPCCall {
         waiter?.resume(returning: .success(message))
     }
 
+    /// Ends the call because its stream has ended or could not be opened.
     func ended(_ outcome: Result<Void, GRPCStatus>) { _ = end(outcome) }
 
+    /// Ends the call from this side, and resets its stream.
     func fail(_ status: GRPCStatus) { end(.failure(status))?.cancel() }
 
     /// Ends the call if it has not ended yet, and returns its open stream. A stream that opens later sees that the call

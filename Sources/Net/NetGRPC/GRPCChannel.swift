@@ -1,5 +1,5 @@
-// A gRPC client channel to one server. It connects on demand and reconnects after a lost connection. It retries a call
-// once if the call certainly did not reach the server, and never otherwise.
+// A gRPC client channel to one server. It connects on demand and reconnects after a lost connection. It retries a
+// unary call once if the call certainly did not reach the server, and never otherwise.
 import NIOCore
 import NIOHPACK
 import NetPKI

@@ -33,6 +33,7 @@ final class GRPCClientConnection: Sendable {
         let ready = loop.makePromise(of: GRPCClientConnection.self)
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(configuration.connectTimeout)
         if let resolver = configuration.resolver { bootstrap = bootstrap.resolver(resolver(loop)) }
+        // The TLS settings and the server's host name.
         var tls: (ClientTLS, String)?
         if case .tcp(let host, _, let settings) = target {
             bootstrap = bootstrap.channelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -81,6 +82,7 @@ final class GRPCClientConnection: Sendable {
         let pipeline = channel.pipeline.syncOperations
         let (http2, stream) = grpcHTTP2Settings(
             windowBytes: configuration.windowBytes, controlFramesMax: configuration.controlFramesMax)
+        // The closure closes any stream that the server opens.
         let multiplexer = try pipeline.configureHTTP2Pipeline(
             mode: .client, connectionConfiguration: http2, streamConfiguration: stream
         ) { $0.close() }
@@ -162,7 +164,8 @@ final class GRPCClientConnection: Sendable {
     }
 }
 
-/// HTTP/2 settings that both sides use.
+/// Builds the NIOHTTP2 settings. `windowBytes` is the flow-control window of one stream. `streamsMax` limits the
+/// streams that the peer may open; nil, as for a client, disables server push instead.
 func grpcHTTP2Settings(
     windowBytes: Int, controlFramesMax: Int, streamsMax: Int? = nil
 ) -> (NIOHTTP2Handler.ConnectionConfiguration, NIOHTTP2Handler.StreamConfiguration) {
@@ -227,6 +230,7 @@ final class GRPCPinger: ChannelInboundHandler {
         if awaitsPingAck { return closeAtOnce(context) }
         guard openStreams > 0 else { return }
         awaitsPingAck = true
+        // The payload is arbitrary: any acknowledgement counts.
         let frame = HTTP2Frame(streamID: .rootStream, payload: .ping(HTTP2PingData(withInteger: 7), ack: false))
         context.writeAndFlush(wrapOutboundOut(frame), promise: nil)
         schedule(context, configuration.pingTimeout)

@@ -14,6 +14,7 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
     private var decoder: GRPCMessageDecoder
     private var isEnded = false
     private var hasReceivedHeaders = false
+    /// Whether a read was held back because the call's buffer of received messages is full.
     private var hasDeferredRead = false
     private var hasSentEnd = false
     private var context: ChannelHandlerContext?
@@ -100,6 +101,7 @@ final class GRPCClientStreamHandler: ChannelDuplexHandler {
         if isLast { end(GRPCStatus(.unknown, "the stream ended without a status")) }
     }
 
+    /// Maps an HTTP status other than 200 to a code, as gRPC's specification says.
     private func grpcCode(_ status: String) -> GRPCCode {
         switch status {
         case "400": .internal

@@ -23,6 +23,7 @@ package struct GRPCMessageDecoder {
     /// Whether a message began that is not complete.
     var isMidMessage: Bool { input.readableBytes > 0 }
 
+    /// The next message without its prefix; nil if it has not arrived completely.
     package mutating func next() throws(GRPCStatus) -> [UInt8]? {
         guard let compressedFlag: UInt8 = input.getInteger(at: input.readerIndex),
             let length: UInt32 = input.getInteger(at: input.readerIndex + 1)

@@ -43,6 +43,7 @@ package final class GRPCLocalCall: GRPCServerTransport {
         defer { isInNext = false }
         switch waiting.removeFirst() {
         case .message(let message):
+            // Tells the service that these bytes are read, so that it may send more.
             call.accepted(message.count)
             return .message(message.serialized)
         case .finish(let status, _):
@@ -59,6 +60,7 @@ package final class GRPCLocalCall: GRPCServerTransport {
         endedCall?.closed()
     }
 
+    /// Queues the service's messages and status. The call invokes this and the two functions below.
     func perform(_ operations: [GRPCServerOutgoing]) {
         guard call != nil else { return }
         waiting.append(contentsOf: operations)

@@ -27,7 +27,9 @@ package struct GRPCServerConfiguration: Sendable {
     package var address: Address
     package var tls: ServerTLS?
     package var messageBytesMax = 16 << 20
+    /// The flow-control window of one stream.
     package var windowBytes = 1 << 20
+    /// The limit on the concurrent streams of one connection.
     package var streamsMax = 10_000
     /// The limit on the connections from one remote host. Local processes together have the same limit, and all remote
     /// hosts together twice that.
@@ -37,6 +39,7 @@ package struct GRPCServerConfiguration: Sendable {
     package var waitingBytesMax = 256 << 20
     /// A finished call is reset if its client reads nothing of the remaining response for this long.
     package var responseStallTimeout: TimeAmount = .seconds(30)
+    /// The rate limit on the HTTP/2 control frames of one connection.
     package var controlFramesMax = 1_000_000
     /// Time for the TLS handshake, and on plain connections for the first bytes.
     package var handshakeTimeout: TimeAmount = .seconds(10)
@@ -139,6 +142,7 @@ package final class GRPCServer: Sendable {
 
     private func configure(_ channel: any Channel) throws {
         guard let tls = configuration.tls else { return try configureWithoutTLS(channel) }
+        // After the handshake and `completeVerification`, `verdict` has the client's verified certificate, if any.
         let (handler, verdict) = tls.makeHandler()
         try channel.pipeline.syncOperations.addHandler(handler)
         try channel.pipeline.syncOperations.addHandler(
@@ -163,6 +167,7 @@ package final class GRPCServer: Sendable {
         try other(channel, certificate)
     }
 
+    /// Adds the handler that speaks HTTP/2 and gRPC.
     private func install(on channel: any Channel, certificate: ClientCertificate?) throws {
         let handler = GRPCServerConnection.handler(configuration, service, certificate)
         try channel.pipeline.syncOperations.addHandler(handler)
@@ -207,6 +212,7 @@ package final class GRPCServer: Sendable {
 private final class ServerTLSHandshakeHandler: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = NIOAny
     private let configuration: GRPCServerConfiguration
+    /// Gets the channel and the protocol that ALPN has negotiated, if any.
     private let onHandshake: (any Channel, String?) throws -> Void
     private var timeoutTask: Scheduled<Void>?
 

@@ -15,6 +15,7 @@ package protocol GRPCService: Sendable {
 /// The transport of a call's messages: a stream of a connection, or a caller in this process. Confined to its event
 /// loop.
 protocol GRPCServerTransport: AnyObject {
+    /// Sends messages and the final status, in order.
     func perform(_ operations: [GRPCServerOutgoing])
     /// The service takes messages again.
     func readIfNeeded()
@@ -31,6 +32,7 @@ enum GRPCServerOutgoing: Sendable {
 /// ID. The field is omitted if `value` is 0.
 package struct GRPCServerMessage: Sendable {
     var bytes: [UInt8]
+    /// The field's protobuf tag.
     var tag: UInt64 = 0
     var value: UInt64 = 0
 
@@ -79,12 +81,17 @@ package struct GRPCServerMessage: Sendable {
 package final class GRPCServerCall: Sendable {
     private struct State {
         var queue: [GRPCServerOutgoing] = []
+        /// Whether a `drain` of `queue` is due.
         var isScheduled = false
+        /// The status is queued.
         var isFinished = false
+        /// The status was sent, or the client has gone.
         var isClosed = false
         var isInputEnded = false
         var isPaused = false
+        /// See `releaseInput`.
         var isInputReleased = false
+        /// The request messages that the service has not been given yet.
         var waiting = CircularBuffer<[UInt8]>()
         var messageHandler: (@Sendable ([UInt8]) -> Void)?
         var endCallbacks: [@Sendable () -> Void] = []
@@ -106,6 +113,7 @@ package final class GRPCServerCall: Sendable {
     package let clientCertificate: ClientCertificate?
     package var eventLoop: any EventLoop { outbox.eventLoop }
     private let fields: HPACKHeaders
+    /// Wakes the event loop once for all calls of a connection that send from other threads.
     private let outbox: GRPCOutbox
     private let stream: NIOLoopBound<any GRPCServerTransport>
     private let state = Mutex(State())
@@ -157,6 +165,7 @@ package final class GRPCServerCall: Sendable {
         onLoop { self.stream.value.abort() }
     }
 
+    /// The response bytes that the transport has not sent yet.
     package var pendingBytes: Int { max(0, pendingByteCount.load(ordering: .relaxed)) }
     package var isWritable: Bool { pendingBytes < Self.highWatermarkBytes }
     package var isClosed: Bool { state.withLock { $0.isClosed } }
@@ -256,6 +265,7 @@ package final class GRPCServerCall: Sendable {
         if eventLoop.inEventLoop { drain() } else { outbox.post(self) }
     }
 
+    /// Passes the queued responses to the transport. Runs on the event loop.
     func drain() {
         let batch = state.withLock { state -> [GRPCServerOutgoing] in
             state.isScheduled = false
@@ -266,6 +276,7 @@ package final class GRPCServerCall: Sendable {
     }
 }
 
+/// Holds the one request message of a unary call.
 private final class UnaryBox: Sendable {
     private let message = Mutex<[UInt8]?>(nil)
 
@@ -282,6 +293,8 @@ private final class UnaryBox: Sendable {
 
 // Called by the stream handler, on the event loop.
 extension GRPCServerCall {
+    /// Whether received bytes are returned to the client's flow-control window. After the end of the request they are
+    /// held until the call ends or `releaseInput` is called, which bounds the requests in progress.
     var wantsInput: Bool {
         state.withLock { $0.messageHandler != nil && !$0.isPaused && (!$0.isInputEnded || $0.isInputReleased) }
     }
@@ -296,6 +309,7 @@ extension GRPCServerCall {
         deliver()
     }
 
+    /// Gives the service the waiting messages, and then the end of the request if that has arrived.
     func deliver() {
         while true {
             let next = state.withLock { state -> (@Sendable ([UInt8]) -> Void, [UInt8])? in

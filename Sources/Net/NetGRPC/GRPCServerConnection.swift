@@ -13,10 +13,11 @@ final class GRPCServerConnection: HTTP2Service {
     let configuration: GRPCServerConfiguration
     let service: any GRPCService
     let clientCertificate: ClientCertificate?
-    /// The buffered bodies of requests that are not gRPC.
+    /// The total size of the buffered bodies of requests that are not gRPC.
     var plainBodyBytes = 0
     private var http2: HTTP2Connection?
     private var channel: (any Channel)?
+    /// Wakes the event loop once for all calls of this connection that send from other threads.
     private var outbox: GRPCOutbox?
     /// The timer that closes a connection whose client does not start speaking HTTP/2.
     private var timeoutTask: Scheduled<Void>?
@@ -57,6 +58,7 @@ final class GRPCServerConnection: HTTP2Service {
             timeoutTask = context.eventLoop.scheduleTask(in: configuration.handshakeTimeout) {
                 channel.close(promise: nil)
             }
+        // This is the HTTP/2 handshake: the client has sent its preface and settings.
         case .handshakeCompleted: timeoutTask.take()?.cancel()
         case .failed(let error): configuration.refused(address(of: channel), "\(error.code): \(error.reason)")
         case .user(is Stopping):
@@ -80,6 +82,7 @@ final class GRPCServerConnection: HTTP2Service {
         }
         let call = GRPCServerStream(stream, self, outbox)
         stream.handler = call
+        // Takes effect once the response is complete: the client is then asked to stop sending.
         stream.dropRestOfInput()
         call.begin(fields)
     }

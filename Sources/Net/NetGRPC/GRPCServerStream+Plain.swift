@@ -11,6 +11,7 @@ struct PlainExchange {
     var origin: String?
     var authorization: String?
     var body: [UInt8] = []
+    /// Whether the request has been passed to the handler, or refused.
     var isDispatched = false
     /// The error response for a body that was dropped. It is sent only after the whole body has arrived, because
     /// clients read no response earlier.
@@ -41,6 +42,7 @@ extension GRPCServerStream {
         if plain?.isGetOrHead == true { dispatchPlain() }
     }
 
+    /// Buffers a part of the body. Drops the body if it is too large, or if the connection holds too many bytes.
     func receivedPlain(_ bytes: ByteBuffer) {
         guard plain?.isDispatched == false, plain?.refusal == nil else { return }
         plain?.body.append(contentsOf: bytes.readableBytesView)
@@ -55,6 +57,7 @@ extension GRPCServerStream {
         connection.plainBodyBytes -= count
     }
 
+    /// Passes the request to the handler, or sends its refusal. Further calls do nothing.
     func dispatchPlain() {
         guard let request = plain, !request.isDispatched else { return }
         plain?.isDispatched = true
@@ -82,6 +85,7 @@ extension GRPCServerStream {
     fileprivate func endPlain() {
         guard hasSentHeaders else { return }
         stream.end()
+        // Starts a timer that resets the stream if the client stops reading the rest.
         resetIfStalled()
     }
 
@@ -136,6 +140,7 @@ private struct StreamResponse: PlainResponse {
     }
 
     func onClose(_ callback: @escaping @Sendable () -> Void) {
+        // A closed stream has no connection.
         guard stream.connection != nil else { return eventLoop.execute(callback) }
         serverStream.value.plain?.onClose.append(callback)
     }

@@ -18,6 +18,7 @@ final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
     private var deadline: Scheduled<Void>?
     /// The timer that checks whether the client still reads the rest of a response.
     private var stallTimer: Scheduled<Void>?
+    /// Whether no more gRPC messages are decoded or sent. It is set from the start for a request that is not gRPC.
     private var isFinished = false
     var hasSentHeaders = false
     /// The state of a request that is not gRPC; otherwise nil.
@@ -50,6 +51,7 @@ final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
             clientCertificate: connection.clientCertificate, outbox: outbox,
             stream: NIOLoopBound(self, eventLoop: eventLoop))
         call = newCall
+        // The stream tells its `sender` when response bytes have been sent, which drives `isWritable`.
         stream.sender = newCall
         if let timeout {
             deadline = eventLoop.scheduleTask(in: timeout) {
@@ -109,6 +111,7 @@ final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
             stream.sendHead(Self.addResponseHeaders)
         }
         let length = count + GRPCServerMessage.prefixBytes
+        // Writes directly if nothing waits and flow control allows it. Otherwise queues the parts without copying.
         if stream.sendAtOnce(length: length, payloadBytes: count, message.writeWithPrefix) { return }
         for part in message.parts { stream.enqueue(part) }
     }
@@ -142,6 +145,7 @@ final class GRPCServerStream: GRPCServerTransport, HTTP2StreamHandler {
 
     func sentWaitingBytes() { if plain != nil { wakePlainWriters() } }
 
+    /// Resets the stream. gRPC clients report this HTTP/2 error code as `resourceExhausted`.
     func abort() { stream.reset(.enhanceYourCalm) }
 
     func closed() {

@@ -44,6 +44,7 @@ package struct GRPCChannelConfiguration: Sendable {
     package var messageBytesMax = 16 << 20
     /// The limit on the received bytes of one call that wait for their reader. Above it, reading stops.
     package var receiveBufferBytesMax = 1 << 20
+    /// The HTTP/2 flow-control window of one stream.
     package var windowBytes = 1 << 20
     /// The limit on the HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
     package var controlFramesMax = 100_000
