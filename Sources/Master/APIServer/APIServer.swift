@@ -20,9 +20,11 @@ import Tracing
 package struct APIServerConfiguration: Sendable {
     /// This master's name, for logs.
     package var name: String
+    /// The version that `/version` and the OpenAPI documents show.
     package var gitVersion = ProgramBuild.version
     /// The build of this program; nil if its commit is unknown.
     package var build: ProgramBuild?
+    /// The limits on concurrent reads and writes of all accounts (users) together.
     package var readsInFlightMax = 4000
     package var writesInFlightMax = 2000
     /// A watch is ended if its client leaves more than this many bytes unread.
@@ -71,6 +73,7 @@ package final class APIServer: HTTPService {
     package let objects: ResourceStore
     /// All kinds that are served now.
     package let catalogue: LiveCatalogue
+    /// Authentication, authorization, admission and the rules of each kind.
     package let policy: Policy
     /// Fans the changes of the store out to all watches.
     let feed: WatchFeed
@@ -80,6 +83,7 @@ package final class APIServer: HTTPService {
     /// Finds servers behind Services for calls of this master.
     package var services: any ServiceResolver { clusterServices }
     let clusterServices: ClusterServices
+    /// Passes the webhook client's lookups to `clusterServices`, which can be created only after that client.
     private let lateResolver: LateBoundServiceResolver
     /// The reverse proxy to pods, Services and aggregated API servers.
     let backends: BackendDialer
@@ -90,6 +94,7 @@ package final class APIServer: HTTPService {
     /// nil if API Priority and Fairness is disabled; only the per-account limits then apply.
     let flowControl: FlowControl?
     let auditLog: AuditLog?
+    /// Labels the Secrets of legacy service-account tokens with the day of their last use.
     let secretUsage = SecretUsageRecorder()
     let renewalBatcher = LeaseRenewalBatcher()
     let slowRequests: SlowRequests
@@ -148,6 +153,7 @@ package final class APIServer: HTTPService {
     /// Begins to follow the store; call once, after the replica has started.
     package func start() {
         catalogue.follow(objects.store, on: feed.eventLoop)
+        // These three keep caches current: of RBAC rules, of webhooks and policies, and of the pods of each node.
         objects.roles.follow(objects.store, on: feed.eventLoop)
         objects.admissions.changes.follow(objects.store, on: feed.eventLoop)
         objects.pods.follow(objects.store, on: feed.eventLoop)
@@ -190,6 +196,7 @@ package final class APIServer: HTTPService {
             body: ByteBuffer(bytes: status.serialized()))
     }
 
+    /// Parses the request's method and path; nil if the path is invalid.
     func path(of request: HTTPRequest) -> RequestPath? {
         let isWatch = Parameter.bool(request.query("watch"))
         let name = request.query("fieldSelector").flatMap { Self.selectedName($0) }
@@ -201,6 +208,7 @@ package final class APIServer: HTTPService {
     private static func selectedName(_ selector: String) -> String? {
         do {
             let name = try FieldSelector(selector, for: nil).required("metadata.name")
+            // `Names.pathSegment` returns the problems of a name, so it is empty for a valid one.
             return name.flatMap { $0.isEmpty || !Names.pathSegment($0).isEmpty ? nil : $0 }
         } catch {
             return nil
@@ -225,6 +233,7 @@ extension APIServer {
             guard let self else { return }
             if let flowControl { flowMetrics.update(from: flowControl) }
             let served = catalogue.current.schema.served.filter { $0.verbs.contains("watch") }
+            // `stored` drops the version, so that a resource with several versions is counted once.
             let storedResources = Set(served.map(\.resource.stored)).sorted { $0.groupResource < $1.groupResource }
             let view = objects.store.view()
             for resource in storedResources {

@@ -84,6 +84,7 @@ extension APIServer {
             let parts = path.split(separator: "/").dropFirst().map(String.init)
             let request = MasterPageRequest(
                 exchange: exchange, server: self, path: parts, objects: objects.reader(await latestView()))
+            // Builds the page again whenever its permission checks had to wait for an authorization webhook.
             let page = try await policy.access.runWithWebhooks(waiting: { () async throws(StatusError) in
                 try await pages.answer(request)
             })

@@ -20,7 +20,9 @@ final class RemoteAPIs: Sendable {
 
     /// The state of one server.
     private struct Server {
+        /// The parsed APIService, for routing.
         var api: RemoteAPI
+        /// The server's entry in discovery, with the resources that it last reported.
         var version: RemoteVersion
         /// The state of Service and endpoints at the last check.
         var endpointOutcome: RemoteCheck.Outcome?
@@ -28,6 +30,7 @@ final class RemoteAPIs: Sendable {
         var nextCheckAt: ContinuousClock.Instant
     }
     private struct State {
+        /// The servers by the names of their APIServices.
         var servers: [String: Server] = [:]
         /// Writes the conditions while this master leads; nil if another master does.
         var conditionWriter: (any ObjectClient)?
@@ -37,6 +40,7 @@ final class RemoteAPIs: Sendable {
 
     private let check: RemoteCheck
     private let catalogue: LiveCatalogue
+    /// The front-proxy client certificate that this master presents to the servers.
     private let identity: TLSIdentity?
     /// API versions without stored objects, such as `metrics.k8s.io`, that this master serves itself unless an
     /// APIService registers another server for them.
@@ -70,6 +74,8 @@ final class RemoteAPIs: Sendable {
         StoreFollower(store, prefix: StoreKey.prefix(.apiServices), on: eventLoop) { [weak self] notification in
             guard let self else { return }
             switch notification {
+            // `.began` starts each subscription, also the one after a gap (`.lost`). `.reached` only reports progress.
+            // `.changed` arrives on the replica's thread, which must not block.
             case .began: reload(store.view())
             case .changed: eventLoop.execute { self.reload(store.view()) }
             case .reached, .lost: break
@@ -105,6 +111,7 @@ final class RemoteAPIs: Sendable {
             var servers: [String: Server] = [:]
             for object in objects {
                 let previous = state.servers[object.name]
+                // Skips APIServices without a Service, and those for built-in versions: this master serves both.
                 guard let api = RemoteAPI(object, previous: previous?.api, identity: identity),
                     !builtIn.contains("\(api.group)/\(api.version)")
                 else { continue }

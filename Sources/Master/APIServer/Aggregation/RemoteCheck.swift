@@ -41,6 +41,7 @@ struct RemoteCheck: Sendable {
         }
         let passed = Outcome(isAvailable: true, reason: "Passed", message: "all checks passed")
         let serviceType = service["spec", "type"]?.string ?? "ClusterIP"
+        // As in kube-apiserver, only the endpoints of a ClusterIP Service are checked.
         if serviceType != "ClusterIP" { return passed }
         let port = service["spec", "ports"]?.elements.first { $0["port"]?.int == Int64(api.backend.port) }
         guard let port else {
@@ -50,6 +51,7 @@ struct RemoteCheck: Sendable {
         if slices.isEmpty { return failed("EndpointsNotFound", "cannot find endpointslices for \(serviceName)") }
         var generator = SystemRandomNumberGenerator()
         let portName = port["name"]?.string ?? ""
+        // Picks any ready endpoint, only to learn whether there is one.
         let endpoint = EndpointChoice.choose(slices, portName: portName, service, using: &generator) { _ in true }
         return endpoint != nil
             ? passed
@@ -84,6 +86,7 @@ struct RemoteCheck: Sendable {
         do throws(RemoteCheckError) { return try await get(api, path, view) } catch { return nil }
     }
 
+    /// Fetches a JSON document as the user `system:kube-aggregator`. The server's address is looked up in `view`.
     private func get(_ api: RemoteAPI, _ path: String, _ view: KVView) async throws(RemoteCheckError) -> JSON {
         func failed(_ message: String) -> RemoteCheckError {
             RemoteCheckError(

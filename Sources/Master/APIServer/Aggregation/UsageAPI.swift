@@ -27,8 +27,9 @@ enum UsageAPI {
 
 /// The usage of one node and its pods, read from the kubelet's `/stats/summary`. No I/O.
 struct NodeUsage: Sendable {
+    /// The node's usage: an object with the quantities `cpu` and `memory`.
     var node: JSON
-    /// The usage of the pods, by `namespace/name`.
+    /// The usage of the pods, by `namespace/name`: for each, the `containers` array of its PodMetrics.
     var pods: [String: JSON] = [:]
 
     init(_ summary: JSON, now: Double) {

@@ -48,10 +48,12 @@ final class AuditFileBackend: Sendable {
         self.reporter = reporter
     }
 
+    /// Creates the sender that queues events and passes them to this backend, one batch at a time.
     func makeSender(_ eventLoop: any EventLoop) -> AuditSender {
         AuditSender(delivery, deliveriesMax: 1, eventLoop: eventLoop) { [thread] batch, finished in
             thread.async {
                 for entry in batch {
+                    // An entry without a record only keeps a waiting request's position in the queue.
                     let isStored = entry.record.map { self.write($0) } ?? true
                     entry.done?(isStored)
                 }

@@ -22,6 +22,7 @@ struct AuditBody: Sendable {
         let isApply = type == "application/apply-patch+yaml"
         let encoding = isPatch ? "application/json" : (isApply ? "application/yaml" : type)
         do throws(StatusError) {
+            // `wanted` names the expected kind in error messages, which are discarded here.
             return try BodyDecoder(schema: schema).parse(bytes, contentType: encoding, wanted: "").tree
         } catch {
             return nil
@@ -48,6 +49,7 @@ struct AuditEvent: Sendable {
     var status: JSON?
     var request: AuditBody?
     var response: AuditBody?
+    /// The times of the request's arrival and of this event's stage, in seconds since 1970.
     var receivedAt: Double
     var stageAt: Double
     var annotations: [String: String] = [:]

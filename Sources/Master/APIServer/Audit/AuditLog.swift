@@ -22,6 +22,7 @@ final class AuditLog: Sendable {
     static let waitersMax = 10_000
 
     let policy: AuditPolicy
+    /// One sender for each configured backend. In the mode `batch` no request waits for it; the other modes block.
     private let senders: [AuditSender]
     private let waitingRequests = FairBudget(limit: waitersMax)
     private let reporter: AuditReporter

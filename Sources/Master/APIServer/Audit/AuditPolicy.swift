@@ -61,6 +61,7 @@ package struct AuditPolicy: Sendable {
         var issues = Issues()
         // Unknown fields are ignored, as in Kubernetes.
         FileShape.auditPolicy.check(file, at: .root, refusesUnknown: false, &issues)
+        // The policy's own `omitStages` apply to all rules. The empty path is the top level of the file.
         let policyOmittedStages = Self.omittedStages(file, at: "", &issues)
         let policyOmitsManagedFields = file["omitManagedFields"] == true
         rules = file[list: "rules"].enumerated().map { index, rule in
@@ -139,6 +140,7 @@ extension AuditPolicy {
 
     private static func parseResourceGroup(_ json: JSON, at path: FieldPath, _ issues: inout Issues) -> ResourceGroup {
         let group = json[text: "group"]
+        // `invalid` records one issue for each problem that `dnsSubdomain` returns, so none for a valid group.
         if !group.isEmpty && group != "*" { issues.invalid(path["group"], .string(group), Names.dnsSubdomain(group)) }
         let resources = strings(json, "resources")
         let names = strings(json, "resourceNames")

@@ -56,6 +56,7 @@ package struct AuditQueue<Entry: Sendable>: Sendable {
     package mutating func next(now: Double) -> Step {
         guard !entries.isEmpty, deliveriesInFlight < deliveriesMax else { return .idle }
         if let until = earliestSendTime(now) {
+            // An earlier `.wait` ends soon enough, so no second timer is needed.
             if let nextCheckAt, nextCheckAt <= until, nextCheckAt > now { return .idle }
             nextCheckAt = until
             return .wait(seconds: until - now)

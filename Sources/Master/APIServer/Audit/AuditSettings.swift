@@ -29,8 +29,9 @@ package struct AuditDelivery: Sendable, Hashable {
     }
 
     package var mode: Mode
-    /// The remaining settings are for the mode `batch`.
+    /// The number of queued events from which new ones are dropped in the mode `batch`, and requests wait otherwise.
     package var bufferEventsMax = 10_000
+    /// The number of events in a full batch. This and the next two settings apply only in the mode `batch`.
     package var batchEventsMax: Int
     /// A batch that is not full is sent after it has waited this long.
     package var batchWaitSeconds = 30.0
@@ -51,6 +52,7 @@ package struct AuditDelivery: Sendable, Hashable {
         }
     }
 
+    /// The defaults for the file backend; `webhook` has those for the webhook backend.
     package static let file: AuditDelivery = {
         var delivery = AuditDelivery(mode: .blocking, batchEventsMax: 1)
         delivery.batchWaitSeconds = 0
@@ -73,6 +75,7 @@ package struct AuditFileSettings: Sendable {
     package var ageDaysMax = 366
     /// The number of rotated files to keep; 0 for no limit.
     package var backupsMax = 100
+    /// The size at which the file is rotated.
     package var megabytesMax = 100
     package var delivery = AuditDelivery.file
 

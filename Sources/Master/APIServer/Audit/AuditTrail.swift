@@ -23,6 +23,7 @@ final class AuditTrail: Sendable {
     /// Long-running requests. The start of their response gets an event of its own.
     private static let streamSubresources: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
 
+    /// The audit policy's level and omitted stages for this request.
     private let decision: AuditDecision
     private let log: AuditLog
     private let state: Mutex<State>
@@ -103,6 +104,7 @@ final class AuditTrail: Sendable {
         let isFirst = state.withLock { state -> Bool in
             guard !state.isEnded else { return false }
             state.isEnded = true
+            // The code is 0 while no response has been recorded.
             if state.event.code == 0, let status { state.event.code = status }
             if state.event.code == 0 {
                 state.event.code = 200

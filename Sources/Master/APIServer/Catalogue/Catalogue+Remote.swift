@@ -10,6 +10,8 @@ extension Catalogue {
     /// The resources of the aggregated servers that answer.
     package var remoteResources: [ResourceSchema] {
         remote.filter(\.isCurrent).flatMap { version in
+            // A row is an entry of the server's APIResourceList. `definition` is empty because this master has no
+            // schema for the kind.
             version.resources.map { row, _ in
                 ResourceSchema(
                     resource: GroupVersionResource(version.group, version.version, RemoteVersion.name(row)),

@@ -10,6 +10,7 @@ package final class Catalogue: Sendable {
         var openAPI: OpenAPI?
     }
 
+    /// The resources that this master serves itself, with their type definitions.
     package let schema: SchemaTable
     /// The API versions that aggregated API servers serve.
     let remote: [RemoteVersion]

@@ -20,6 +20,7 @@ package final class LiveCatalogue: Sendable {
     /// The inputs of a new catalogue, and the callbacks for its changes.
     fileprivate struct Builder {
         var builtIn: SchemaTable
+        /// The CRDs by store key: the revision of each, and the resources that it defines, one for each version.
         var definitions: [Key: (revision: Revision, resources: [ResourceSchema])] = [:]
         /// Called before a request can see the new catalogue.
         var beforeChangeCallbacks: [@Sendable (SchemaTable) -> Void] = []
@@ -121,6 +122,7 @@ extension LiveCatalogue {
         StoreFollower(store, prefix: prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }
             switch notification {
+            // `.began` starts each subscription, also the one after a gap (`.lost`). `.reached` only reports progress.
             case .began(let revision):
                 lastChangeRevision.store(revision.rawValue, ordering: .releasing)
                 _ = current

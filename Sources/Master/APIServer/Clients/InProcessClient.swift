@@ -67,7 +67,9 @@ package struct InProcessClient: ObjectClient {
         let schema = try self.resource(resource)
         let key = StoreKey.object(resource, namespace: schema.isNamespaced ? namespace : nil, name: name)
         let read = try await objects.store.read(.linearizable)
+        // A view decrypts values, so one that is still encrypted has no matching key.
         if let kv = read.view.get(key), kv.isEncrypted { throw Refusals.unreadable(kv, read.view.opener) }
+        // A kind with a conversion webhook is returned in the version in which the object is stored.
         guard let kv = read.view.get(key),
             let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(
                 objects.storedVersion(of: kv, schema, read.view))
@@ -153,6 +155,7 @@ package struct InProcessClient: ObjectClient {
         return stream
     }
 
+    /// Makes the watches of this process get a bookmark at or after the current revision, and returns that revision.
     package func requestBookmarks() async throws(StatusError) -> String {
         let currentRevision = try await objects.store.read(.linearizable).view.revision
         feed.requestBookmarks(at: currentRevision)
@@ -169,6 +172,7 @@ package struct InProcessClient: ObjectClient {
         }
         let decoder = BodyDecoder(schema: objects.schema)
         let kind = call.resource.kind
+        // Sorts the keys of free-form fields (see `update`), then checks the object against its schema.
         let decoded = try decoder.check(decoder.sortingFreeForm(object, kind), as: kind)
         call.attributes.name = ""
         // Reviews are evaluated but not stored.
@@ -181,6 +185,7 @@ package struct InProcessClient: ObjectClient {
     ) async throws(StatusError) -> JSON {
         let call = try makeCall("update", resource, namespace, name, subresource)
         let decoder = BodyDecoder(schema: objects.schema)
+        // Sorts the keys of free-form fields, such as a ControllerRevision's `data`, as upstream's controllers do.
         let raw = BodyDecoder.Raw(tree: decoder.sortingFreeForm(object, call.resource.kind))
         return try await objects.replace(call, raw, decoder).object
     }

@@ -10,6 +10,7 @@ struct ConversionReview {
     let uid: String
     /// `v1` or `v1beta1`.
     private let version: String
+    /// Whether several objects are converted. It changes only the wording of errors.
     private let isList: Bool
     private let originals: [JSON]
     private static let group = "apiextensions.k8s.io"
@@ -134,6 +135,7 @@ struct ConversionReview {
         if name == "labels" {
             Metadata.labels(value, at: "metadata.labels", &issues)
         } else {
+            // The singular `annotation` is upstream's spelling in this message.
             Metadata.annotations(value, at: "metadata.annotation", &issues)
         }
         guard !issues.list.isEmpty else { return }

@@ -55,6 +55,8 @@ final class ObjectConverter: Sendable {
     init(_ webhooks: WebhookClient?) { self.webhooks = webhooks }
 
     /// Whether the webhook must convert the object before it can be shown as `resource`.
+    /// `resource.custom` is nil for a built-in kind. Its `traits` are the CRD's settings for the version
+    /// `traits.version`.
     static func isNeeded(_ stored: StoredObject, _ resource: ResourceSchema) -> Bool {
         guard let traits = resource.custom?.traits, traits.webhook != nil, !stored.isConverted else { return false }
         return traits.version(of: stored) != traits.version
@@ -183,6 +185,7 @@ extension ObjectConverter {
     ) async throws(StatusError) -> [ConversionKey: StoredObject] {
         guard let traits = resource.custom?.traits, let first = items.first else { return [:] }
         let name = GroupVersionResource(resource.group, traits.version(of: first.stored), resource.plural)
+        // The resource in the version in which the objects are stored.
         guard let stored = schema.resource(name) else {
             throw ConversionReview.conversionError(
                 "request to convert CR from an invalid group/version: \(name.apiVersion)")
@@ -221,6 +224,7 @@ extension ObjectConverter {
         }
         let schema = custom.schema
         return try review.objects(in: response).map { object in
+            // Prunes the fields that the target version's schema lacks.
             var normalizer = ObjectNormalizer(nil, fillsDefaults: false)
             return normalizer.normalize(object, schema)
         }

@@ -8,6 +8,7 @@ struct CustomSchemaConverter {
 
     /// The definition of a whole resource.
     func definition(_ custom: CustomKind, _ resource: ResourceSchema) -> JSON {
+        // The `openAPIV3Schema` of this version of the CRD.
         let source = custom.source
         var json: JSON
         if isV2 && Self.preservesUnknownFields(source) {

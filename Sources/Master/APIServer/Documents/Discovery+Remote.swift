@@ -37,6 +37,7 @@ extension Discovery {
     }
 
     /// Converts an aggregated server's resource list to an entry of the aggregated discovery document.
+    /// Each `row` is an entry of that APIResourceList; a subresource's is named like `pods/status`.
     static func versionEntry(_ remote: RemoteVersion) -> JSON {
         let resources = remote.resources.map { row, subresources -> JSON in
             var json = kindAndVerbs(row, remote)
@@ -65,6 +66,7 @@ extension Discovery {
     private static func kindAndVerbs(_ row: JSON, _ remote: RemoteVersion) -> JSON {
         let group = row["group"]?.string ?? ""
         let version = row["version"]?.string ?? ""
+        // A row names a group and a version only if its kind is in another one than the list.
         let kind: JSON = [
             "group": .string(version.isEmpty ? remote.group : group),
             "version": .string(version.isEmpty ? remote.version : version), "kind": row["kind"] ?? ""

@@ -19,6 +19,7 @@ package struct Discovery: Sendable {
     private let aggregated: [String: ByteBuffer]
     let etag: String
 
+    /// `served` are this master's own resources, and `remote` the versions of aggregated API servers.
     init(_ served: [ResourceSchema], remote: [RemoteVersion] = []) {
         resources = served
         groups = Self.ordered(Self.groups(served), served, remote)
@@ -51,6 +52,7 @@ package struct Discovery: Sendable {
     }
 
     /// The aggregated document of `/api` or `/apis`.
+    /// `version` is that of the discovery format, `v2` or `v2beta1`; nil is returned for any other.
     func document(_ root: String, _ version: String) -> ByteBuffer? { aggregated["\(root) \(version)"] }
 }
 

@@ -1,6 +1,6 @@
 // The OpenAPI v3 documents, one per group and version, built from the schema table on first use. kubectl reads them for
 // `explain`, for list merge strategies, and to detect field validation and dry run. Built-in kinds have no field
-// descriptions.
+// descriptions. This type also assembles and caches the single OpenAPI v2 document.
 import API
 import NIOCore
 import Objects
@@ -13,13 +13,18 @@ final class OpenAPI: Sendable {
     static let documentBytesMax = 16 << 20
 
     private let schema: SchemaTable
+    /// The versions of aggregated API servers. The index links to their v3 documents, and the v2 document includes
+    /// theirs.
     private let remote: [RemoteVersion]
+    /// The server's version, for `info.version`.
     private let version: String
+    /// The built-in part of the v2 document, which is kept when the served kinds change.
     private let v2Base: OpenAPIv2Base
     /// The body of `/openapi/v3`, which lists the URLs of all documents.
     let index: ByteBuffer
     /// A hash over all documents. It is the ETag of the v2 document.
     let hash: String
+    /// The v3 documents by name, such as `apis/apps/v1`.
     private let documents: [String: DocumentInfo]
     private let cache = Mutex<[String: ByteBuffer]>([:])
 
@@ -37,6 +42,7 @@ final class OpenAPI: Sendable {
         let builtInHash = Fingerprint.text([ByteBuffer(string: version + schema.definitions.joined())])
         var documents: [String: DocumentInfo] = [:]
         for (name, resources) in Dictionary(grouping: schema.served, by: { Self.name($0.group, $0.version) }) {
+            // Hashes the document's inputs, so that it need not be built. A CRD's `edition` changes with its spec.
             let hashInput =
                 builtInHash
                 + resources.map { $0.plural + ($0.custom?.traits.edition ?? "") }.sorted().joined(separator: " ")

@@ -58,6 +58,8 @@ enum OpenAPIPaths {
         return json
     }
 
+    /// `kind` is that of the resource or subresource, and `action` a Kubernetes verb. `resource.definition` is the name
+    /// of the resource's OpenAPI schema.
     private static func operation(_ kind: GroupVersionKind, _ resource: ResourceSchema, _ action: String) -> JSON {
         let definition = action == "list" ? resource.definition + "List" : resource.definition
         let content: JSON = ["application/json": ["schema": OpenAPISchemas.reference(definition)]]

@@ -6,6 +6,7 @@ struct OpenAPISchemas {
     private var schemas: [String: JSON] = [:]
     /// Definitions that are referred to, but not converted yet.
     private var pending: [TypeSchema] = []
+    /// The `x-kubernetes-group-version-kind` entries of each definition, by its name.
     private var kinds: [String: [GroupVersionKind]] = [:]
 
     private let customConverter: CustomSchemaConverter
@@ -16,11 +17,13 @@ struct OpenAPISchemas {
         customConverter = CustomSchemaConverter(isV2: isV2)
     }
 
+    /// Queues the definition with this name, such as `io.k8s.api.core.v1.Pod`, and records that it describes `kind`.
     mutating func add(_ definition: String, kind: GroupVersionKind) {
         kinds[definition, default: []].append(kind)
         if let type = schema.type(named: definition) { pending.append(type) }
     }
 
+    /// Queues the definition of a kind, if the table has one.
     mutating func add(kind: GroupVersionKind) {
         guard let type = schema.type(of: kind) else { return }
         if !(kinds[type.name] ?? []).contains(kind) { kinds[type.name, default: []].append(kind) }
@@ -125,6 +128,7 @@ struct OpenAPISchemas {
         case .intOrString: return Self.allOfReference("io.k8s.apimachinery.pkg.util.intstr.IntOrString")
         case .time: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.Time")
         case .microTime: return Self.allOfReference("io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime")
+        // These types have no fixed list of fields, so they are described as any object.
         case .raw, .either, .structural, .open:
             return Self.allOfReference("io.k8s.apimachinery.pkg.runtime.RawExtension")
         case .list(let element): return ["type": "array", "items": typeSchema(element)]
@@ -143,6 +147,7 @@ struct OpenAPISchemas {
         ["group": .string(kind.group), "kind": .string(kind.kind), "version": .string(kind.version)]
     }
 
+    /// The schemas of types that the table treats as primitive. Every document gets them.
     static let wellKnown: [(String, JSON)] = [
         ("io.k8s.apimachinery.pkg.api.resource.Quantity", ["oneOf": [["type": "string"], ["type": "number"]]]),
         (

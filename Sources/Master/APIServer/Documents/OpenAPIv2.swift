@@ -65,8 +65,10 @@ enum OpenAPIv2 {
         for member in object {
             switch (member.key, member.value) {
             case ("allOf", .array(let parts)):
+                // The v3 schemas use `allOf` only to wrap a single `$ref`, which v2 has directly.
                 let inner = parts.first?.object ?? [:]
                 members += inner.map { .init(key: $0.key, value: convertReference($0.key, $0.value)) }
+            // Drops defaults that are objects, such as the `{}` of a struct field.
             case ("default", .object): continue
             case ("properties", .object(let properties)):
                 let convertedProperties = properties.map {
@@ -81,6 +83,7 @@ enum OpenAPIv2 {
         return .object(JSONObject(uniqueMembers: members))
     }
 
+    /// Points a `$ref` to v2's `#/definitions/`. The value of any other key is returned unchanged.
     private static func convertReference(_ key: String, _ value: JSON) -> JSON {
         guard key == "$ref", let text = value.string else { return value }
         return .string("#/definitions/" + (text.split(separator: "/").last ?? ""))

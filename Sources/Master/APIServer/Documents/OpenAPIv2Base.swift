@@ -30,6 +30,7 @@ final class OpenAPIv2Base: Sendable {
             return text
         }
 
+        /// Appends members to an open JSON object, which must already have at least one.
         private static func add(_ members: JSONObject, to text: inout [UInt8]) {
             for member in members {
                 text.append(UInt8(ascii: ","))

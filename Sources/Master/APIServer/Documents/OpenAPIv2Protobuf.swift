@@ -4,6 +4,7 @@
 import API
 
 enum OpenAPIv2Protobuf {
+    /// Clients send this type in `Accept`. The response has `contentType`, because `@` is not valid in a media type.
     static let requestedContentType = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
     static let contentType = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 
@@ -42,7 +43,7 @@ enum OpenAPIv2Protobuf {
         return out.bytes
     }
 
-    /// Encodes each member of `tree` as a name-value pair in the repeated field `number`.
+    /// Encodes each member of `json` as a name-value pair in the repeated field `number`.
     private static func namedEntries(_ json: JSON?, _ number: UInt32, _ encode: (JSON) -> [UInt8]) -> [UInt8] {
         var out = ProtobufWriter()
         for member in json?.object ?? [:] { out.field(number, bytes: nameValuePair(member.key, encode(member.value))) }

@@ -21,11 +21,14 @@ struct RemoteAPI: Sendable {
     var backend: Backend
     var groupPriority: Int64
     var versionPriority: Int64
+    /// The stored condition `Available`, which the leading master writes.
     var isAvailable: Bool
+    /// The TLS settings for the server, or the error that prevented building them.
     var tls: Result<ClientTLS, PKIError>
 
     /// Reads an APIService; nil if this API server serves the version itself. `previous` is the previous state: if the
     /// backend is unchanged, its TLS settings and thus its connections are kept.
+    /// `identity` is the client certificate that this master presents to the server.
     init?(_ object: JSON, previous: RemoteAPI?, identity: TLSIdentity?) {
         guard let service = object["spec", "service"], service != .null else { return nil }
         name = object.name

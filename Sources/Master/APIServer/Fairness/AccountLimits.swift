@@ -9,6 +9,7 @@ package struct AccountLimits: Sendable {
     /// Slots for concurrent reads and writes. A request holds its slot until the client has read the response.
     let reads: FairBudget
     let writes: FairBudget
+    /// Slots for open watches.
     let watchers: FairBudget
     /// Bytes of large responses that clients have not read yet.
     let answers: FairBudget
@@ -22,6 +23,7 @@ package struct AccountLimits: Sendable {
         self.reads = FairBudget(limit: reads)
         self.writes = FairBudget(limit: writes)
         self.watchers = FairBudget(limit: watchers)
+        // An account without unread responses is always granted one, even if it exceeds the limit.
         answers = FairBudget(limit: answerBytes, alwaysGrantsFirst: true)
         pendingDenials = FairBudget(limit: reads)
     }

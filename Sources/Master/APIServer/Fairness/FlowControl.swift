@@ -11,6 +11,7 @@ import Synchronization
 final class FlowRoute: Sendable {
     let rules: FlowSchemaRules
     let level: FlowLevel
+    /// Whether the level has the type `Exempt`, so that its requests never wait.
     let isExempt: Bool
     let counts: FlowCounts
     /// The two headers that name the schema and level of a request.
@@ -80,6 +81,7 @@ final class FlowControl: Sendable {
             levels.append(level)
         }
         let byName = Dictionary(zip(settings.map(\.name), zip(levels, settings)), uniquingKeysWith: { $1 })
+        // A schema that keeps its level also keeps its counters.
         let counts = Dictionary(
             old.routes.map { ("\($0.level.name)/\($0.rules.name)", $0.counts) }, uniquingKeysWith: { $1 })
         let routes = Self.addingDefaults(schemas, with: FlowDefaults.schemaObjects, isStoreEmpty).map {
@@ -111,6 +113,7 @@ final class FlowControl: Sendable {
     /// Adjusts the seats of all levels to their demand.
     func redistributeSeats() {
         let levels = plan.levels
+        // Each level reports the seats that it needed since the last call, and begins a new measurement.
         let outcome = SeatLending.share(levels.map { $0.endDemandPeriod() })
         for (level, seats) in zip(levels, outcome.seats) { level.setSeats(seats) }
         lastFairFraction.withLock { $0 = outcome.fraction }
@@ -154,6 +157,7 @@ extension FlowControl {
         StoreFollower(objects.store, prefix: Self.prefix, on: eventLoop) { [weak self] notification in
             guard let self else { return }
             switch notification {
+            // `.began` starts each subscription to the store. `.reached` only reports progress.
             case .began: reload(objects)
             case .changed: scheduleReload(objects, on: eventLoop)
             // After `lost` the follower subscribes again, and its `began` causes a new read.

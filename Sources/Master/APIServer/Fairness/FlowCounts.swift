@@ -67,6 +67,7 @@ final class FlowCounts: Sendable {
         }
     }
 
+    /// Counts a request that has released its seats after holding them for `seconds`.
     func recordCompletion(_ width: Int, after seconds: Double) {
         values.withLock { values in
             values.executing -= 1
@@ -75,6 +76,7 @@ final class FlowCounts: Sendable {
         }
     }
 
+    /// `length` is the length of the request's queue, including the request.
     func recordEnqueue(_ width: Int, length: Int) {
         values.withLock { values in
             values.waiting += 1

@@ -8,7 +8,9 @@ import Synchronization
 
 /// The seats of one request. Releasing them more than once has no effect.
 final class FlowSeat: Sendable {
+    /// The FlowSchema that matched the request, with its priority level.
     private let route: FlowRoute
+    /// The number of seats, and the queue in which the request waited, if any.
     private let holding: SeatQueues.Holding
     let startedAt: Double
     private let isReleased = Atomic<Bool>(false)
@@ -30,6 +32,7 @@ final class FlowLevel: Sendable {
     struct Waiter: Sendable {
         let route: FlowRoute
         let attributes: RequestAttributes
+        /// The number of seats that the request needs.
         let width: Int
         let arrivedAt: Double
         let eventLoop: any EventLoop
@@ -47,6 +50,7 @@ final class FlowLevel: Sendable {
     private struct State {
         var queues: SeatQueues
         var waiters: [SeatQueues.Ticket: Waiter] = [:]
+        /// Measures the seats in use and waited for in the current period. `demand` has the results of the last period.
         var meter: DemandMeter
         var demand = SeatDemand()
         var settings: LevelSettings
@@ -162,6 +166,7 @@ extension FlowLevel {
             shape.queues = settings.queues
             shape.hand = settings.hand
             shape.lengthMax = settings.lengthMax
+            // `limits.lower` is the nominal seats minus the lendable ones.
             if isNew { shape.seats = limits.nominal - (limits.nominal - limits.lower) / 2 }
             if settings.isExempt { shape.seats = nil }
             return state.queues.reshape(shape, now: now)

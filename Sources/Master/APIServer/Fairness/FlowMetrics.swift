@@ -70,6 +70,8 @@ struct FlowMetrics: Sendable {
 
     private func update(_ level: FlowLevel.Report) {
         let labels = [level.settings.name]
+        // An exempt level has no limit (`seats` is nil), so it shows its entitlement: the seats that lending sets aside
+        // for it.
         let lending = SeatLending.Level(
             limits: level.limits, demand: level.demand, isExempt: level.settings.isExempt)
         for (name, value) in [

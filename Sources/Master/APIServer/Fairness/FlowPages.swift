@@ -56,6 +56,7 @@ enum FlowPages {
     }
 
     private static func requests(_ plan: FlowPlan, _ showsDetails: Bool) -> String {
+        // `FlowDistingsher` is upstream's spelling.
         var columns = [
             "PriorityLevelName", "FlowSchemaName", "QueueIndex", "RequestIndexInQueue", "FlowDistingsher",
             "ArriveTime", "InitialSeats", "FinalSeats", "AdditionalLatency", "StartTime"
@@ -70,6 +71,8 @@ enum FlowPages {
             for queue in report.queues {
                 for (position, ticket) in queue.waiting.enumerated() {
                     guard let waiter = report.waiters[ticket] else { continue }
+                    // The last three values are fixed: a request has no final seats or additional latency here, and a
+                    // waiting one has Go's zero time as its start.
                     var row = [
                         level.name, waiter.route.rules.name, "\(queue.index)", "\(position)",
                         waiter.route.rules.flow(of: waiter.attributes),

@@ -23,6 +23,7 @@ final class FlowPlan: Sendable {
         self.levels = levels
     }
 
+    /// The first FlowSchema that matches the request, with its priority level.
     func route(for request: RequestAttributes) -> FlowRoute {
         let subresource = request.subresource
         let resource = subresource.isEmpty ? request.resource : "\(request.resource)/\(subresource)"

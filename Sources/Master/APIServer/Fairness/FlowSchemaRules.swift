@@ -47,6 +47,7 @@ final class FlowSchemaRules: Sendable {
 
     let name: String
     let uid: String
+    /// The name of the PriorityLevelConfiguration.
     let level: String
     let precedence: Int64
     let distinguisher: Distinguisher

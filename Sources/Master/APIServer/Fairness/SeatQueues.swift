@@ -107,6 +107,8 @@ package struct SeatQueues: Sendable {
     /// The indexes of queues with waiting or running requests.
     private var activeQueues: [Int] = []
     private var lastTicket: Ticket = 0
+    /// The service, in seats times seconds, that one queue would have received if all active queues shared the seats
+    /// equally. It is current as of `changedAt`.
     private var virtualTime = 0.0
     private var changedAt = 0.0
 
@@ -134,6 +136,7 @@ package struct SeatQueues: Sendable {
         let index = shortestQueue(flow)
         guard queues[index].length < shape.lengthMax else { return .refused(.queueFull) }
         if queues[index].isIdle { activeQueues.append(index) }
+        // A queue gets no credit for the time in which none of its requests waited.
         if queues[index].length == 0 { queues[index].virtualStart = max(queues[index].virtualStart, virtualTime) }
         lastTicket += 1
         queues[index].waiting.append(QueuedRequest(ticket: lastTicket, width: width))
@@ -225,6 +228,7 @@ package struct SeatQueues: Sendable {
         guard queues[index].isIdle else { return }
         activeQueues.removeAll { $0 == index }
         guard activeQueues.isEmpty else { return }
+        // The level has no active queue left, so the accounting starts again.
         queues = []
         virtualTime = 0
     }

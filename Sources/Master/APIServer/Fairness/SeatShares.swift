@@ -8,10 +8,12 @@ package struct LevelSettings: Sendable, Equatable {
     package let name: String
     package let uid: String
     package let isExempt: Bool
+    /// `nominalConcurrencyShares`.
     package let shares: Int64
     package let lendablePercent: Int64
     /// The limit on borrowed seats, in percent of the nominal seats; nil for no limit.
     let borrowingPercent: Int64?
+    /// The number of queues. This and the next two values are 0 if the level does not queue.
     package let queues: Int
     /// `handSize`: the number of queues that one flow may use.
     package let hand: Int
@@ -77,6 +79,7 @@ package struct SeatDemand: Sendable, Equatable {
 
     package init() {}
 
+    /// Records the statistics of a finished period, and updates `smoothed`.
     package mutating func take(highest: Int, average: Double, deviation: Double) {
         self.highest = highest
         self.average = average
@@ -115,6 +118,7 @@ package enum SeatLending {
         package var fraction: Double
     }
 
+    /// Divides the sum of all nominal seats among the levels. Exempt levels get their entitlement first.
     package static func share(_ levels: [Level]) -> Outcome {
         let total = levels.reduce(0) { $0 + $1.limits.nominal }
         let limited = levels.filter { !$0.isExempt }

@@ -14,6 +14,7 @@ enum ComponentHealth {
     ]
 
     /// The ComponentStatus of one component. `problem` is the reason why the store has no leader, if it has none.
+    /// `isHeld` says whether its Lease exists, and is true for a component without one.
     static func status(_ name: String, lease: String?, isHeld: Bool, problem: String?) -> JSON {
         let error = problem ?? (isHeld ? "" : "no master holds the Lease kube-system/\(lease ?? "")")
         var condition: JSON = ["type": "Healthy", "status": error.isEmpty ? "True" : "False"]

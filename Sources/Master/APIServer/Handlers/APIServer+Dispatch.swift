@@ -7,6 +7,7 @@ import Synchronization
 
 extension APIServer {
     func dispatch(_ exchange: Exchange) {
+        // Each call returns true if it takes the request: for an aggregated API server, or for `metrics.k8s.io`.
         if exchange.path.path.hasPrefix("/apis/"), respondRemote(exchange) || respondUsage(exchange) { return }
         guard exchange.path.isResource else {
             return respondNonResource(exchange, isDraining: draining.load(ordering: .acquiring), health)
@@ -38,6 +39,8 @@ extension APIServer {
         var exchange = original
         exchange.warnings = Exchange.deprecationWarnings(target.resource)
         do {
+            // Keeps `?pretty=true`, which the negotiation would overwrite. Other forms, such as Tables, are allowed
+            // only for resources that can be read.
             let isPretty = exchange.representation.isPretty
             exchange.representation = try Representation.negotiate(
                 accept: exchange.request.header("accept"), allowsForms: target.resource.verbs.contains("get"))
@@ -46,6 +49,7 @@ extension APIServer {
             return exchange.fail(Refusals.notAcceptable(error, streams: ["list", "watch"].contains(exchange.path.verb)))
         }
         if let refusal = Refusals.invalidIncludeObject(exchange) { return exchange.fail(refusal) }
+        // A custom resource has no protobuf encoding, but its Scale and its metadata have.
         if target.resource.custom != nil, target.subresource?.name != "scale",
             exchange.representation.encoding == .protobuf, exchange.representation.form == .object
         {
@@ -73,6 +77,7 @@ extension APIServer {
             ? (path.scope == nil && !path.name.isEmpty && path.verb != "list" && path.verb != "watch")
             : path.isBelowNamespace
         if hasWrongScope { return nil }
+        // `path.rest` is the part after the subresource, which only `proxy` may have.
         if path.subresource.isEmpty { return (resource, nil) }
         guard let subresource = resource.subresource(path.subresource), path.rest.isEmpty || path.subresource == "proxy"
         else { return nil }

@@ -16,6 +16,7 @@ struct Admitted: HTTPAdmittedContext {
     var auditID: String
     var audit: AuditTrail?
 
+    /// Called if the HTTP server refuses the request after all, because its body is too large or too slow.
     func refused(status: Int) { audit?.end(status: status) }
 }
 
@@ -42,6 +43,7 @@ extension APIServer {
                 return audit.recordRefusal(refusal) { [answer] in completion(.refused(answer)) }
             }
             let context = Admitted(path: path, attributes: verdict.attributes, auditID: auditID, audit: audit)
+            // The body counts against the memory share of `party`.
             completion(.admitted(party: verdict.attributes.user.name, context: context))
         }
     }
@@ -157,11 +159,14 @@ extension APIServer {
         on eventLoop: any EventLoop,
         _ done: @escaping @Sendable (Verdict) -> Void
     ) {
+        // Creating a `Verdict` authenticates and authorizes the request, from this master's current state.
         let localVerdict = Verdict(attributes, credentials, policy.access, objects.reader())
         let hasWebhooks = policy.access.hasWebhooks
         // Impersonation checks several permissions in turn, so a pending webhook response may change who the user is.
         if localVerdict.refusal == nil, !hasWebhooks || credentials.impersonation.isEmpty { return done(localVerdict) }
         if hasWebhooks { return decideWithWebhooks(attributes, credentials, request.remoteHost, on: eventLoop, done) }
+        // Before a denial is final, fetches missing OpenID Connect keys, catches up with the leader (`barrier` is a
+        // ReadIndex) and decides again.
         policy.access.refreshIssuerKeys(credentials) { [self] in
             let host = request.remoteHost
             @Sendable func refuse(_ error: StatusError) {
@@ -188,6 +193,7 @@ extension APIServer {
     /// Collects the client certificate, the bearer token, and the impersonation and front-proxy headers.
     static func credentials(_ request: HTTPRequest, path: String, now: Double) -> Credentials {
         let peerCertificate = request.clientCertificate
+        // `isUser` says that the client CA verified the certificate, as opposed to only the front-proxy CA.
         let certificate = peerCertificate.flatMap { peerCertificate in
             peerCertificate.isUser
                 ? Credentials.Certificate(

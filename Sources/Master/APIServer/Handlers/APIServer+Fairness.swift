@@ -29,10 +29,12 @@ extension APIServer {
 
     private func takeSeat(_ original: Exchange, _ flowControl: FlowControl) {
         let attributes = original.attributes
+        // The matching FlowSchema with its priority level. `width` is the number of seats that the request needs.
         let route = flowControl.plan.route(for: attributes)
         var exchange = original
         exchange.flowHeaders = route.headers
         let width = route.isExempt ? 1 : estimateSeats(exchange, max: { route.level.widthMax })
+        // The fast path. `requestSeat` calls its closure only for a queued request, with nil if that gets no seat.
         if let seat = route.level.takeFree(route, width: width) { return executeInSeat(&exchange, seat) }
         let began = ContinuousClock.now
         let result = route.level.requestSeat(route, width: width, attributes, on: exchange.response.eventLoop) {
@@ -47,6 +49,7 @@ extension APIServer {
         case .refused: exchange.fail(AccountLimits.tooManyRequests)
         case .queued(let ticket):
             let level = route.level
+            // `abandon` does nothing if the request has its seat by then.
             exchange.response.eventLoop.scheduleTask(in: FlowControl.waitMax) { level.abandon(ticket, .timeout) }
             exchange.response.onClose { level.abandon(ticket, .cancelled) }
         }

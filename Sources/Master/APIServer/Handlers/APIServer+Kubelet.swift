@@ -11,6 +11,7 @@ extension APIServer {
         let subresource = subresourceSchema.name
         run(exchange) { [self] () throws(StatusError) in
             if subresource != "log" {
+                // A WebSocket begins with a GET, but a stream into a pod always needs the verb `create`.
                 try await requireCreatePermission(exchange)
                 try await admitConnect(exchange, resource, subresourceSchema)
             }
@@ -54,6 +55,7 @@ extension APIServer {
     {
         try LogOptions.validate(exchange)
         let container = try PodTarget.container(of: pod, wanted: exchange.query("container"))
+        // A pod that is not scheduled yet has no logs.
         if nodeName.isEmpty { return exchange.empty(204) }
         let (dialer, endpoint) = try kubeletTarget(exchange, pod, node, nodeName)
         let path =
@@ -74,6 +76,7 @@ extension APIServer {
             throw Status.badRequest("Upgrade request required")
         }
         let (dialer, endpoint) = try kubeletTarget(exchange, pod, node, nodeName)
+        // Maps the API's query parameters to the kubelet's names for them.
         let kubeletParameterNames = [
             "stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty", "command": "command",
             "ports": "port"
@@ -101,6 +104,7 @@ extension APIServer {
         {
             return try await dialer.splice(exchange, endpoint, path)
         }
+        // `name` is the client's subprotocol, and empty if the client offers none.
         if isForward, let name = protocols.choose(ChannelBridge.portForwardProtocols) {
             let ports = try ChannelBridge.ports(exchange.request.queryAll("ports"))
             return try await dialer.translateForward(exchange, endpoint, path, name, ports)

@@ -13,6 +13,7 @@ extension APIServer {
         let trimmed = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
         if health.respond(exchange, isDraining: isDraining) { return }
         guard ["GET", "HEAD"].contains(exchange.request.method) else { return exchange.fail(Status.methodNotAllowed()) }
+        // The dashboard. Like `health.respond`, the call returns true if it takes the request.
         if respondPage(exchange, trimmed) { return }
         switch trimmed {
         case "/api", "/apis": return respondDiscovery(exchange, trimmed)
@@ -104,6 +105,7 @@ extension APIServer {
             guard clause.parameters["as"] == "APIGroupDiscoveryList", clause.parameters["g"] == "apidiscovery.k8s.io",
                 let version = clause.parameters["v"], let body = discovery.document(root, version)
             else {
+                // Plain JSON selects the legacy lists below. A clause with an unsupported `as` is skipped.
                 if clause.parameters["as"] == nil { break } else { continue }
             }
             let headers = [("etag", discovery.etag), ("vary", "Accept"), ("cache-control", "public")]
@@ -174,6 +176,7 @@ extension APIServer {
         }
         let etag = "\"\(current)\""
         var headers = [("etag", etag), ("vary", "Accept")]
+        // A URL with the current hash may be cached forever; one with an old hash redirects to it.
         if let hash = exchange.query("hash") {
             if hash != current {
                 return exchange.send(301, "text/plain", ByteBuffer(), more: [("location", openAPI.url(name))])

@@ -9,6 +9,7 @@ import Objects
 extension APIServer {
     func respondProxy(_ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema) {
         run(exchange) { [self] () throws(StatusError) in
+            // The name has the form `[scheme:]name[:port]`.
             guard let name = ProxyName(exchange.path.name) else {
                 throw Status.badRequest(
                     "invalid \(resource.singular) request \(Go.quote(exchange.path.name))")
@@ -21,6 +22,7 @@ extension APIServer {
                 try await requireCreatePermission(exchange)
             }
             let path = exchange.path.path
+            // `rest` is the path after `proxy`, without trailing slashes. `prefix` below is the path up to `proxy`.
             let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
             let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
             let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
@@ -43,6 +45,7 @@ extension APIServer {
     /// The path, percent-encoded.
     private static func escaped(_ path: String) -> String { percentEncode(path, keeping: "$&+,/:;=@") }
 
+    /// Finds the object's server. The caller fills in the request's `target` and `headers`.
     private func backendRequest(
         _ name: ProxyName, _ resource: ResourceSchema, _ namespace: String?, _ reader: ViewReader
     ) throws(StatusError) -> BackendRequest {
@@ -104,6 +107,7 @@ extension APIServer {
         var generator = SystemRandomNumberGenerator()
         let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) {
             backend in
+            // `backend.pod` has the form `namespace/name`.
             guard let pod = backend.pod?.split(separator: "/"), pod.count == 2, pod[0] == service.namespace,
                 let object = reader.get(.pods, namespace: service.namespace, name: String(pod[1]))
             else { return false }
@@ -117,6 +121,7 @@ extension APIServer {
         return podRequest(chosen.address, chosen.port, node: chosen.node, name, reader)
     }
 
+    /// A request to a pod's address, tunnelled through the kubelet of `node` if that is known.
     private func podRequest(
         _ address: String, _ port: Int, node: String?, _ name: ProxyName, _ reader: any ObjectReader
     ) -> BackendRequest {
@@ -137,6 +142,7 @@ extension APIServer {
 extension Exchange {
     fileprivate func redirect(to location: String) {
         observer.answered(self, status: 301, bytes: 0)
+        // Sends the response as soon as the audit log allows it. The empty string is the content type.
         recorded(301, "", ByteBuffer()) { [response, auditID] in
             response.send(
                 status: 301, headers: [("location", location), ("audit-id", auditID)], body: ByteBuffer())

@@ -39,6 +39,7 @@ extension APIServer {
     private func answerGet(_ exchange: Exchange, _ resource: ResourceSchema, _ read: ReadView) {
         let path = exchange.path
         let kv = read.view.get(StoreKey.object(resource.resource, namespace: path.scope, name: path.name))
+        // A view decrypts values, so one that is still encrypted has no matching key.
         if let kv, kv.isEncrypted { return exchange.fail(Refusals.unreadable(kv, read.view.opener)) }
         guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
             // This master may lag behind, so a missing object is looked up again with a linearizable read. That is
@@ -66,6 +67,8 @@ extension APIServer {
         }
     }
 
+    /// Sends the object, after a conversion webhook if it needs one. `isStale` says that it was read without a leader,
+    /// which adds a warning.
     private func convertAndSend(_ exchange: Exchange, _ resource: ResourceSchema, _ stored: StoredObject, isStale: Bool)
     {
         if !ObjectConverter.isNeeded(stored, resource) { return render(exchange, resource, stored, isStale: isStale) }
@@ -117,6 +120,7 @@ extension APIServer {
         scan.limit = query.effectiveLimit
         scan.after = query.continueToken?.after ?? []
         let warnings = read.isStale ? [Exchange.staleWarning] : []
+        // A custom resource with a conversion webhook needs a task, to wait for the webhook.
         if resource.custom?.traits.webhook != nil {
             let scan = scan
             run(exchange) { [self] () throws(StatusError) in
@@ -125,7 +129,6 @@ extension APIServer {
             }
             return
         }
-        // The token of an inconsistent continuation has no revision, so the remaining pages show the current state.
         do throws(StatusError) {
             sendList(exchange, resource, try scan.run(), read.view.revision, warnings: warnings)
         } catch { exchange.fail(error) }
@@ -155,6 +158,7 @@ extension APIServer {
     /// the current revision.
     private func refuseExpired(_ exchange: Exchange, _ query: ListQuery, _ error: StatusError) {
         guard let token = query.continueToken else { return exchange.fail(error) }
+        // A token without a revision makes the remaining pages show the current state.
         let inconsistentToken = ContinueToken(revision: nil, after: token.after).encoded
         exchange.fail(
             Status.expired(

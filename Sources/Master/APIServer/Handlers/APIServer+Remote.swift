@@ -17,6 +17,7 @@ extension APIServer {
     }
 
     /// Passes on a request for the OpenAPI document of an aggregated group.
+    /// `name` is like `apis/GROUP/VERSION`. Returns false if no aggregated server has that version.
     func respondRemoteOpenAPI(_ exchange: Exchange, _ name: String) -> Bool {
         guard let api = remoteAPIs.api(for: "/" + name) else { return false }
         forward(exchange, to: api)
@@ -38,6 +39,7 @@ extension APIServer {
             var backend = BackendRequest(endpoint: endpoint, target: exchange.request.target, headers: [])
             do { backend.tls = try api.tls.get() } catch { throw Status.internalError("\(error)") }
             backend.headers = ProxyHeaders.forBackend(exchange.request).filter { $0.0 != "host" }
+            // The `X-Remote-*` headers name the user to the aggregated server.
             backend.headers += RemoteUser.headers(exchange.attributes.user) + [("audit-id", exchange.auditID)]
             do throws(StatusError) { try await backends.forward(exchange, to: backend) } catch {
                 remoteAPIs.scheduleRecheck(api)

@@ -16,6 +16,7 @@ extension APIServer {
         }
         switch verb {
         case "get": getSubresource(exchange, resource, subresource)
+        // An action: a binding, an eviction or a token request.
         case "create":
             runWrite(exchange) { [self] () throws(StatusError) in
                 var call = try writeCall(exchange, resource)
@@ -23,6 +24,7 @@ extension APIServer {
                 call.warnings += decoded.warnings
                 answer(exchange, call, try await objects.post(call, subresource: subresource.name, decoded.object))
             }
+        // An update or a patch.
         default:
             runWrite(exchange) { [self] () throws(StatusError) in
                 let call = try writeCall(exchange, resource)
@@ -66,6 +68,7 @@ extension APIServer {
     }
 
     private func getSubresource(_ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema) {
+        // A GET of any other subresource, such as `status`, returns the whole object.
         if subresource.name != "scale" { return respondGet(exchange, resource) }
         read(exchange, .linearizable) { [self] outcome in
             switch outcome {

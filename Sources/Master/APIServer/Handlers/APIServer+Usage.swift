@@ -72,6 +72,7 @@ extension APIServer {
         return reader.list(resource, namespace: exchange.path.scope).filter { selector.matches($0.labels) }
     }
 
+    /// Builds the NodeMetrics or PodMetrics of `object`. The members of `usage` are copied to its top level.
     private static func metricsObject(_ object: JSON, _ kind: String, _ usage: JSON) -> JSON {
         let now = JSON.string(Timestamp.text(Timestamp.nowSeconds()))
         var metadata: JSON = ["name": .string(object.name), "creationTimestamp": now]

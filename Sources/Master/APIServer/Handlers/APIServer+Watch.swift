@@ -22,6 +22,7 @@ enum WatchStart: Sendable {
                 "invalid resource version: \(Freshness.invalidVersionMessage(query.resourceVersion))")
         }
         if query.sendsInitialEvents == true { return .objects(freshness) }
+        // The resourceVersion "" gives `.linearizable`, "0" gives `.any`, and any other number `.atLeast`.
         switch freshness {
         case .linearizable: return query.sendsInitialEvents == false ? .after(Revision(-1)) : .objects(.linearizable)
         case .any: return query.sendsInitialEvents == false ? .after(Revision(-1)) : .objects(.any)
@@ -60,6 +61,7 @@ extension APIServer {
     ) {
         switch outcome {
         case .failure(let error): exchange.fail(error)
+        // A custom resource with a conversion webhook needs a task, to wait for the webhook.
         case .success(let read) where resource.custom?.traits.webhook != nil:
             let scan = ListScan(read.view, resource, exchange.path.scope, query.filter)
             run(exchange) { [self] () throws(StatusError) in
@@ -76,6 +78,8 @@ extension APIServer {
         }
     }
 
+    /// Sends the `initial` objects, and then the changes after the revision `after`. `initial` is nil if the client
+    /// wants no existing objects.
     private func startWatch(
         _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, after: Revision, initial: [FeedObject]?
     ) {
@@ -102,6 +106,7 @@ extension APIServer {
             timeoutSeconds: query.timeoutSeconds ?? Int.random(in: 1800...3600), converting: objects)
         let marksInitialEventsEnd = initial != nil && query.sendsInitialEvents == true && query.allowsBookmarks
         sink.sendInitial((initial ?? [])[...]) { [feed] in
+            // The watch holds its Priority and Fairness seat only until the initial objects are sent.
             exchange.seat?.end()
             if marksInitialEventsEnd { sink.bookmark(after, endsInitial: true) }
             let id = feed.join(subscription, sink)

@@ -13,6 +13,7 @@ extension APIServer {
         let verb = exchange.path.verb
         let needsName = ["update", "patch", "delete"].contains(verb)
         let isWrite = ["create", "update", "patch", "delete", "deletecollection"].contains(verb)
+        // `path.scope` is the namespace in the path; nil if there is none.
         guard isWrite, resource.verbs.contains(verb), !needsName || !exchange.path.name.isEmpty,
             verb != "create" || exchange.path.name.isEmpty,
             !resource.isNamespaced || exchange.path.scope != nil
@@ -51,6 +52,7 @@ extension APIServer {
     /// Whether the resource is only ever posted (reviews, bindings), and so has no stored objects.
     private func isVirtual(_ resource: ResourceSchema) -> Bool { !resource.verbs.contains("get") }
 
+    /// Collects the write's user, target and query options. Throws if an option is invalid.
     func writeCall(_ exchange: Exchange, _ resource: ResourceSchema) throws(StatusError) -> WriteCall {
         var call = WriteCall(
             attributes: exchange.attributes, resource: resource,
@@ -132,6 +134,7 @@ extension APIServer {
             throw Status.badRequest("error decoding patch: \(error.message)")
         }
         let prefix = patchType == .json ? "json patch " : ""
+        // The decoder reports these with the problems of the patched object, as `fieldValidation` demands.
         decoder.problems = duplicates.map { "\(prefix)duplicate field \(Go.quote($0))" }
         answer(exchange, call, try await objects.patch(call, patchType, patch, decoder))
     }
@@ -165,6 +168,7 @@ extension APIServer {
             return exchange.json(
                 200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: outcome.warnings)
         }
+        // A custom resource is deleted in its stored version, so the result may need a conversion.
         do throws(StatusError) { answer(exchange, call, try await objects.inRequestedVersion(outcome, call)) } catch {
             // The object is deleted and only its conversion failed, so this reports success with a warning.
             exchange.json(200, Status.success(call.gvr, call.name, uid: outcome.object.uid), warnings: [error.message])
@@ -233,6 +237,7 @@ extension APIServer {
         }
         if let policy = exchange.query("propagationPolicy") { json["propagationPolicy"] = .string(policy) }
         if let orphan = exchange.query("orphanDependents") { json["orphanDependents"] = .bool(Parameter.bool(orphan)) }
+        // The option `ignoreStoreReadErrorWithClusterBreakingPotential`.
         if let ignores = exchange.query(Removal.unsafeOption) {
             json[Removal.unsafeOption] = .bool(Parameter.bool(ignores))
         }

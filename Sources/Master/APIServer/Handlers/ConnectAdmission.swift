@@ -37,6 +37,7 @@ enum ConnectOptions {
         case "PodPortForwardOptions":
             let ports = exchange.request.queryAll("ports").flatMap { $0.split(separator: ",") }.compactMap { Int64($0) }
             if !ports.isEmpty { options["ports"] = .array(ports.map { .int($0) }) }
+        // The proxy options: `rest` is the path after `proxy`.
         default: options["path"] = .string(exchange.path.rest)
         }
         return options

@@ -12,6 +12,7 @@ extension APIServer {
     package func permit(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
+        // A request with a body was already checked, by `admit`, before its body was read.
         if let admitted = request.context as? Admitted {
             return proceedOrRefuse(admitted.audit, nil, "", response, handler)
         }

@@ -29,6 +29,7 @@ extension APIServer {
             }
         }
         if try await decide().outcome == .allowed { return }
+        // This master may lag behind, so it catches up with the leader (ReadIndex) before a denial is final.
         try await objects.store.barrier()
         let decision = try await decide()
         if decision.outcome != .allowed { throw Refusals.refused(createAttributes, decision) }

@@ -14,6 +14,7 @@ struct HealthChecks: Sendable {
     let store: any ReplicatedStore
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
+    /// Records the result of each check for `/metrics/slis`.
     let results = HealthResults()
     /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
     /// balancers ignore `LeaderHeader` and close their connections when they see `retry-after`. The delay gives
@@ -49,6 +50,7 @@ struct HealthChecks: Sendable {
             sendResults(exchange, root, names, singleCheck, excluded, failed: pluginFailures)
             return true
         }
+        // Readiness needs a successful ReadIndex. The store's checks keep kube-apiserver's names, `etcd` and so on.
         store.barrier { [names] outcome in
             var failed = pluginFailures
             if isDraining { failed["shutdown"] = Self.withheldReason }
@@ -61,6 +63,8 @@ struct HealthChecks: Sendable {
         return true
     }
 
+    /// `root` is `healthz`, `livez` or `readyz`, and `names` are its checks. `singleCheck` is empty unless the path
+    /// selects one. `failed` has the reason for each failed check.
     private func sendResults(
         _ exchange: Exchange, _ root: String, _ names: [String], _ singleCheck: String, _ excluded: Set<String>,
         failed: [String: String]

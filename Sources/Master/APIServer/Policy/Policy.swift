@@ -21,6 +21,7 @@ package struct PolicyConfiguration: Sendable {
     package var extendsTokens = true
     /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String]
+    /// The ranges from which Services get cluster IPs and node ports.
     package var network: ServiceNetwork
     /// Static bearer tokens and their users, for the development cluster and for tests.
     package var staticTokens: [String: UserInfo]
@@ -36,7 +37,9 @@ package struct PolicyConfiguration: Sendable {
     package var notReadyTolerationSeconds: Int64 = 300
     package var unreachableTolerationSeconds: Int64 = 300
     package var podSecurity = PodSecurityConfiguration()
+    /// The admission plugins that are enabled or disabled, unlike the default.
     package var plugins = PluginChoice()
+    /// The limits of the admission plugin `EventRateLimit`.
     package var eventLimits: [EventLimit] = []
     /// Where Pod Security counts its decisions.
     package var podSecurityMetrics: PodSecurityMetrics?
@@ -73,7 +76,9 @@ extension PolicyConfiguration {
 package struct Policy: Sendable {
     package let access: AccessControl
     package let admission: AdmissionChain
+    /// The rules of each built-in kind for preparing, validating and deleting its objects.
     package let kinds: KindTable
+    /// Answers TokenReviews, access reviews and TokenRequests.
     package let reviews: Reviews
 
     package init(_ configuration: PolicyConfiguration) {

@@ -73,6 +73,7 @@ package struct Reviews: Sendable {
         let audiences = object["spec", "audiences"]?.elements.compactMap(\.string) ?? []
         var status: JSON
         switch access.authenticator.authenticate(token: token, audiences: audiences, now: now, reader: reader) {
+        // `matched` are the audiences for which the token is valid.
         case .user(let identity, let matched):
             status = [
                 "authenticated": true, "user": identity.user.tree, "audiences": .array(matched.map { .string($0) })
@@ -92,6 +93,7 @@ extension Reviews {
     private static let group = "authorization.k8s.io"
 
     /// Answers an access review for `user` or, if that is nil, for the user in its spec.
+    /// `namespace` is set only for a LocalSubjectAccessReview.
     private func accessReview(
         _ object: JSON, user: UserInfo?, namespace: String?, _ reader: any ObjectReader
     )

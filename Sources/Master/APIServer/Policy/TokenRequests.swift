@@ -69,6 +69,7 @@ struct TokenRequests: Sendable {
         try throwIfInvalid(issues, "")
     }
 
+    /// The claims that every token has. `exp` is a placeholder, which `issue` overwrites.
     private func baseClaims(_ account: JSON, _ audiences: [String], now: Double) -> JSON {
         let seconds = Int64(now)
         return [
@@ -82,6 +83,7 @@ struct TokenRequests: Sendable {
         ]
     }
 
+    /// Adds the claims that tie the token to the object in `reference`, the request's `boundObjectRef`, if any.
     private func bind(
         _ claims: inout JSON, _ reference: JSON?, account: JSON, reader: any ObjectReader
     )

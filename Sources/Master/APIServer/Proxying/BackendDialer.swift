@@ -84,6 +84,7 @@ struct BackendDialer: Sendable {
         defer { recordEnd() }
         var headers = ProxyHeaders.forClient(backendResponse.headers)
         var pageRewriter = links.flatMap { PageRewriter(backendResponse, $0) }
+        // In a redirect only the `Location` is rewritten, not the body.
         if let links, let index = headers.firstIndex(where: { $0.0 == "location" }) {
             headers[index].1 = links.rewritten(headers[index].1)
             pageRewriter = nil
@@ -120,6 +121,7 @@ struct BackendDialer: Sendable {
         do { backendResponse = try await http.upgrade(upgradeRequest) } catch {
             throw Status.internalError("error dialing backend: \(error)")
         }
+        // There is a connection only if the backend has accepted the upgrade.
         if let backend = backendResponse.connection {
             let recordEnd = exchange.observer.streamStarted(exchange)
             backend.onClose { recordEnd() }
@@ -133,6 +135,7 @@ struct BackendDialer: Sendable {
         let (headers, type) = (
             ProxyHeaders.forClient(backendResponse.headers), backendResponse.headers.first(name: "content-type") ?? ""
         )
+        // Sends the response as soon as the audit log allows it.
         exchange.recorded(backendResponse.status, type, backendResponse.body) { [response = exchange.response] in
             response.send(status: backendResponse.status, headers: headers, body: backendResponse.body)
         }

@@ -18,9 +18,11 @@ enum ChannelBridge {
     static let internalError: UInt16 = 1011
 
     /// Joins a client's command session to the kubelet's.
+    /// `codec` encodes the channels as the client's subprotocol demands.
     static func join(_ client: WebSocketConnection, _ codec: ChannelCodec, _ kubelet: WebSocketConnection) {
         client.onClose { _ in kubelet.close() }
         kubelet.onClose { code in client.close(code: code == abnormalClosure ? internalError : code) }
+        // A subprotocol name without `base64.` selects binary messages, which the kubelet uses.
         let binary = ChannelCodec("")
         client.onMessage { message, _ in
             guard let (channel, bytes) = codec.decode(message) else { return }
@@ -75,6 +77,7 @@ enum ChannelBridge {
             guard let errors = kubelet.open([("streamtype", "error")] + streamHeaders),
                 let data = kubelet.open([("streamtype", "data")] + streamHeaders)
             else { return client.close(code: internalError) }
+            // Only the kubelet writes to the error stream.
             errors.finishSending()
             relay(errors, to: client, codec, UInt8(2 * index + 1), kubelet)
             relay(data, to: client, codec, UInt8(2 * index), kubelet)

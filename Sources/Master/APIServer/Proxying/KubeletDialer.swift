@@ -1,5 +1,5 @@
-// Calls kubelets with the master's client certificate: relays logs, and joins upgraded connections. It does not read
-// the content of a stream: WebSocket and SPDY frames, handshake keys included, pass as bytes.
+// Calls kubelets with the master's client certificate: relays logs, and joins upgraded connections. `splice` passes
+// WebSocket and SPDY frames on as bytes; the `translate` functions convert protocols that kubelets do not support.
 import API
 import Logging
 import NIOCore
@@ -54,6 +54,7 @@ struct KubeletDialer: Sendable {
             throw Status.badRequest("unable to upgrade: only binary.k8s.io and base64.binary.k8s.io are supported")
         }
         let recordEnd = exchange.observer.streamStarted(exchange)
+        // The first closure runs instead of `then` if the client is gone before the upgrade.
         exchange.response.acceptWebSocket(subprotocol) {
             stream.body.cancel()
             recordEnd()
@@ -117,6 +118,7 @@ struct KubeletDialer: Sendable {
     }
 
     /// Runs a command for a client whose channel protocol kubelets do not support.
+    /// `subprotocol` is used with the client, and `kubeletProtocol` with the kubelet.
     func translateCommand(
         _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String,
         to kubeletProtocol: String

@@ -7,7 +7,9 @@ package struct LinkRewriter {
 
     private enum State {
         case text
+        /// Inside a tag. `quote` is the quotation mark of the attribute value that is open, if any.
         case tag(quote: UInt8?)
+        /// Inside a comment, directly after this many `-`.
         case comment(dashes: Int)
         /// The content of an element without inner tags, up to its end tag, of which `matched` bytes were read.
         case raw(end: [UInt8], matched: Int)
@@ -101,6 +103,7 @@ private struct TagParser {
     ]
 
     private let bytes: [UInt8]
+    /// Begins after the `<`.
     private var position = 1
     private(set) var element = ""
 

@@ -3,7 +3,7 @@
 import API
 import NetHTTP
 
-/// The destination of a stream to a pod.
+/// The destination of a stream to a pod; `endpoint` is its kubelet.
 struct PodTarget: Sendable, Hashable {
     var namespace: String
     var pod: String

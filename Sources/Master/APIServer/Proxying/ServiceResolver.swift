@@ -29,6 +29,7 @@ struct ClusterServices: ServiceResolver {
             let backend = EndpointChoice.choose(
                 slices, portName: portName, service, using: &generator, where: { _ in true })
         else { throw Status.serviceUnavailable("no endpoints available for service \(Go.quote(name))") }
+        // The Service's DNS name is the one that TLS verifies; the connection goes to the address in `via`.
         return HTTPEndpoint(
             host: "\(name).\(namespace).svc", port: port, isSecure: true,
             via: route(to: backend.address, backend.port, node: backend.node, reader))

@@ -34,6 +34,7 @@ package struct RequestPath: Sendable, Hashable {
         while segments.last == "" { segments.removeLast() }
         guard let parts = request.parseGroupVersion(segments) else { return request }
         request.parseResource(parts, method: method, isWatch: isWatch)
+        // Such a path counts as a non-resource path, which no handler serves.
         if request.hasEmptySegment(segments) {
             return RequestPath(isResource: false, verb: method.lowercased(), path: path)
         }

@@ -20,6 +20,7 @@ struct Exchange: Sendable {
     var catalogue: Catalogue
     /// Limits the bytes of large responses that the user's clients have not read yet.
     let responseBudget: FairBudget
+    /// The response's encoding and form (object, Table or metadata), as negotiated from `Accept`.
     var representation = Representation.json
     /// Warnings that every answer to this request carries.
     var warnings: [String] = []
@@ -168,5 +169,6 @@ extension Exchange {
         }
     }
 
+    /// The warning for a read that was answered without a leader.
     static let staleWarning = "no leader is known: this answer is from memory and may be out of date"
 }

@@ -16,6 +16,7 @@ package final class LeaseRenewalBatcher: Sendable {
     package func join(timerOn eventLoop: any EventLoop) async {
         await withCheckedContinuation { continuation in
             let isFirst = waiting.withLock { waiting in
+                // Has no effect while no interval runs.
                 waiting?.append(continuation)
                 guard waiting == nil else { return false }
                 waiting = []
@@ -34,6 +35,7 @@ package final class LeaseRenewalBatcher: Sendable {
         // The future also completes when the event loop shuts down, so no renewal waits forever.
         eventLoop.scheduleTask(in: Self.interval) {}.futureResult.whenComplete { [self] _ in
             let due = waiting.withLock { waiting in
+                // Another interval follows only if renewals waited in this one.
                 defer { waiting = waiting?.isEmpty == false ? [] : nil }
                 return waiting ?? []
             }

@@ -20,6 +20,7 @@ extension Refusals {
     /// The error for a request for a custom resource in protobuf. Custom resources have no protobuf encoding.
     static let noProtobuf = Status.notAcceptable(["application/json", "application/yaml"])
 
+    /// Throws 415 if the request's body is protobuf. Called for writes of custom resources.
     static func checkNoProtobuf(_ exchange: Exchange) throws(StatusError) {
         let type = exchange.request.header("content-type").flatMap { MediaType($0)?.type }
         if type != Encoding.protobuf.contentType { return }
@@ -37,6 +38,7 @@ extension Refusals {
 
     /// The 406 error for an Accept header. `streams` says that the path can also be watched.
     static func notAcceptable(_ refusal: Representation.Refusal, streams: Bool = false) -> StatusError {
+        // `.noForm`: a media type is supported, but its `as=` parameter is not. `.noMediaType`: none is supported.
         switch refusal {
         case .noForm: return Status.notAcceptable(Encoding.mediaTypes)
         case .noMediaType:

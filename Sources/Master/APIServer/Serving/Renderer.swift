@@ -10,6 +10,7 @@ import Objects
 struct ListMeta: Sendable {
     var revision: Revision
     var continueToken = ""
+    /// The number of objects after this page; nil if it is unknown or the list is complete.
     var remaining: Int?
 
     var tree: JSON {
@@ -44,6 +45,7 @@ struct Renderer: Sendable {
 
     /// Converts one object to the requested form. Throws 406 if a list form was requested.
     func shaped(_ object: JSON, _ resource: ResourceSchema, _ form: Form, rows: RowObject) throws(StatusError) -> JSON {
+        // `.metadata` is PartialObjectMetadata, and `version` is that of `meta.k8s.io`.
         switch form {
         case .object: return object
         case .table(let version):
@@ -66,6 +68,7 @@ struct Renderer: Sendable {
             && resource.isServedAsStored(stored)
         {
             var buffer = ByteBuffer()
+            // The stored JSON lacks the resourceVersion (at most `spliceBytesMax`), `kind` and `apiVersion`.
             buffer.reserveCapacity(stored.textBytes + StoredObject.spliceBytesMax + 128)
             stored.writeObject(resource.kind, into: &buffer)
             buffer.writeStaticString("\n")
@@ -79,6 +82,7 @@ struct Renderer: Sendable {
     }
 
     /// A list in the requested form.
+    /// `storedBytes` is the size of all its objects, and only sizes the buffer.
     func list(
         _ objects: [FeedObject], storedBytes: Int, _ meta: ListMeta, _ resource: ResourceSchema,
         _ representation: Representation, rows: RowObject
@@ -132,6 +136,7 @@ struct Renderer: Sendable {
         for object in objects {
             buffer.writeStaticString(isFirst ? "{" : ",{")
             isFirst = false
+            // Also writes the object's closing brace.
             object.stored.writeMembers(into: &buffer)
         }
         buffer.writeStaticString("]}\n")
@@ -183,6 +188,8 @@ struct Renderer: Sendable {
         }
     }
 
+    /// Builds a Table of `meta.k8s.io/<version>`. `metadata` is the Table's own, and `rows` is `includeObject`. A watch
+    /// sets `includesColumns` only for its first event.
     func table(
         _ objects: [JSON], _ resource: ResourceSchema, _ version: String, _ metadata: JSON, _ rows: RowObject,
         includesColumns: Bool = true

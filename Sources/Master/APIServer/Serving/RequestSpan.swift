@@ -23,6 +23,7 @@ struct RequestSpan: Sendable {
     var propagatedContext: TraceContext? { caller == nil || !requestContext.isSampled ? nil : requestContext }
 
     func end(_ exchange: Exchange, status: Int) {
+        // The times and the revision of a write, and the UID of the pod that it created; nil for a read.
         let marks = exchange.times?.marks
         var context = requestContext
         // Makes the request that creates a pod the root of that pod's trace, which the kubelet can derive from the
@@ -32,6 +33,7 @@ struct RequestSpan: Sendable {
         }
         let attributes = exchange.attributes
         let target = attributes.isResourceRequest ? attributes.resource : attributes.path
+        // The parent 0 marks a root span.
         tracer.record(
             Span(
                 "\(attributes.verb) \(target)", context, parent: caller?.span ?? 0, kind: .server, start: began,

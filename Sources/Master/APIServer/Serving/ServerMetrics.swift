@@ -44,6 +44,7 @@ final class ServerMetrics: Sendable {
         certificates = registry.histogram(
             "apiserver_client_certificate_expiration_seconds",
             help: "Seconds that the certificates of clients are still valid, by request.",
+            // The bounds are written in hours.
             buckets: [0, 0.5, 1, 2, 6, 12, 24, 48, 96, 168, 720, 2160, 4320, 8640].map { $0 * 3600 })
         ProcessMetrics.register(registry)
     }
@@ -135,6 +136,7 @@ final class RequestObserver: Sendable {
         init(_ exchange: Exchange) {
             let attributes = exchange.attributes
             verb = Self.verb(attributes, exchange.request)
+            // `subresourceNames` includes "", for the resource itself.
             guard attributes.isResourceRequest,
                 exchange.renderer.schema.resource(
                     GroupVersionResource(attributes.group, attributes.version, attributes.resource))?.subresourceNames

@@ -7,9 +7,11 @@ final class SlowRequests: Sendable {
     private struct Period {
         var beganAt = 0.0
         var lines = 0
+        /// The number of slow requests that were not logged since the last line.
         var skipped = 0
     }
 
+    /// A request that takes this long is slow.
     static let secondsMin = 1.0
     private static let linesMax = 10
     private static let periodSeconds = 10.0

@@ -20,6 +20,7 @@ struct ContinueToken: Sendable, Hashable {
             throw Status.badRequest("invalid continue token: continue key is not valid: illegal base64 data")
         }
         do {
+            // See `encoded` for the format.
             let json = try JSON.parse(bytes)
             guard json["v"]?.string == "meta.k8s.io/v1", let rawRevision = json["rv"]?.int,
                 let start = json["start"]?.string, start.utf8.last == 0

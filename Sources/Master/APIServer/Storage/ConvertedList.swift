@@ -17,6 +17,7 @@ struct ConvertedList: Sendable {
     private(set) var entries: [Entry] = []
     /// The position at which the list continues; nil if it is complete.
     private(set) var next: [UInt8]?
+    /// The number of objects after this page; nil with selectors, or if the list is complete.
     private(set) var remaining: Int?
 
     /// `initialScan` has the filter, the limit and the start of the list.
@@ -27,6 +28,7 @@ struct ConvertedList: Sendable {
         let (limit, filter, resource) = (scan.limit, scan.filter, scan.resource)
         scan.filter = filter.nameAndNamespaceOnly
         while true {
+            // A limit of 0 means none. With selectors, it is unknown how many objects are needed to fill the page.
             scan.limit = limit > 0 && filter.isEverything ? min(Self.batchMax, limit - entries.count) : Self.batchMax
             let page = try scan.run()
             let unconverted = page.objects.map { Entry(namespace: $0.namespace, name: $0.name, stored: $0.stored) }

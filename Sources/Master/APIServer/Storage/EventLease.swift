@@ -14,12 +14,14 @@ final class EventLease: Sendable {
     private let current = Mutex<(lease: LeaseID, since: Double)?>(nil)
 
     /// The lease to write an event under.
+    /// It is `.none` if the store grants none.
     func lease(_ store: any ReplicatedStore, now: Double) async -> LeaseID {
         let sharedLease = current.withLock { current in
             current.flatMap { now - $0.since < Self.shareSeconds && now >= $0.since ? $0.lease : nil }
         }
         if let sharedLease { return sharedLease }
         do {
+            // The lease lasts longer by the sharing time, so that its last Event also gets the full time to live.
             let granted = try await store.grantLease(ttlSeconds: Self.timeToLiveSeconds + Int64(Self.shareSeconds))
             current.withLock { $0 = (granted, now) }
             return granted

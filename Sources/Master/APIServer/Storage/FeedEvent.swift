@@ -41,6 +41,7 @@ final class FeedObject {
         cachedTree = nil
     }
 
+    /// The parsed object in the version of `resource`; null if it cannot be parsed.
     func tree(_ resource: ResourceSchema) -> JSON {
         if let cachedTree, cachedTree.apiVersion == resource.kind.apiVersion { return cachedTree }
         let json = stored.tree(resource) ?? .null
@@ -57,6 +58,7 @@ final class FeedEvent {
     /// The cached encodings. There are few, so a linear search is cheaper than a hash.
     private var encoded: [(key: EncodingKey, bytes: ByteBuffer)] = []
 
+    /// Everything that an event's bytes depend on. `rows` (`includeObject`) and `includesColumns` concern Tables.
     struct EncodingKey: Equatable {
         var type: WatchEventType
         var apiVersion: String
@@ -105,6 +107,7 @@ final class FeedEvent {
 
 extension FeedEvent {
     /// Creates the event from a store event; nil if neither the old nor the new value is a valid stored object.
+    /// `resourcePrefixCount` is the length in bytes of the resource's key prefix.
     convenience init?(_ event: KVEvent, resourcePrefixCount: Int, isNamespaced: Bool) {
         guard let (namespace, name) = ObjectKey.split(event.current.key, resourcePrefixCount, isNamespaced) else {
             return nil

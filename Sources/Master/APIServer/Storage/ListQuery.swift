@@ -10,6 +10,7 @@ struct ListQuery: Sendable {
     var resourceVersion: String
     /// The parameter `resourceVersionMatch`.
     var match: String
+    /// The maximum number of objects in a page; 0 for no limit.
     var limit: Int
     var continueToken: ContinueToken?
     var isWatch: Bool
@@ -19,6 +20,7 @@ struct ListQuery: Sendable {
     var timeoutSeconds: Int?
 
     /// Reads parameters by name; throws 400 or 422.
+    /// `name` is set only for a watch on the path of one object.
     static func parse(
         _ schema: ResourceSchema, name: String?, isWatch: Bool, _ parameter: (String) -> String?
     ) throws(StatusError) -> ListQuery {
@@ -86,6 +88,7 @@ struct ListQuery: Sendable {
     /// How fresh the list must be.
     func freshness() throws(StatusError) -> Freshness {
         if let token = continueToken { return token.revision.map { .exactly($0) } ?? .linearizable }
+        // "" gives `.linearizable`, "0" gives `.any`, and any other number `.atLeast`.
         guard let freshness = Freshness.parse(resourceVersion) else {
             throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(resourceVersion))")
         }

@@ -1,5 +1,5 @@
-// Executes a list: walks the objects in key order, applies the selectors, stops at the limit and creates the `continue`
-// token.
+// Executes a list: walks the objects in key order, applies the selectors, stops at the limit and reports the position
+// for the `continue` token.
 import API
 import Access
 import KVCore
@@ -9,6 +9,7 @@ import Objects
 struct ListScan {
     let view: KVView
     let resource: ResourceSchema
+    /// The common beginning of the store keys in the list: the resource, and the namespace if there is one.
     let prefix: String
     /// Whether a name identifies at most one key: true within one namespace, and for cluster-scoped kinds.
     private let isNameUnique: Bool
@@ -42,6 +43,7 @@ struct ListScan {
     /// The result of a scan.
     struct Result {
         var objects: [FeedObject] = []
+        /// The size of the objects' JSON.
         var storedBytes = 0
         /// The position at which the list continues; nil if it is complete.
         var next: [UInt8]?
@@ -58,6 +60,8 @@ struct ListScan {
         var pageEndKey: Key?
         var lastKey: Key?
         var unreadable: KeyValue?
+        // The view may skip objects whose Bloom filter, computed by `sign`, lacks the terms that the selectors require.
+        // The closure returns false to stop.
         view.forEach(range, containing: filter.signature, sign: StoredTerms.signature) { kv in
             if (limit > 0 && result.objects.count == limit) || (bytesMax > 0 && result.storedBytes >= bytesMax) {
                 pageEndKey = lastKey

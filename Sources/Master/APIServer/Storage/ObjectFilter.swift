@@ -6,6 +6,7 @@ import KVCore
 struct ObjectFilter: Sendable {
     var labels: LabelSelector
     var fields: FieldSelector
+    /// The only name and the only namespace that can match; nil for any.
     private var name: String?
     private var namespace: String?
     /// The only node whose pods can match.
@@ -26,6 +27,7 @@ struct ObjectFilter: Sendable {
         self.labels = labels.isEmpty ? .everything : try LabelSelector(labels)
         self.fields = fields.isEmpty ? .everything : try FieldSelector(fields, for: schema)
         resource = schema
+        // `required` returns the value that the selector demands with `=`, if any.
         self.name = name ?? self.fields.required("metadata.name")
         namespace = self.fields.required("metadata.namespace")
         let isPod = schema.resource == .pods

@@ -57,6 +57,7 @@ package final class PodJournal: Sendable {
             manager: String(call.fieldManager.prefix(Self.stringLengthMax)),
             request: RequestScope.auditID.map { String($0.prefix(Self.stringLengthMax)) }, began: times.began,
             marks: times.marks)
+        // Tells the request's tracing span which pod it has created.
         if action == .create { times.create(pod: pod.uid) }
         append(write, uid: pod.uid)
         trace(write, pod)
@@ -85,6 +86,7 @@ package final class PodJournal: Sendable {
         guard let tracer, write.request == nil, let committed = write.marks.committed,
             let podContext = tracer.context(ofPod: pod.uid, annotation: pod.annotations[TraceContext.annotation])
         else { return }
+        // The creation is the root span of the pod's trace (parent 0), and the binding is its child.
         let isCreation = write.action == .create
         tracer.record(
             Span(

@@ -6,7 +6,9 @@ import Objects
 /// DeleteOptions as body and query give them.
 package struct Removal: Sendable, Hashable {
     var gracePeriodSeconds: Int?
+    /// The `propagationPolicy`; nil leaves it to the object's finalizers and its kind's default.
     var propagation: String?
+    /// The preconditions: the UID and the resourceVersion that the object must have.
     var uid: String?
     var resourceVersion: String?
     var isDryRun = false
@@ -24,6 +26,7 @@ package struct Removal: Sendable, Hashable {
     /// Reads a DeleteOptions object. Throws 422 for values that upstream rejects.
     init(_ json: JSON) throws(StatusError) {
         gracePeriodSeconds = json["gracePeriodSeconds"]?.int.flatMap { Int(exactly: $0) }
+        // As in Kubernetes, a negative grace period counts as one second.
         if let grace = gracePeriodSeconds, grace < 0 { gracePeriodSeconds = 1 }
         propagation = json["propagationPolicy"]?.string
         uid = json["preconditions", "uid"]?.string
@@ -77,6 +80,7 @@ extension Removal {
     }
 
     func checkPreconditions(_ object: JSON, _ kind: GroupVersionKind) throws(StatusError) {
+        // Upstream's messages name the kind here, not the resource.
         let resource = GroupVersionResource(kind.group, kind.version, kind.kind)
         if let uid, uid != object.uid {
             throw Status.conflict(
@@ -112,12 +116,14 @@ extension Removal {
 
     /// Decides on a repeated deletion of an object that is already marked. The request can shorten the grace period but
     /// not extend it. `hasFinalizers` says that finalizers remain.
+    /// `withFinalizers` is `stored` with the finalizers that follow from this request's propagation policy.
     private func decideRepeated(
         _ stored: JSON, _ withFinalizers: JSON, grace: Int, hasFinalizers: Bool, now: Double
     ) -> RemovalDecision {
         var object = withFinalizers
         let pendingGrace = Int(stored["metadata", "deletionGracePeriodSeconds"]?.int ?? 0)
         if grace == 0 || pendingGrace == 0 {
+            // Namespaces and CRDs (`Definition.kind`) have no grace period.
             let hasGrace = !Self.isNamespace(object) && object.kind != Definition.kind.kind
             if hasGrace { object["metadata", "deletionGracePeriodSeconds"] = 0 }
             if !hasFinalizers { return .remove(object) }

@@ -17,6 +17,7 @@ extension ResourceStore {
         // Skips webhooks and policies for a binding or eviction, because they have already seen the posted object.
         let isPosted = call.subresource == "binding" || attributes.subresource == "eviction"
         let isInNamespace = !attributes.namespace.isEmpty || attributes.resource == "namespaces"
+        // The properties of the request by which the rules of webhooks and policies select it.
         let shape = RequestShape(
             operation, GroupVersionResource(attributes.group, attributes.version, attributes.resource),
             subresource: attributes.subresource, isInNamespace: isInNamespace)
@@ -57,6 +58,7 @@ extension ResourceStore {
     }
 
     /// Runs admission on an object that a client posts as an action. Webhooks and policies may change or reject it.
+    /// `notes` are their warnings and audit annotations.
     func admitPosted(
         _ call: WriteCall, _ operation: WriteRequest.Operation, _ object: JSON, _ view: KVView
     ) throws(StatusError) -> (object: JSON, notes: AdmissionNotes) {
@@ -76,6 +78,7 @@ extension ResourceStore {
         subject.subresource = attributes.subresource
         subject.isDryRun = call.isDryRun
         do throws(StatusError) {
+            // If the first pass changes the object, a second one runs those with `reinvocationPolicy: IfNeeded`.
             if try dynamic.mutate(&subject) { _ = try dynamic.mutate(&subject, isSecondPass: true) }
             try dynamic.validate(subject)
         } catch {
@@ -88,6 +91,7 @@ extension ResourceStore {
 
     /// The options of an exec, attach, port-forward or proxy after admission.
     func admitConnectOptions(_ call: WriteCall, _ options: JSON) async throws(StatusError) -> WriteOutcome {
+        // Nothing is written, so there is no Raft term to check. `commit` repeats the closure as webhooks respond.
         try await commit(nil, call.consultation) { (view) throws(StatusError) in
             let (object, notes) = try admitPosted(call, .connect, options, view)
             return .answer(WriteOutcome(object: object, warnings: notes.warnings), notes.annotations)
@@ -100,6 +104,7 @@ extension ResourceStore {
         _ questions: [WebhookCall], _ consultation: Consultation, _ view: KVView, after timeSpent: Duration
     ) async throws(StatusError) -> Duration {
         let timeLeft = webhookTimeMax - timeSpent
+        // `isExhausted` says that the write has paused for webhooks too often.
         guard timeLeft > .zero, !consultation.isExhausted else {
             throw Status.timeout("request did not complete within requested timeout")
         }

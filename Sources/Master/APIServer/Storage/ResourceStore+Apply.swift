@@ -25,6 +25,7 @@ extension ResourceStore {
         let call = await withEventLease(original)
         if call.subresource == "scale" { throw Status.unsupportedPatchType() }
         let config = try Self.validatedConfig(request.config, call)
+        // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
             var call = call
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
@@ -67,6 +68,7 @@ extension ResourceStore {
         }
     }
 
+    /// Plans the apply of an object that does not exist yet.
     private func planApplyCreate(
         _ original: WriteCall, _ config: JSON, _ decoder: BodyDecoder, _ view: KVView
     ) throws(StatusError) -> WritePlan {
@@ -107,10 +109,12 @@ extension ResourceStore {
     }
 
     /// The `managedFields` after an ordinary write; nil if none are tracked.
+    /// `old` is nil for a creation.
     func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields? {
         if let appliedManagedFields = call.appliedManagedFields { return appliedManagedFields }
         let existing = ManagedFields(old?["metadata", "managedFields"]) ?? ManagedFields()
         var owners = existing
+        // The client has changed `managedFields` itself. An empty or unreadable value ends the tracking.
         if let requested = new["metadata", "managedFields"], requested != old?["metadata", "managedFields"] {
             guard let replacement = ManagedFields(requested), !replacement.isEmpty else { return nil }
             owners = replacement

@@ -39,6 +39,7 @@ extension ResourceStore {
         call.name = object.name
         var prepared = withSystemMetadata(object, call, uid: Identity.uid())
         let isPod = call.gvr == .pods
+        // Passes the client's trace on to the components that handle the pod.
         if isPod, let context = call.consultation.times.context {
             prepared["metadata", "annotations", TraceContext.annotation] = .string(context.traceparent)
         }
@@ -69,6 +70,7 @@ extension ResourceStore {
         call.attributes.verb = "create"
         let decision = policy.access.authorize(call.attributes, reader: reader(view))
         if decision.outcome != .allowed { throw Refusals.refused(call.attributes, decision) }
+        // `consultation` keeps the UID and the time the same when the write is planned again.
         return try planCreate(call, withSystemMetadata(object, call, uid: call.consultation.uid), view)
     }
 
@@ -90,6 +92,8 @@ extension ResourceStore {
         try throwIfInvalid(behavior.validateCreate(write), call, write)
         try admission.validate(&write)
         if view.get(call.key) != nil { throw Status.alreadyExists(call.gvr, call.name) }
+        // Allocates, for example, a Service's addresses. It adds conditions to `write.guards` and further writes to
+        // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
@@ -98,6 +102,7 @@ extension ResourceStore {
         let charge = try quotaCharge(write, view)
         if call.isDryRun {
             outcome.object["metadata", "resourceVersion"] = nil
+            // A plan without a transaction.
             return .answer(outcome, admission.annotations)
         }
         let guards = [.absent(call.key)] + namespaceGuard(call, view) + write.guards
@@ -118,6 +123,7 @@ extension ResourceStore {
 
     func throwIfInvalid(_ errors: [FieldError], _ call: WriteCall, _ write: WriteRequest) throws(StatusError) {
         if errors.isEmpty { return }
+        // Errors about an Event of `events.k8s.io` name the core kind.
         let isEvent = write.kind.group == EventConversion.group
         let kind = isEvent ? GroupVersionKind("", "v1", write.kind.kind) : write.kind
         var refusal = Status.invalid(kind, call.name, errors)

@@ -11,6 +11,7 @@ extension ResourceStore {
     /// Deletes one object.
     func delete(_ call: WriteCall, _ removal: Removal) async throws(StatusError) -> WriteOutcome {
         try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+            // Uses the version in which the object is stored, so that no conversion webhook is needed.
             try planDelete(inStoredVersion(call, view), removal, view)
         }
     }
@@ -19,6 +20,7 @@ extension ResourceStore {
     func planDelete(
         _ call: WriteCall, _ removal: Removal, _ view: KVView, change: (JSON) -> JSON = { $0 }
     ) throws(StatusError) -> WritePlan {
+        // Handles an object that cannot be decrypted.
         if let unsafe = try planUnsafeDelete(call, removal, view) { return unsafe }
         guard let kv = view.get(call.key),
             let stored = StoredObject(kv.value, revision: kv.modRevision)?.tree(call.resource)
@@ -44,6 +46,8 @@ extension ResourceStore {
         return plan
     }
 
+    /// Turns the decision into a transaction that succeeds only if the record `kv` is unchanged. `.answer` is a plan
+    /// that writes nothing, and `stamped` sets the object's resourceVersion.
     private func planDecision(
         _ call: WriteCall, _ decision: RemovalDecision, _ kv: KeyValue, _ write: WriteRequest,
         _ behavior: any KindBehavior, _ view: KVView
@@ -55,6 +59,7 @@ extension ResourceStore {
             var outcome = WriteOutcome.of(object, call.resource.kind, write.warnings)
             outcome.isRemoved = true
             if call.isDryRun { return .answer(outcome.stamped(kv.modRevision)) }
+            // `release` frees the object's allocations, such as a Service's addresses.
             let ops: [Op] = [.delete(call.key)] + behavior.release(object, view: view) + write.effects
             return WritePlan(txn: Txn(compares: guards, success: ops), outcome: outcome)
         case .keep(let object):
@@ -83,6 +88,7 @@ extension ResourceStore {
             var objectCall = call
             objectCall.name = object.name
             objectCall.namespace = call.resource.isNamespaced ? object.namespace : nil
+            // Each deletion has its own webhook responses and timestamp.
             objectCall.consultation = Consultation()
             return objectCall
         }

@@ -13,6 +13,7 @@ extension ResourceStore {
         let write = WriteRequest(
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: now())
+        // `awaited` returns the store key of the missing object, if there is one.
         guard policy.admission.awaited(write, reader: reader()) != nil else { return }
         // Catches up first, because this master may not have the namespace yet. If that fails, the create reports the
         // error.

@@ -21,8 +21,11 @@ extension ResourceStore {
     func postVirtual(_ call: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
         if call.subresource == "token" { try await store.barrier() }
         await policy.reviews.prepare(call.attributes, object, now: now())
+        // Nothing is written (`.answer`), so there is no Raft term to check. `commit` repeats the closure as webhooks
+        // respond.
         return try await commit(nil, call.consultation) { (view) throws(StatusError) in
             let reader = reader(view)
+            // The ServiceAccount of a token request; nil for a review.
             var parent: JSON?
             if !call.subresource.isEmpty {
                 parent = reader.get(call.gvr, namespace: call.namespace, name: call.name)

@@ -7,6 +7,7 @@ import Objects
 
 extension ResourceStore {
     /// Replaces an object, its status, its scale, or another subresource that holds the whole object.
+    /// `raw` is the parsed body, not yet checked against the schema.
     func replace(
         _ call: WriteCall, _ raw: BodyDecoder.Raw, _ decoder: BodyDecoder
     ) async throws(StatusError) -> WriteOutcome {
@@ -48,6 +49,7 @@ extension ResourceStore {
         let result = try apply(type, patch, to: stored, kind, decoder, &patchProblems)
         var decoder = decoder
         decoder.problems = patchProblems + decoder.problems
+        // As upstream does, sorts the keys of free-form fields (a ControllerRevision's `data`) that the patch changed.
         return try decodePatched(decoder.sortingFreeForm(result, kind, unlessSameAs: stored), kind, decoder)
     }
 
@@ -72,6 +74,7 @@ extension ResourceStore {
     {
         do { return try decoder.check(patched, as: kind) } catch {
             guard error.code == 400 else { throw error }
+            // Keeps only the cause from the decoder's message.
             let marker = "cannot be handled as a \(kind.kind): "
             let message = error.message.suffix(after: marker) ?? error.message
             throw Status.patchInvalid(sortedMembers(patched), message)
@@ -95,6 +98,8 @@ extension ResourceStore {
         }
     }
 
+    /// Throws if the object has a name or a namespace that differs from the URL's. Unlike `requireMatchingName`, it
+    /// accepts an object without a name.
     package static func checkName(_ object: JSON, _ call: WriteCall) throws(StatusError) {
         try checkNamespace(object, call.namespace)
         if !object.name.isEmpty && object.name != call.name {

@@ -28,6 +28,7 @@ extension ResourceStore {
             if !version.isEmpty && version != object.resourceVersion {
                 throw Status.conflict(finalCall.gvr, finalCall.name)
             }
+            // The path is `spec.replicas`, or a custom resource's `specReplicasPath`.
             object.setValue(.int(replicas), at: Scale.replicas(finalCall.resource))
             return BodyDecoder.Decoded(object: object)
         }

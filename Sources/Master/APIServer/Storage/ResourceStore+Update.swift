@@ -15,6 +15,7 @@ extension ResourceStore {
     func update(_ original: WriteCall, _ transform: @escaping Transformation) async throws(StatusError) -> WriteOutcome
     {
         let call = await withEventLease(original)
+        // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
         return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planUpsert(call, transform, view)
@@ -76,8 +77,11 @@ extension ResourceStore {
             )
         }
         try admission.validate(&write)
+        // Allocates, for example, a Service's addresses. It adds conditions to `write.guards` and further writes to
+        // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
+        // The new `managedFields`; nil if they are not tracked for this object.
         let owners = owners(after: call, from: old, to: requested)
         let charge = try quotaCharge(write, view)
         var plan = planSave(call, old: old, kv: kv, write, owners, behavior, view)
@@ -109,6 +113,8 @@ extension ResourceStore {
                 outcome: outcome)
         }
         let value = encoded(object, call, view)
+        // The answer if nothing has changed. A custom resource that a webhook must convert is compared again after the
+        // conversion (`unconverted`).
         var unchanged = outcome
         unchanged.object["metadata", "resourceVersion"] = .string(old.resourceVersion)
         // A value that was encrypted with an old key is rewritten even if it is unchanged.
@@ -170,6 +176,7 @@ extension ResourceStore {
         return object
     }
 
+    /// The errors for finalizers that are added to an object that is being deleted.
     static func finalizerErrors(_ write: WriteRequest) -> [FieldError] {
         guard let old = write.old, old.isBeingDeleted else { return [] }
         let added = write.object.finalizers.filter { !old.finalizers.contains($0) }

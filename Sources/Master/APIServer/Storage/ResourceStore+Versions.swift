@@ -29,8 +29,8 @@ extension ResourceStore {
         }
     }
 
-    /// The stored object in the version of the write; nil if it is unreadable. Throws if `convertStoredObject` did not
-    /// convert it.
+    /// The stored object in the version of the write; nil if it is damaged. Throws if it cannot be decrypted, or if
+    /// `convertStoredObject` did not convert it.
     func storedObject(_ kv: KeyValue, _ call: WriteCall) throws(StatusError) -> JSON? {
         if kv.isEncrypted { throw Refusals.unreadable(kv, store.opener) }
         guard let stored = StoredObject(kv.value, revision: kv.modRevision) else { return nil }
@@ -64,8 +64,11 @@ extension ResourceStore {
     /// The value to store for an object in the version of the call.
     func encoded(_ object: JSON, _ call: WriteCall, _ view: KVView) -> [UInt8] {
         let traits = call.resource.custom?.traits
+        // With a webhook, the value has the call's version; `inStorageVersion` converts it later if necessary.
+        // Without one, it needs no conversion and is labelled with the CRD's storage version.
         let value = StoredObject.encode(
             object, version: traits.map { $0.webhook == nil ? $0.storageVersion : $0.version })
+        // Only CRDs are compressed, and only if all members of the store can read that.
         return call.gvr == Definition.resource && view.allowsCompressedValues ? StoredObject.compressed(value) : value
     }
 
@@ -78,7 +81,8 @@ extension ResourceStore {
         return UnconvertedObject(object: object, call: call, unchanged: unchanged)
     }
 
-    /// The plan with its new object converted to the stored version of the kind.
+    /// The plan with its new object converted to the CRD's storage version, in which all new values are written. The
+    /// "stored version" of an existing object may be an earlier storage version.
     func inStorageVersion(_ plan: WritePlan, _ view: KVView) async throws(StatusError) -> WritePlan {
         guard let pending = plan.unconverted, var txn = plan.txn, let traits = pending.call.resource.custom?.traits
         else {
@@ -88,6 +92,7 @@ extension ResourceStore {
         guard let storage = catalogue.resource(name, in: view) else { throw Status.unknownResource() }
         let objects = try await converter.convert([pending.object], to: storage, view)
         let value = StoredObject.encode(objects.first ?? .null, version: traits.storageVersion)
+        // A single operation means that the transaction writes nothing but the object.
         if let unchanged = pending.unchanged, unchanged.value == value, txn.success.count == 1 {
             return .answer(unchanged.outcome)
         }

@@ -37,7 +37,9 @@ package struct ResourceStore: Sendable {
     let admissions = LiveAdmissionRegistry()
     /// Calls admission webhooks; nil if this server cannot call any.
     let webhooks: WebhookCaller?
+    /// Converts custom resources between versions, by their conversion webhooks.
     let converter: ObjectConverter
+    /// Records when pods were created and bound, for `tern trace pod`.
     package let journal: PodJournal
     let now: @Sendable () -> Double
 
@@ -75,6 +77,7 @@ package struct ResourceStore: Sendable {
 
     /// The call with a lease if it writes an Event, so that the Event expires.
     func withEventLease(_ call: WriteCall) async -> WriteCall {
+        // `stored` has no version, and is the same for Events of both API groups.
         guard call.gvr.stored == GroupVersionResource("", "", "events"), !call.isDryRun else { return call }
         var leased = call
         leased.lease = await eventLease.lease(store, now: now())
@@ -147,6 +150,7 @@ struct WriteOutcome: Sendable {
 
 /// A decided write: the transaction to propose, and the answer when it is done.
 struct WritePlan: Sendable {
+    /// The transaction; nil if nothing is to be written.
     var txn: Txn?
     var outcome: WriteOutcome
     /// The usage that the quotas of the namespace must allow.
@@ -168,6 +172,7 @@ extension ResourceStore {
     /// Plans the write on local state and proposes it, and repeats both while guards fail. `plan` starts again from
     /// admission each time, also after a webhook has responded. An update or apply passes itself as `call`, so that the
     /// stored custom resource is converted to the request's version before `plan` reads it.
+    /// `fence` and `consultation` are those of the `WriteCall`.
     func commit(
         _ fence: Term?, _ consultation: Consultation, reading call: WriteCall? = nil,
         _ plan: @Sendable (KVView) throws(StatusError) -> WritePlan
@@ -183,6 +188,7 @@ extension ResourceStore {
             guard let txn = finalPlan.txn else { return finalPlan.outcome }
             // Lets the other writes of the group make their plans, so that all proposals come together.
             if call?.isBatched == true { await Task.yield() }
+            // Here and below, `times` only records timestamps for tracing.
             consultation.times.propose()
             guard let result = try await propose(txn, finalPlan.charge, fence) else {
                 view = store.view()
@@ -196,6 +202,7 @@ extension ResourceStore {
                 throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
             }
             view = store.view()
+            // Catches up (ReadIndex) if this master has not yet applied the write that made the guard fail.
             if view.revision < result.revision {
                 try await store.barrier()
                 view = store.view()
@@ -209,6 +216,7 @@ extension ResourceStore {
     private func propose(
         _ plainTxn: Txn, _ charge: QuotaCharge?, _ fence: Term?
     ) async throws(StatusError) -> TxnResult? {
+        // Encrypts the values, if encryption at rest is configured.
         let txn = try await store.sealed(plainTxn)
         guard let charge else { return try await propose(txn, fence) }
         var isConfirmed = false
@@ -223,6 +231,7 @@ extension ResourceStore {
                 await quotas.wait(charge.namespace)
                 return nil
             case .refused(let error):
+                // The quota is exceeded. That is final only after a ReadIndex has confirmed the usage.
                 if isConfirmed { throw error }
                 try await store.barrier()
                 isConfirmed = true

@@ -58,6 +58,7 @@ struct SubstringPrefilter: Sendable {
         }
     }
 
+    /// Adds the pattern to the Bloom filter of terms that a matching object must have, if objects index it.
     func add(to signature: inout Signature) { if isTerm { signature.insert(pattern) } }
 
     /// Whether this byte is certain to appear unescaped in the stored JSON.
@@ -72,6 +73,7 @@ struct SubstringPrefilter: Sendable {
 
     /// False only when the stored object cannot match.
     func mayOccur(in value: [UInt8]) -> Bool {
+        // A compressed or encrypted value cannot be searched.
         guard StoredObject.isPlainText(value) else { return true }
         return value.withUnsafeBufferPointer { value in
             pattern.withUnsafeBufferPointer { pattern in

@@ -8,6 +8,7 @@ import Objects
 
 extension Refusals {
     /// The error for a value that is still encrypted.
+    /// `opener` holds the decryption keys; nil if encryption is not configured.
     static func unreadable(_ record: KeyValue, _ opener: (any ValueOpener)?) -> StatusError {
         Status.internalError("unable to transform key \(Go.quote(record.key.text)): \(reason(record, opener))")
     }
@@ -15,6 +16,7 @@ extension Refusals {
     private static func reason(_ record: KeyValue, _ opener: (any ValueOpener)?) -> String {
         guard let keys = opener as? KeyRing else { return "identity transformer tried to read encrypted data" }
         do throws(EncryptionError) { _ = try keys.open(record.value, at: record.key) } catch { return "\(error)" }
+        // The current keys can decrypt the value.
         return "it could not be read before; please try again"
     }
 }

@@ -6,6 +6,7 @@ import Objects
 struct WriteOptions {
     private static let managerBytesMax = 128
 
+    /// The verb of the write. It selects the kind that errors name, such as `CreateOptions`.
     let verb: String
 
     private var kind: GroupVersionKind {

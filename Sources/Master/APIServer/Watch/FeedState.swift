@@ -42,6 +42,7 @@ final class Watcher {
         let object = event.current ?? event.previous
         if let namespace = subscription.namespace, object?.namespace != namespace { return true }
         if let conversion {
+            // The other selectors are applied after the conversion, which may change labels and fields.
             if let object, !subscription.filter.nameAndNamespaceOnly.matches(object) { return true }
             return conversion.enqueue(event)
         }
@@ -64,7 +65,9 @@ final class ResourceHub {
     private var eventsMax: Int { min(max(128, 16 * watchers.all.count), 65_536) }
     /// The size limit of the retained events' objects.
     private var bytesMax: Int { max(2 << 20, eventsMax * 2048) }
+    /// The resource without a version, because the watchers of all its versions share the hub.
     let resource: GroupVersionResource
+    /// The common beginning of the resource's store keys.
     let prefix: String
     let isNamespaced: Bool
     /// Identifies the state of a custom resource's CRD. When it changes, watches end, and clients restart them.
@@ -93,6 +96,7 @@ final class ResourceHub {
     /// Sends a watcher the retained events that it has not seen, and then adds it. A watcher whose sink closes is not
     /// added.
     func add(_ id: WatcherID, _ watcher: Watcher) {
+        // The node of a watch that selects pods by `spec.nodeName`; nil for other watches.
         let node = watcher.subscription.filter.onlyNode
         for event in events(after: watcher.processedRevision) {
             if let node, event.current?.nodeName != node, event.previous?.nodeName != node { continue }
@@ -160,6 +164,7 @@ struct FeedState {
     var follower: StoreFollower?
     /// Whether the feed is receiving the store's changes without a gap.
     var isFollowing = false
+    /// The timer for bookmarks and timeouts.
     var ticker: RepeatedTask?
     private(set) var hubsByPrefix: [String: ResourceHub] = [:]
     private var hubsByResource: [GroupVersionResource: ResourceHub] = [:]
@@ -191,6 +196,7 @@ struct FeedState {
         return hub
     }
 
+    /// Starts again at `start` without retained events, because a new subscription to the store has begun.
     mutating func reset(at start: Revision) {
         revision = start
         isFollowing = follower != nil

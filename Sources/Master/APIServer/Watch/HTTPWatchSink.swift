@@ -13,7 +13,9 @@ final class HTTPWatchSink: WatchSink {
     private let resource: ResourceSchema
     private let backlogBytesMax: Int
     private let backlog: BacklogCharge
+    /// Collects the writes of all watches, and hands them to the connections' event loops together.
     private let batch: ResponseBatch
+    /// The metric that counts the events sent.
     private let events: SeriesCounter
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
@@ -67,6 +69,7 @@ final class HTTPWatchSink: WatchSink {
         return !sentColumns.exchange(true, ordering: .relaxed)
     }
 
+    /// Sends an event. Returns false if the watch has ended, or is ended now because its client is too slow.
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool {
         if isEnded.load(ordering: .relaxed) { return false }
         guard exchange.response.pendingBytes <= backlogBytesMax, chargeBacklog() else {
@@ -118,6 +121,7 @@ final class HTTPWatchSink: WatchSink {
         buffer.writeString(type.rawValue)
         buffer.writeStaticString("\",\"object\":")
         switch exchange.representation.form {
+        // The stored bytes cannot be copied, because the object must be converted or adapted to its CRD.
         case .object where !resource.isServedAsStored(object.stored):
             var json = object.tree(resource)
             if let revision { json["metadata", "resourceVersion"] = .string("\(revision)") }
@@ -142,6 +146,7 @@ final class HTTPWatchSink: WatchSink {
 
     func bookmark(_ revision: Revision) { bookmark(revision, endsInitial: false) }
 
+    /// `endsInitial` marks the bookmark that follows the existing objects of a `sendInitialEvents` watch.
     func bookmark(_ revision: Revision, endsInitial: Bool) {
         var metadata: JSON = ["resourceVersion": .string("\(revision)")]
         if endsInitial { metadata["annotations"] = ["k8s.io/initial-events-end": "true"] }
@@ -173,6 +178,7 @@ final class HTTPWatchSink: WatchSink {
         exchange.response.write(ByteBuffer(bytes: bytes))
     }
 
+    /// Ends the watch and completes its response, which `end` alone does not.
     func finish() {
         end()
         exchange.response.end()

@@ -20,6 +20,7 @@ final class StreamWatchSink: WatchSink {
         case .added: return yield(.added(object.tree(resource)))
         case .modified: return yield(.modified(object.tree(resource)))
         case .deleted:
+            // A deleted object shows the revision of its deletion.
             var json = object.tree(resource)
             json["metadata", "resourceVersion"] = .string("\(event.revision)")
             return yield(.deleted(json))

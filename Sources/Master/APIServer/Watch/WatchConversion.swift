@@ -88,6 +88,7 @@ final class WatchConversion {
             isEnded = true
             fail(error)
         case .success(let converted):
+            // `converted` has the results for `objectsToConvert` of all events, in the same order.
             var rest = converted[...]
             for event in batch {
                 let originals = objectsToConvert(event)

@@ -96,6 +96,8 @@ final class WatchFeed: Sendable {
     }
 
     private func handle(_ notification: StoreFollower.Notification) {
+        // `.reached` reports progress without changes. `.lost` says that the subscription has ended, and `.began` that
+        // a new one starts at this revision.
         switch notification {
         case .changed(let revision, let events):
             for event in events { publish(event) }
@@ -124,6 +126,7 @@ final class WatchFeed: Sendable {
         }
     }
 
+    /// Passes a change to the hub of its resource, which has that resource's watchers and recent events.
     private func publish(_ stored: KVEvent) {
         guard let hub = state.value.hub(of: stored.current.key) else { return }
         let event = store.opened(stored)
@@ -136,6 +139,7 @@ final class WatchFeed: Sendable {
         guard let change = FeedEvent(event, resourcePrefixCount: hub.prefix.utf8.count, isNamespaced: hub.isNamespaced)
         else { return }
         hub.record(change)
+        // `publish` returns the watchers that accept no more events.
         for id in hub.watchers.publish(change) { remove(id, from: hub) }
         change.dropCaches()
     }
@@ -160,6 +164,7 @@ extension WatchFeed {
         return id
     }
 
+    /// Removes a watcher. `resource` is the watched resource in its `stored` form, which has no version.
     func leave(_ id: WatcherID, _ resource: GroupVersionResource) {
         eventLoop.execute {
             guard let hub = self.state.value.hub(resource) else { return }
@@ -235,6 +240,7 @@ extension WatchFeed {
         case .compacted(let oldest):
             watcher.sink.fail(Status.expired(requested: "\(watcher.subscription.after)", oldest: "\(oldest)"))
             endCatchUp(id, hub)
+        // The store has refused or ended the subscription. The client may watch again.
         case .tooMany, .reset, .ended:
             watcher.sink.finish()
             endCatchUp(id, hub)
