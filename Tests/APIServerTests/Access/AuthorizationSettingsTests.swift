@@ -69,10 +69,10 @@ import Testing
     }
 
     @Test func `the modes of kubeadm's manifests are what every master does`() throws {
-        #expect(AuthorizationSettings().isPlain)
-        #expect(try AuthorizationSettings(modes: ["Node", "RBAC"], webhook: nil).isPlain)
-        #expect(try !AuthorizationSettings(modes: ["RBAC"], webhook: nil).isPlain)
-        #expect(try !AuthorizationSettings(modes: ["AlwaysAllow"], webhook: nil).isPlain)
+        #expect(AuthorizationSettings().isDefault)
+        #expect(try AuthorizationSettings(modes: ["Node", "RBAC"], webhook: nil).isDefault)
+        #expect(try !AuthorizationSettings(modes: ["RBAC"], webhook: nil).isDefault)
+        #expect(try !AuthorizationSettings(modes: ["AlwaysAllow"], webhook: nil).isDefault)
     }
 
     @Test(arguments: [
