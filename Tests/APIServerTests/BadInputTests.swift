@@ -113,6 +113,22 @@ private func nested(_ depth: Int) -> String {
         await server.stop()
     }
 
+    @Test func `a repeated apply with an empty cluster IP keeps the address and writes nothing`() async throws {
+        let server = try await TestServer()
+        func apply() throws -> JSON {
+            let config = #"{"apiVersion":"v1","kind":"Service","spec":{"clusterIP":"","ports":[{"port":80}]}}"#
+            let answer = try server.curl(
+                "PATCH", "/api/v1/namespaces/default/services/web?fieldManager=m", body: config,
+                contentType: "application/apply-patch+yaml")
+            #expect(answer.status < 300, "\(answer.body)")
+            return try JSON.parse(answer.body)
+        }
+        let (first, second) = (try apply(), try apply())
+        #expect(first["spec", "clusterIP"] != nil && second["spec"] == first["spec"])
+        #expect(second.resourceVersion == first.resourceVersion)
+        await server.stop()
+    }
+
     @Test func `the last of duplicate keys counts, in JSON and in YAML, and the client is warned`() async throws {
         let server = try await TestServer()
         let yaml = "metadata: {name: x}\ndata: {a: \"1\"}\ndata: {b: \"2\"}\n"

@@ -177,6 +177,32 @@ struct ApplyTests {
         }
     }
 
+    @Test func `false, an empty string, an empty list and null clear a field`() throws {
+        var set = web([
+            ["name": "c", "image": "i", "args": ["a"], "workingDir": "/w", "env": [["name": "A", "value": "1"]]]
+        ])
+        set["spec", "paused"] = true
+        var empty = web([
+            ["name": "c", "image": "i", "args": [], "workingDir": .null, "env": [["name": "A", "value": ""]]]
+        ])
+        empty["spec", "paused"] = false
+        let result = try apply(empty, try apply(set))
+        #expect(result.object == web([["name": "c", "image": "i", "env": [["name": "A"]]]]))
+        #expect(try apply(empty, result).object == result.object)
+    }
+
+    @Test func `clearing a field of another manager is a conflict unless it is forced`() throws {
+        var paused = web([["name": "c", "image": "i"]])
+        paused["spec", "paused"] = true
+        let live = try apply(paused)
+        let resumed: JSON = [
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": ["name": "web"], "spec": ["paused": false]
+        ]
+        let error = #expect(throws: StatusError.self) { try apply(resumed, live, as: "n") }
+        #expect(error?.message == "Apply failed with 1 conflict: conflict with \"m\": .spec.paused")
+        #expect(try apply(resumed, live, as: "n", force: true).object["spec", "paused"] == nil)
+    }
+
     @Test func `an unknown field and a wrong type are refused`() {
         for (config, text) in [
             (["nope": 1] as JSON, ".nope: field not declared in schema"),

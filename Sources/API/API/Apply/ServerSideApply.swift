@@ -76,7 +76,10 @@ package struct ServerSideApply: Sendable {
     package func merged(_ config: JSON, into live: JSON) throws(StatusError) -> JSON {
         let desired = try checkedConfiguration(config)
         let atomicPaths = typedFields.atomicPaths(desired, type, nil)
-        if atomicPaths.isEmpty { return typedFields.merged(live, desired, type, nil) }
+        if atomicPaths.isEmpty {
+            return clearing(
+                typedFields.clearedFields(config, type, nil), in: typedFields.merged(live, desired, type, nil))
+        }
         let list = atomicPaths.joined(separator: ", ")
         throw Status.badRequest("invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: \(list)")
     }
@@ -99,8 +102,9 @@ package struct ServerSideApply: Sendable {
             return Result(object: desired, managers: ManagedFields([manager]).withoutEmptyEntries)
         }
         let merged = typedFields.merged(live, desired, type, nil)
-        let difference = typedFields.difference(live, merged, type, nil)
-        let changed = ownableFields(difference.added.union(difference.modified), context)
+        let cleared = ownableFields(typedFields.clearedFields(config, type, nil), context)
+        let difference = typedFields.difference(live, clearing(cleared, in: merged), type, nil)
+        let changed = ownableFields(difference.added.union(difference.modified).union(difference.removed), context)
         let conflicts = managers.others(than: manager)
             .map { Conflict(manager: $0, fields: $0.fields.intersection(changed)) }
             .filter { !$0.fields.isEmpty }
@@ -109,8 +113,11 @@ package struct ServerSideApply: Sendable {
         let ownedByOthers = managers.others(than: manager).reduce(FieldSet()) { $0.union($1.fields) }
         let dropped = managers.fields(of: manager).subtracting(appliedFields)
         let stillOwned = ownedByOthers.union(appliedFields)
-        let object = typedFields.removing(dropped, keeping: stillOwned, from: merged, type, nil) ?? .object([:])
-        let hasChanged = object != live
+        let pruned = typedFields.removing(dropped, keeping: stillOwned, from: merged, type, nil) ?? .object([:])
+        let object = clearing(cleared, in: pruned)
+        // Clearing alone does not renew the entry's time. A default may restore the value, as for `clusterIP: ""`, and
+        // a repeated apply must then write nothing.
+        let hasChanged = pruned != live
         let previousEntry = managers.managers.first { $0.isSameManager(manager) }
         manager.fields = appliedFields
         manager.time = hasChanged ? context.now : previousEntry?.time
@@ -118,6 +125,10 @@ package struct ServerSideApply: Sendable {
         // Other managers lose the fields that are gone, and those that this apply took over despite a conflict.
         let lostByOthers = conflicts.reduce(removed) { $0.union($1.fields) }
         return Result(object: object, managers: managers.replacing(manager, removingFromOthers: lostByOthers))
+    }
+
+    private func clearing(_ fields: FieldSet, in object: JSON) -> JSON {
+        typedFields.removing(fields, keeping: nil, from: object, type, nil) ?? .object([:])
     }
 
     private static let lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration"

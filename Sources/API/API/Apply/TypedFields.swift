@@ -147,6 +147,19 @@ extension TypedFields {
         return result
     }
 
+    /// The atomic fields of built-in types that a configuration sets to null or to an empty value, such as
+    /// `paused: false` or `args: []`. The type check drops these, so a merge alone would leave the live value.
+    func clearedFields(_ config: JSON, _ type: FieldType, _ field: FieldSchema?) -> FieldSet {
+        if let field, case .atomic = mergeStrategy(type, field) {
+            return FieldSet(isMember: config.isNull || TypeCheck.isOmittedAsEmpty(config, field))
+        }
+        var result = FieldSet()
+        for child in children(config, type, field) ?? [] {
+            result.add(clearedFields(child.value, child.type, child.field), at: child.step)
+        }
+        return result
+    }
+
     /// Describes list elements with duplicate keys, in upstream's words: `.spec.ports: duplicate entries for key
     /// [port=80]`.
     func duplicateKeyErrors(

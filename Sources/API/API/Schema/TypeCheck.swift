@@ -89,7 +89,7 @@ struct TypeCheck {
     }
 
     /// Whether Go would omit this value when it serializes the object again (`omitempty`).
-    private static func isOmittedAsEmpty(_ value: JSON, _ field: FieldSchema) -> Bool {
+    static func isOmittedAsEmpty(_ value: JSON, _ field: FieldSchema) -> Bool {
         // `keepsEmpty` and `dropsZero` come from the schema table: an empty value is significant, or 0 and false mean
         // absent. `.raw` is arbitrary JSON, and `.either` is a union type in a CRD's schema.
         if field.isRequired || field.keepsEmpty || field.type == .raw { return false }
