@@ -203,6 +203,16 @@ struct ApplyTests {
         #expect(try apply(resumed, live, as: "n", force: true).object["spec", "paused"] == nil)
     }
 
+    @Test func `a manager that applied in another API version does not conflict with itself`() throws {
+        var live = try apply(web([], replicas: 2))
+        var entry = try #require(live.managers.managers.first)
+        entry.apiVersion = "apps/v1beta2"
+        live.managers = ManagedFields([entry])
+        let result = try apply(web([], replicas: 3), live)
+        #expect(result.object["spec", "replicas"] == 3)
+        #expect(result.managers.managers.map(\.apiVersion) == ["apps/v1"])
+    }
+
     @Test func `an unknown field and a wrong type are refused`() {
         for (config, text) in [
             (["nope": 1] as JSON, ".nope: field not declared in schema"),

@@ -46,8 +46,9 @@ package struct FieldManager: Sendable, Hashable {
 
     /// Whether both entries identify the same manager, regardless of their fields.
     func isSameManager(_ other: FieldManager) -> Bool {
-        name == other.name && operation == other.operation && apiVersion == other.apiVersion
-            && subresource == other.subresource
+        // As in Kubernetes, an applying manager stays the same when it moves to another API version.
+        name == other.name && operation == other.operation && subresource == other.subresource
+            && (operation == "Apply" || apiVersion == other.apiVersion)
     }
 
     /// The manager's name in conflict messages.
