@@ -7,6 +7,8 @@ struct YAMLComposer: ~Copyable {
         var json: JSON
         var nodes: Int
         var bytes: Int
+        /// The levels of lists and mappings in the tree.
+        var height: Int
     }
 
     private var events: YAMLEvents
@@ -17,6 +19,8 @@ struct YAMLComposer: ~Copyable {
     /// The nodes and bytes that aliases have repeated. Other nodes need no count, because the input size limits them.
     private var aliasTotals = (nodes: 0, bytes: 0)
     private var depth = 0
+    /// The greatest depth reached inside the node that is being composed, with aliases expanded.
+    private var deepest = 0
     /// Keys that were set twice, in upstream's words: `line 5: key "data" already set in map`.
     private(set) var duplicates: [String] = []
 
@@ -40,6 +44,9 @@ struct YAMLComposer: ~Copyable {
 
     private mutating func composeNode(_ event: YAMLEvent) throws(YAMLError) -> JSON {
         let before = (nodes: nodes, bytes: bytes)
+        let deepestOutside = deepest
+        deepest = depth
+        defer { deepest = max(deepest, deepestOutside) }
         nodes += 1
         switch event {
         case .scalar(let scalar, let anchor):
@@ -63,20 +70,28 @@ struct YAMLComposer: ~Copyable {
         guard aliasTotals.nodes <= YAML.nodesMax, aliasTotals.bytes <= YAML.bytesMax else {
             throw YAMLError(message: "yaml: document contains excessive aliasing")
         }
+        try reach(depth + anchored.height)
         return anchored.json
     }
 
     /// Records `json` under its anchor, if it has one, and returns it. `before` holds the counts from before the tree.
     private mutating func recordAnchor(_ json: JSON, _ anchor: String?, _ before: (nodes: Int, bytes: Int)) -> JSON {
         if let anchor {
-            anchors[anchor] = AnchoredNode(json: json, nodes: nodes - before.nodes, bytes: bytes - before.bytes)
+            let height = json.string == nil ? deepest - depth : 0
+            anchors[anchor] = AnchoredNode(
+                json: json, nodes: nodes - before.nodes, bytes: bytes - before.bytes, height: height)
         }
         return json
     }
 
     private mutating func enterContainer() throws(YAMLError) {
         depth += 1
-        guard depth <= YAML.depthMax else { throw YAMLError(message: "yaml: exceeded max depth") }
+        try reach(depth)
+    }
+
+    private mutating func reach(_ level: Int) throws(YAMLError) {
+        guard level <= YAML.depthMax else { throw YAMLError(message: "yaml: exceeded max depth") }
+        deepest = max(deepest, level)
     }
 
     private mutating func composeSequence() throws(YAMLError) -> [JSON] {
