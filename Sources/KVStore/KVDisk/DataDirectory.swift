@@ -10,12 +10,13 @@ package final class DataDirectory: Sendable {
     package init(_ path: String) throws(DiskError) {
         self.path = path
         try DataDirectory.make(path)
-        lockDescriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard lockDescriptor >= 0 else { throw .failed("\(path)/lock: errno \(errno)") }
-        guard flock(lockDescriptor, LOCK_EX | LOCK_NB) == 0 else {
-            close(lockDescriptor)
+        let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw .failed("\(path)/lock: errno \(errno)") }
+        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+            close(descriptor)
             throw .locked("\(path) is in use by another process")
         }
+        lockDescriptor = descriptor
     }
 
     deinit { close(lockDescriptor) }
