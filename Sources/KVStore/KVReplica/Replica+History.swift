@@ -138,6 +138,7 @@ extension Replica {
             guard piece.first == next.next else { return .compacted(max(piece.first, view().compactRevision)) }
             if !piece.deliveries.isEmpty { await deliverOnLoop(piece.deliveries, deliver) }
             next = piece.last
+            retries = 0
             while !isWritable(), isReplaying(id) { guard await pause() else { return .ended(.stopped) } }
         }
         return nil
