@@ -151,11 +151,16 @@ package struct ReplicaConfiguration: Sendable {
     /// Logs only errors that end the replica.
     package mutating func silence() { logger.logLevel = .critical }
 
+    /// Whether a host is a loopback address or `localhost`. A name such as `127.example.com` is not.
+    package static func isLoopback(_ host: String) -> Bool {
+        let isNumeric = host.allSatisfy { $0.isNumber || $0 == "." }
+        return (host.hasPrefix("127.") && isNumeric) || host == "::1" || host == "localhost"
+    }
+
     /// Checks the configuration. Plain TCP is for loopback only, and a replica must be among its initial peers unless
     /// it joins.
     package func validate() throws(ConfigurationError) {
-        let isLoopback = listenHost.hasPrefix("127.") || listenHost == "::1" || listenHost == "localhost"
-        if tls == nil, !isLoopback {
+        if tls == nil, !Self.isLoopback(listenHost) {
             throw ConfigurationError("peers without TLS may only listen on loopback, not on \(listenHost)")
         }
         if !joins, !initialPeers.contains(where: { $0.id == id }) {

@@ -230,7 +230,7 @@ struct KVCommand: AsyncParsableCommand {
             throw ValidationError("\(flag) is malformed: \(text)")
         }
         let isSecure = text.hasPrefix("https://")
-        if !isSecure && !Self.isLoopback(member.host) && !allowsRemoteHTTP {
+        if !isSecure && !ReplicaConfiguration.isLoopback(member.host) && !allowsRemoteHTTP {
             let hint = flag == "--listen-client-urls" ? ", or accept that with --insecure-clients" : ""
             throw ValidationError(
                 """
@@ -241,12 +241,8 @@ struct KVCommand: AsyncParsableCommand {
         return (member.host, member.port, isSecure)
     }
 
-    private static func isLoopback(_ host: String) -> Bool {
-        host == "localhost" || host.hasPrefix("127.") || host == "::1"
-    }
-
     private func warnAboutPlaintextListeners(_ clients: [EtcdListener], _ logger: Logger) {
-        for listener in clients where listener.tls == nil && !Self.isLoopback(listener.host) {
+        for listener in clients where listener.tls == nil && !ReplicaConfiguration.isLoopback(listener.host) {
             logger.warning(
                 "clients need no certificate: whoever reaches this address reads and changes all keys",
                 metadata: ["address": "\(listener.host):\(listener.port)"])
