@@ -26,7 +26,7 @@ extension APIServer {
             let lostTrailingSlash = path.hasSuffix("/") && !exchange.path.rest.hasSuffix("/")
             let proxiedPath = exchange.path.rest + (lostTrailingSlash ? "/" : "")
             let query = exchange.request.target.firstIndex(of: "?").map { exchange.request.target[$0...] } ?? ""
-            let prefix = Self.escaped(String(path.dropLast(proxiedPath.utf8.count)))
+            let prefix = Self.escaped(String(decoding: path.utf8.dropLast(proxiedPath.utf8.count), as: UTF8.self))
             // Redirects `…/proxy` to `…/proxy/`, so that relative links in the page work.
             if proxiedPath.isEmpty, exchange.request.upgradeProtocol == nil,
                 ["GET", "HEAD"].contains(exchange.request.method)
