@@ -65,7 +65,7 @@ extension ResourceStore {
         case .keep(let object):
             let outcome = WriteOutcome.of(object, call.resource.kind, write.warnings)
             if call.isDryRun { return .answer(outcome.stamped(kv.modRevision)) }
-            let ops: [Op] = [.put(call.key, encoded(outcome.object, call, view))] + write.effects
+            let ops: [Op] = [.put(call.key, encoded(outcome.object, call, view), lease: kv.lease)] + write.effects
             return WritePlan(txn: Txn(compares: guards, success: ops), outcome: outcome)
         }
     }
