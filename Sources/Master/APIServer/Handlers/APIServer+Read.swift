@@ -59,6 +59,7 @@ extension APIServer {
             case .success(let read):
                 let kv = read.view.get(
                     StoreKey.object(resource.resource, namespace: exchange.path.scope, name: exchange.path.name))
+                if let kv, kv.isEncrypted { return exchange.fail(Refusals.unreadable(kv, read.view.opener)) }
                 guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
                     return exchange.fail(Status.notFound(resource.resource, exchange.path.name))
                 }
