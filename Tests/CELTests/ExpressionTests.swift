@@ -92,6 +92,11 @@ import Testing
         #expect(try value(text) == "optional.of(13)")
     }
 
+    @Test func `a long chain of optMap on an empty optional compiles and stays empty`() throws {
+        let chain = "optional.ofNonZeroValue(0)" + String(repeating: ".optMap(x, x)", count: 30)
+        #expect(try value(chain + ".hasValue()") == "false")
+    }
+
     @Test func `names that the schema cannot have as they are get escaped`() throws {
         #expect(PropertyName.escape("a-b.c/d__e") == "a__dash__b__dot__c__slash__d__underscores__e")
         #expect(PropertyName.escape("namespace") == "__namespace__")

@@ -36,6 +36,7 @@ struct Planner {
     let environment: CELEnvironment
     /// The first failure that occurs whatever the input is, as in `duration('x')`. It makes compilation fail.
     private(set) var constantFailure: CELFailure?
+    private var plansByNode: [ObjectIdentifier: Plan] = [:]
 
     init(_ environment: CELEnvironment) { self.environment = environment }
 
@@ -66,7 +67,16 @@ struct Planner {
 
     mutating func popLocals(_ count: Int) { scope.removeLast(count) }
 
+    /// Plans an expression. The result is cached, because a macro may reference one node twice, with the same variables
+    /// in scope.
     mutating func plan(_ expression: Expression) -> Plan {
+        if let cached = plansByNode[ObjectIdentifier(expression)] { return cached }
+        let plan = makePlan(expression)
+        plansByNode[ObjectIdentifier(expression)] = plan
+        return plan
+    }
+
+    private mutating func makePlan(_ expression: Expression) -> Plan {
         // The checker sets `constant` for the name of a type, such as `int`.
         if let constant = expression.constant { return Plan(constant: constant) }
         switch expression.kind {
