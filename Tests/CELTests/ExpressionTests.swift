@@ -97,6 +97,13 @@ import Testing
         #expect(try value(chain + ".hasValue()") == "false")
     }
 
+    @Test(arguments: ["[1]", "dyn('a')", "dyn(b'a')"])
+    func `a value that is doubled again and again is interrupted`(_ seed: String) throws {
+        // Each link doubles three times.
+        let text = "[\(seed)]" + String(repeating: ".map(a, dyn((a + a) + (a + a) + (a + a) + (a + a)))", count: 9)
+        #expect(try kubernetes.compile(text).evaluate().result == .failure("operation interrupted"))
+    }
+
     @Test func `names that the schema cannot have as they are get escaped`() throws {
         #expect(PropertyName.escape("a-b.c/d__e") == "a__dash__b__dot__c__slash__d__underscores__e")
         #expect(PropertyName.escape("namespace") == "__namespace__")

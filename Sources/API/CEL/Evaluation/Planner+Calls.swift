@@ -131,9 +131,11 @@ extension Planner {
         let (left, right) = (plans[0].run, plans[1].run)
         let costFormula = overloads.count == 1 ? overloads[0].costFormula : .unit
         if let operation = Self.arithmeticOperations[function] {
+            let isAddition = function == Operator.add
             return Plan { frame in
                 let a = try left(&frame)
                 let b = try right(&frame)
+                if isAddition { try Arithmetic.chargeConcatenation(a, b, &frame.budget) }
                 let value = try operation(a, b)
                 try frame.addCost(costFormula.cost([a, b], value))
                 return value

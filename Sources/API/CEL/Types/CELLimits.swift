@@ -27,6 +27,6 @@ package enum CELLimits {
     /// the evaluation is interrupted. It is needed because some functions cost one unit whatever the size of their
     /// arguments.
     static let stepsMax = 1_000_000_000
-    /// The largest text that `format`, `join` or `replace` may create, in bytes.
+    /// The largest value that `+`, `format`, `join` or `replace` may create, in bytes.
     static let resultMax = 64 * 1024 * 1024
 }

@@ -29,6 +29,22 @@ enum Arithmetic {
         }
     }
 
+    /// Counts each byte that `left + right` would copy as a step, and refuses a result that is too large. The cost is
+    /// no limit here: it is one unit for lists, and for strings and bytes of type `dyn`.
+    static func chargeConcatenation(
+        _ left: CELValue, _ right: CELValue, _ budget: inout StepBudget
+    ) throws(CELFailure) {
+        let byteCount: Int
+        switch (left, right) {
+        case (.string(let a), .string(let b)): byteCount = a.utf8.count + b.utf8.count
+        case (.bytes(let a), .bytes(let b)): byteCount = a.count + b.count
+        case (.list(let a), .list(let b)): byteCount = (a.count + b.count) * MemoryLayout<CELValue>.stride
+        default: return
+        }
+        if byteCount > CELLimits.resultMax { throw .interrupted }
+        try budget.consume(byteCount)
+    }
+
     static func subtract(_ left: CELValue, _ right: CELValue) throws(CELFailure) -> CELValue {
         switch (left, right) {
         case (.int(let a), .int(let b)): return .int(try checked(a.subtractingReportingOverflow(b), intOverflow))
