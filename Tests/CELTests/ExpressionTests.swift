@@ -104,6 +104,18 @@ import Testing
         #expect(try kubernetes.compile(text).evaluate().result == .failure("operation interrupted"))
     }
 
+    @Test(arguments: [
+        ("s.indexOf(part)", "-1"), ("s.lastIndexOf(part)", "-1"), ("s.split(part).size()", "1"),
+        ("'aabaabaac'.indexOf('aabaac', 1)", "3"), ("'caabaabaa'.lastIndexOf('caabaa')", "0"),
+        ("'ababab'.lastIndexOf('ab', 3)", "2"), ("'aaab'.contains('aab')", "true")
+    ])
+    func `a search with many partial matches takes linear time`(_ text: String, _ result: String) throws {
+        let half = String(repeating: "a", count: 100_000)
+        let bindings: [String: CELBinding] = ["s": .value(.string(half + half)), "part": .value(.string(half + "b"))]
+        let environment = kubernetes.declaring("s", .string).declaring("part", .string)
+        #expect(try value(text, bindings, in: environment) == result)
+    }
+
     @Test func `names that the schema cannot have as they are get escaped`() throws {
         #expect(PropertyName.escape("a-b.c/d__e") == "a__dash__b__dot__c__slash__d__underscores__e")
         #expect(PropertyName.escape("namespace") == "__namespace__")

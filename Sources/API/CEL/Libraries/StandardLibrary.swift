@@ -164,28 +164,32 @@ enum StandardLibrary {
     }()
 }
 
-/// Substring search. Positions are byte offsets.
+/// Substring search in linear time.
 enum StringSearch {
     /// The byte offset of the first match at or after `start`.
     static func first(_ part: String, in text: String, from start: Int = 0) -> Int? {
+        guard start + part.utf8.count <= text.utf8.count else { return nil }
         var text = text
-        var part = part
-        return text.withUTF8 { bytes in
-            part.withUTF8 { needle in first(needle, in: bytes, from: start) }
-        }
+        let needle = Array(part.utf8)
+        return text.withUTF8 { bytes in offset(of: needle, in: bytes[start...]) }.map { start + $0 }
     }
 
-    /// A naive search. It takes linear time on average, and the product of both sizes in the worst case.
-    private static func first(
-        _ part: UnsafeBufferPointer<UInt8>, in text: UnsafeBufferPointer<UInt8>, from start: Int
-    ) -> Int? {
-        guard let firstByte = part.first else { return start <= text.count ? start : nil }
-        var position = start
-        while position + part.count <= text.count {
-            if text[position] == firstByte, text[position..<(position + part.count)].elementsEqual(part) {
-                return position
-            }
-            position += 1
+    /// The number of elements before the first match, by the algorithm of Knuth, Morris and Pratt.
+    static func offset<Element: Equatable>(of part: [Element], in text: some Sequence<Element>) -> Int? {
+        if part.isEmpty { return 0 }
+        // For each prefix of `part`, the length of the longest shorter prefix with which it ends.
+        var fallbacks = [Int](repeating: 0, count: part.count)
+        var length = 0
+        for index in 1..<part.count {
+            while length > 0, part[index] != part[length] { length = fallbacks[length - 1] }
+            if part[index] == part[length] { length += 1 }
+            fallbacks[index] = length
+        }
+        length = 0
+        for (index, element) in text.enumerated() {
+            while length > 0, element != part[length] { length = fallbacks[length - 1] }
+            if element == part[length] { length += 1 }
+            if length == part.count { return index + 1 - length }
         }
         return nil
     }

@@ -113,13 +113,8 @@ enum StringLibrary {
         if start < 0 { throw outOfRange(start) }
         let scalars = try scalars(text, &frame)
         guard start < scalars.count, needle.count <= scalars.count else { return -1 }
-        let last = scalars.count - needle.count
-        guard start <= last else { return -1 }
-        for position in start...last where scalars[position] == needle[0] {
-            try frame.budget.consume(1)
-            if scalars[position...].starts(with: needle) { return position }
-        }
-        return -1
+        guard let offset = StringSearch.offset(of: needle, in: scalars[start...]) else { return -1 }
+        return start + offset
     }
 
     /// The position of the last `part` that begins at or before `start`; -1 if there is none. A nil `start` searches
@@ -133,12 +128,10 @@ enum StringLibrary {
         let lastStart = start ?? max(0, scalars.count - 1)
         if lastStart < 0 { throw outOfRange(lastStart) }
         guard lastStart < scalars.count, needle.count <= scalars.count else { return -1 }
-        for position in (0...min(lastStart, scalars.count - needle.count)).reversed()
-        where scalars[position] == needle[0] {
-            try frame.budget.consume(1)
-            if scalars[position...].starts(with: needle) { return position }
-        }
-        return -1
+        let end = min(lastStart + needle.count, scalars.count)
+        let backwards = scalars[..<end].reversed()
+        guard let offset = StringSearch.offset(of: Array(needle.reversed()), in: backwards) else { return -1 }
+        return end - offset - needle.count
     }
 
     private static func transformOverload(
