@@ -20,6 +20,14 @@ import Testing
         #expect(try value("'\(text)'.matches('\(pattern)')") == "\(isMatch)")
     }
 
+    @Test(arguments: [
+        (#"\p{Lu}"#, "a", true), (#"\P{Lu}"#, "a", false), (#"[\P{Lu}]"#, "A", false), (#"\P{Lu}"#, "1", true),
+        ("[[:^lower:]]", "A", false), (#"\w"#, "\u{212A}", true), (#"\w"#, "\u{131}", false)
+    ])
+    func `a named class with the flag i ignores case`(_ pattern: String, _ text: String, _ isMatch: Bool) throws {
+        #expect(try value("'\(text)'.matches(r'(?i)\(pattern)')") == "\(isMatch)")
+    }
+
     @Test func `the first way through the pattern wins`() throws {
         #expect(try value("'aaa'.find('a+?')") == "\"a\"")
         #expect(try value("'foobar'.find('foo|foobar')") == "\"foo\"")

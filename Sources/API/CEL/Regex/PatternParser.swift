@@ -86,12 +86,14 @@ struct PatternParser {
         return setNode(ScalarSet([scalar.value...scalar.value]))
     }
 
+    private func setNode(_ set: ScalarSet) -> PatternNode { .set(completed(set)) }
+
     /// Completes a set: applies the flag `i`, and builds the bitmap that the set needs for ASCII look-ups.
-    private func setNode(_ set: ScalarSet) -> PatternNode {
+    private func completed(_ set: ScalarSet) -> ScalarSet {
         var set = set
         set.ignoresCase = flags.ignoresCase
         set.buildBitmap()
-        return .set(set)
+        return set
     }
 
     /// Parses one atom; nil for a group that only changes the flags.
@@ -234,12 +236,7 @@ extension PatternParser {
     private mutating func parseEscape() throws(CELFailure) -> PatternNode {
         let start = position
         guard position + 1 < text.count else { throw Self.failure("trailing backslash at end of expression", []) }
-        if let set = try parseNamedClass() {
-            var wrapper = ScalarSet()
-            wrapper.add(set)
-            wrapper.buildBitmap()
-            return .set(wrapper)
-        }
+        if let set = try parseNamedClass() { return .set(set) }
         switch text[position + 1] {
         case "A": position += 2; return .assert(.textStart)
         case "z": position += 2; return .assert(.textEnd)
@@ -264,8 +261,7 @@ extension PatternParser {
         if letter.isASCII, var set = perlClasses[lower] {
             position += 2
             set.isNegated = letter != lower
-            set.buildBitmap()
-            return set
+            return completed(set)
         }
         guard letter == "p" || letter == "P" else { return nil }
         let start = position
@@ -286,10 +282,9 @@ extension PatternParser {
         guard ScalarSet.categoryNames.contains(String(scalars)) else {
             throw Self.failure("invalid character class range", text[start..<position])
         }
-        var set = ScalarSet()
-        set.add(category: String(scalars), isNegated: isNegated)
-        set.buildBitmap()
-        return set
+        var set = ScalarSet(isNegated: isNegated)
+        set.add(category: String(scalars))
+        return completed(set)
     }
 
     private mutating func parseEscapedScalar() throws(CELFailure) -> UInt32 {
@@ -379,7 +374,7 @@ extension PatternParser {
             throw Self.failure("invalid character class range", text[position..<(end + 2)])
         }
         position = end + 2
-        return ScalarSet(ranges, isNegated: isNegated)
+        return completed(ScalarSet(ranges, isNegated: isNegated))
     }
 
     private mutating func parseBracketScalar() throws(CELFailure) -> UInt32 {

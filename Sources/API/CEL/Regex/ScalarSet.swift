@@ -2,7 +2,7 @@
 
 struct ScalarSet: Sendable {
     private var ranges: [ClosedRange<UInt32>] = []
-    private var categories: [(category: String, isNegated: Bool)] = []
+    private var categories: [String] = []
     /// Nested classes, such as `\d` inside brackets.
     private var nestedSets: [ScalarSet] = []
     var isNegated = false
@@ -23,7 +23,7 @@ struct ScalarSet: Sendable {
 
     mutating func add(_ range: ClosedRange<UInt32>) { ranges.append(range) }
     mutating func add(_ set: ScalarSet) { nestedSets.append(set) }
-    mutating func add(category: String, isNegated: Bool) { categories.append((category, isNegated)) }
+    mutating func add(category: String) { categories.append(category) }
 
     /// Builds the ASCII bitmap. Call it when the set is complete.
     mutating func buildBitmap() {
@@ -50,12 +50,14 @@ struct ScalarSet: Sendable {
     /// Whether a range, nested class or category has the character, regardless of `isNegated` and `ignoresCase`.
     private func isListed(_ scalar: Unicode.Scalar) -> Bool {
         ranges.contains { $0.contains(scalar.value) } || nestedSets.contains { $0.contains(scalar) }
-            || categories.contains { $0.isNegated != Self.isInCategory(scalar, $0.category) }
+            || categories.contains { Self.isInCategory(scalar, $0) }
     }
 
     /// The lowercase and uppercase forms that differ from `scalar` and are single characters.
     static func otherCases(_ scalar: Unicode.Scalar) -> [Unicode.Scalar] {
-        [scalar.properties.lowercaseMapping, scalar.properties.uppercaseMapping].compactMap { text in
+        // The uppercase form of the dotless i is `I`, but case folding keeps them apart.
+        if scalar == "\u{131}" { return [] }
+        return [scalar.properties.lowercaseMapping, scalar.properties.uppercaseMapping].compactMap { text in
             text.unicodeScalars.count == 1 ? text.unicodeScalars.first : nil
         }.filter { $0 != scalar }
     }
