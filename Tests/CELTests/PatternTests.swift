@@ -28,6 +28,11 @@ import Testing
         #expect(try value("'\(text)'.matches(r'(?i)\(pattern)')") == "\(isMatch)")
     }
 
+    @Test(arguments: [#"\Qab\E*"#, #"\Qab\E{3}"#, #"ab\Q\E+"#])
+    func `an operator after quoted text repeats the last character`(_ pattern: String) throws {
+        #expect(try value("'abbbab'.find(r'\(pattern)')") == "\"abbb\"")
+    }
+
     @Test func `the first way through the pattern wins`() throws {
         #expect(try value("'aaa'.find('a+?')") == "\"a\"")
         #expect(try value("'foobar'.find('foo|foobar')") == "\"foo\"")

@@ -73,6 +73,9 @@ struct PatternParser {
                     position += 1
                     nodes.append(literalNode(literal))
                 }
+                // An operator repeats the last character. Repetitions may nest only in groups, whose depth is limited.
+                if case .repeated? = nodes.last { continue }
+                if let last = nodes.popLast() { nodes.append(try parseRepetitions(last)) }
                 continue
             }
             guard let atom = try parseAtom() else { continue }
