@@ -117,6 +117,21 @@ private let minute = 60 * second
         #expect(changes.summaries.prefix(2) == ["require no jobs c-1", "update cronjobs c/status"])
     }
 
+    @Test func `a missing active job is looked up by its UID, so that a successor of its name blocks nothing`() {
+        let status: JSON = ["active": [["name": "c-1", "uid": "uid-c-1"]]]
+        let changes = CronPlan.changes(cron(["suspend": true], status: status), jobs: [], now: midnight)
+        let target = Target(namespace: "default", name: "c-1", uid: "uid-c-1")
+        #expect(changes.first == Change.require(.missing(.jobs, target)))
+    }
+
+    @Test func `an active job that lost its owner leaves the status, and the next job starts`() {
+        let status: JSON = ["active": [["name": "c-1", "uid": "uid-c-1"]]]
+        let changes = CronPlan.changes(
+            cron(status: status), jobs: [], released: ["uid-c-1"], now: midnight + 5 * minute)
+        #expect(changes.summaries.prefix(3) == ["again 300100", "create jobs c-29453765", "update cronjobs c/status"])
+        #expect(changes.updated(.cronJobs, "status")?["status"] == ["lastScheduleTime": "2026-01-01T00:05:00Z"])
+    }
+
     @Test func `the schedule follows the time zone, and the job's annotation shows its offset`() throws {
         let far = cron(["schedule": "0 9 * * *", "timeZone": "Asia/Tokyo"])
         let changes = CronPlan.changes(far, jobs: [], now: midnight + 24 * 60 * minute)

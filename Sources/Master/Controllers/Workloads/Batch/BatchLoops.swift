@@ -141,12 +141,20 @@ struct BatchLoops: ControllerArea {
         }
     }
 
+    /// The UIDs of the Jobs that a CronJob's status names as active, but that have another controller or none.
+    private static func releasedJobs(_ cron: JSON, _ caches: Caches) -> Set<String> {
+        let names = (cron["status", "active"]?.elements ?? []).compactMap { $0["name"]?.string }
+        let jobs = names.compactMap { caches.jobs.get("\(cron.namespace)/\($0)") }
+        return Set(jobs.filter { $0.controllerReference?["uid"]?.string != cron.uid }.map(\.uid))
+    }
+
     private static func cronJobs(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         return Loop("cronjob-controller", setup, seed: { caches.cronJobs.keys }) { key, leader in
             guard let cron = caches.cronJobs.get(key) else { return ReconcileResult() }
             let jobs = caches.jobs.values("owner:\(cron.uid)")
-            let result = await leader.perform(CronPlan.changes(cron, jobs: jobs, now: leader.now()))
+            let changes = CronPlan.changes(cron, jobs: jobs, released: releasedJobs(cron, caches), now: leader.now())
+            let result = await leader.perform(changes)
             guard let failure = result.failures.first, case .create(.jobs, _) = failure.change else {
                 return result
             }

@@ -22,12 +22,15 @@ package struct CronPlan: Sendable {
     var changes: [Change] = []
     var events: [Change] = []
 
-    /// `jobs` are the Jobs that the CronJob controls.
+    /// `jobs` are the Jobs that the CronJob controls. `released` has the UIDs of Jobs that exist, but that it no
+    /// longer controls.
     /// `zones` looks up a time zone by name, and returns nil for an unknown one.
     package static func changes(
-        _ cron: JSON, jobs: [JSON], now: Int64, zones: (String) -> ZoneRules? = ZoneFiles.zone
+        _ cron: JSON, jobs: [JSON], released: Set<String> = [], now: Int64,
+        zones: (String) -> ZoneRules? = ZoneFiles.zone
     ) -> [Change] {
         var plan = CronPlan(cron, jobs, now)
+        plan.active.removeAll { released.contains($0["uid"]?.string ?? "") }
         plan.updateActiveJobs()
         plan.pruneHistory()
         if !cron.isBeingDeleted { plan.applySchedule(zones) }
@@ -83,8 +86,9 @@ package struct CronPlan: Sendable {
         let uids = Set(jobs.map(\.uid))
         for entry in active where !uids.contains(entry["uid"]?.string ?? "") {
             let name = entry["name"]?.string ?? ""
+            let target = Target(namespace: cron.namespace, name: name, uid: entry["uid"]?.string ?? "")
             // The API server must confirm that the Job is gone, because the cache may lack a new one.
-            changes.append(.require(.missing(.jobs, Target(namespace: cron.namespace, name: name, uid: ""))))
+            changes.append(.require(.missing(.jobs, target)))
             events.append(.event(cron, "MissingJob", "Active job went missing: \(name)"))
         }
         active.removeAll { !uids.contains($0["uid"]?.string ?? "") }
