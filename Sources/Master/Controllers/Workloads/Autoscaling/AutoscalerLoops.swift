@@ -13,7 +13,12 @@ struct AutoscalerLoops: ControllerArea {
         let served = setup.options.served
         self.caches = caches
         let memory = Locked<[String: AutoscalerMemory]>([:])
-        autoscalers = Loop("horizontal-pod-autoscaler", setup, seed: { caches.autoscalers.keys }) { key, leader in
+        let seed = { @Sendable () -> [String] in
+            // The history of an earlier term lacks what other leaders have recommended since.
+            memory.withLock { $0 = [:] }
+            return caches.autoscalers.keys
+        }
+        autoscalers = Loop("horizontal-pod-autoscaler", setup, seed: seed) { key, leader in
             guard let autoscaler = caches.autoscalers.get(key) else {
                 memory.withLock { $0[key] = nil }
                 return ReconcileResult()
