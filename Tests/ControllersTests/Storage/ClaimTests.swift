@@ -168,6 +168,43 @@ struct ClaimTests {
         }
     }
 
+    @Test func `a pending pod whose ephemeral claim is deleted gets a new one`() async throws {
+        try await withCluster { cluster in
+            let client = cluster.client
+            var pod = user("e", of: "none")
+            let template: JSON = ["spec": claim("x", storageClass: "")["spec"] ?? [:]]
+            pod["spec", "volumes"] = [["name": "scratch", "ephemeral": ["volumeClaimTemplate": template]]]
+            _ = try await cluster.make(.pods, pod)
+            let first: JSON = try await cluster.wait("the first claim") {
+                try await client.get(.persistentVolumeClaims, namespace: "default", name: "e-scratch")
+            }
+            try await client.delete(.persistentVolumeClaims, namespace: "default", name: "e-scratch", DeleteOptions())
+            try await cluster.until("the second claim") {
+                try await client.get(.persistentVolumeClaims, namespace: "default", name: "e-scratch").uid != first.uid
+            }
+        }
+    }
+
+    @Test func `a deleted VolumeAttributesClass goes when its last claim is gone`() async throws {
+        try await withCluster { cluster in
+            let client = cluster.client
+            let fast: JSON = [
+                "apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttributesClass",
+                "metadata": ["name": "fast"],
+                "driverName": "disk.example", "parameters": ["iops": "100"]
+            ]
+            _ = try await client.create(.volumeAttributesClasses, namespace: nil, fast)
+            var last = claim("last", storageClass: "")
+            last["spec", "volumeAttributesClassName"] = "fast"
+            _ = try await cluster.make(.persistentVolumeClaims, last)
+            try await client.delete(.volumeAttributesClasses, namespace: nil, name: "fast", DeleteOptions())
+            try await client.delete(.persistentVolumeClaims, namespace: "default", name: "last", DeleteOptions())
+            try await cluster.until("class gone") {
+                try await client.list(.volumeAttributesClasses, namespace: nil, ListOptions()).items.isEmpty
+            }
+        }
+    }
+
     @Test func `a FlowSchema reports whether its priority level exists`() async throws {
         try await withCluster { cluster in
             func dangling(_ name: String, _ status: JSON) async throws {

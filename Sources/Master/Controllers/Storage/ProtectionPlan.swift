@@ -33,16 +33,17 @@ enum ProtectionPlan {
     }
 
     static func attributesClass(_ attributesClass: JSON, volumes: [JSON], claims: [JSON]) -> [Change] {
-        let name = JSON.string(attributesClass.name)
-        let isUsed =
-            volumes.contains { $0["spec", "volumeAttributesClassName"] == name }
-            || claims.contains {
-                [
-                    $0["spec", "volumeAttributesClassName"], $0["status", "currentVolumeAttributesClassName"],
-                    $0["status", "modifyVolumeStatus", "targetVolumeAttributesClassName"]
-                ].contains(name)
-            }
+        let isUsed = (volumes + claims).contains { attributesClassNames($0).contains(attributesClass.name) }
         return isUsed ? [] : removeFinalizer(attributesClass, "kubernetes.io/vac-protection", .volumeAttributesClasses)
+    }
+
+    /// The VolumeAttributesClasses that a volume or claim uses. Only a claim has the two fields in the status.
+    static func attributesClassNames(_ object: JSON) -> [String] {
+        let names: [JSON?] = [
+            object["spec", "volumeAttributesClassName"], object["status", "currentVolumeAttributesClassName"],
+            object["status", "modifyVolumeStatus", "targetVolumeAttributesClassName"]
+        ]
+        return names.compactMap { $0?.string }
     }
 
     private static func removeFinalizer(

@@ -152,6 +152,11 @@ extension StorageLoops {
             }
             for volume in storage.volumes.values("claim:\(key)") { volumes.enqueue(volume.name) }
             if new?.isBeingDeleted == true { protection.enqueue("claim:\(key)") }
+            enqueueReleasedClasses(old, new)
+            guard new == nil else { return }
+            for pod in caches.pods.values("claim:\(key)") where pod.isActive && !pod.claims.ephemeral.isEmpty {
+                ephemeral.enqueue(pod.key)
+            }
         }
         storage.volumes.onChange { [self] key, old, new in
             volumes.enqueue(key)
@@ -160,6 +165,7 @@ extension StorageLoops {
             }
             if let new, new["spec", "claimRef"] == nil { enqueueUnboundClaims(new.storageClassName) }
             if new?.isBeingDeleted == true { protection.enqueue("volume:\(key)") }
+            enqueueReleasedClasses(old, new)
         }
         storage.classes.onChange { [self] key, _, new in
             guard let new else { return }
@@ -176,6 +182,15 @@ extension StorageLoops {
             for name in pod.claims.all where storage.claims.get("\(pod.namespace)/\(name)")?.isBeingDeleted == true {
                 protection.enqueue("claim:\(pod.namespace)/\(name)")
             }
+        }
+    }
+
+    /// Enqueues the VolumeAttributesClasses that a volume or claim no longer uses.
+    private func enqueueReleasedClasses(_ old: JSON?, _ new: JSON?) {
+        guard let old else { return }
+        let kept = new.map(ProtectionPlan.attributesClassNames) ?? []
+        for name in ProtectionPlan.attributesClassNames(old) where !kept.contains(name) {
+            protection.enqueue("class:\(name)")
         }
     }
 
