@@ -25,9 +25,9 @@ struct QuotaLoop: ControllerArea {
                 lastRecountTimes.withLock { $0[key] = nil }
                 return ReconcileResult()
             }
-            let now = leader.now()
+            let now = MonotonicClock.milliseconds
             let wait = lastRecountTimes.withLock { times -> Int64 in
-                let remainingPause = (times[key] ?? 0) &+ Self.pauseMilliseconds &- now
+                let remainingPause = times[key].map { $0 + Self.pauseMilliseconds - now } ?? 0
                 if remainingPause <= 0 { times[key] = now }
                 return remainingPause
             }
