@@ -27,15 +27,18 @@ package final class LinkPort {
     private var groups: [IPAddress: Int] = [:]
 
     package init(_ device: NetworkDevice) throws(NetlinkError) {
-        self.device = device
-        arp = tern_open_frame_socket(device.index, ARP.etherType)
+        // The properties are set last: once all are set, `deinit` runs after a throw too.
+        let arp = tern_open_frame_socket(device.index, ARP.etherType)
         guard arp >= 0 else { throw NetlinkError(request: "open a socket for ARP", errno: errno) }
-        beacons = tern_open_frame_socket(device.index, Beacon.etherType)
+        let beacons = tern_open_frame_socket(device.index, Beacon.etherType)
         guard beacons >= 0 else {
             let code = errno
             close(arp)
             throw NetlinkError(request: "open a socket for beacons", errno: code)
         }
+        self.device = device
+        self.arp = arp
+        self.beacons = beacons
     }
 
     deinit { for descriptor in descriptors + (discovery.map { [$0.groups] } ?? []) { close(descriptor) } }

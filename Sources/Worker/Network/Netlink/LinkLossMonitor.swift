@@ -22,11 +22,8 @@ package final class LinkLossMonitor {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_nl>.size)) == 0
             }
         }
-        guard isBound else {
-            let code = errno
-            close(descriptor)
-            throw NetlinkError(request: "subscribe to route changes", errno: code)
-        }
+        // All properties are set, so `deinit` closes the socket after a throw too.
+        guard isBound else { throw NetlinkError(request: "subscribe to route changes", errno: errno) }
     }
 
     deinit { close(descriptor) }

@@ -86,9 +86,8 @@ package final class RuleTrace {
             setsockopt(
                 descriptor, solNetlink, Int32(NETLINK_ADD_MEMBERSHIP), &group, socklen_t(MemoryLayout<Int32>.size)) == 0
         else {
-            let code = errno
-            close(descriptor)
-            throw NetlinkError(request: "subscribe to nftables traces", errno: code)
+            // All properties are set, so `deinit` closes the socket.
+            throw NetlinkError(request: "subscribe to nftables traces", errno: errno)
         }
     }
 
