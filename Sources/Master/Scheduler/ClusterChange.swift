@@ -45,8 +45,8 @@ enum ClusterChange {
         // Node labels define topology domains, so a label change on one node can make the pod fit on another node.
         if pod.constraints?.dependsOnTopology == true && old?.labels != new.labels { return true }
         guard new.canRunWhenEmpty(pod) else { return false }
-        // Node labels decide which nodes can access a device.
-        if !pod.deviceClaims.isEmpty && old?.labels != new.labels { return true }
+        // Node labels decide which nodes can access a device or a volume.
+        if !(pod.deviceClaims.isEmpty && pod.claims.isEmpty) && old?.labels != new.labels { return true }
         guard let old, old.canRunWhenEmpty(pod) else { return true }
         return new.allocatable.hasMore(than: old.allocatable, for: pod.requests)
     }

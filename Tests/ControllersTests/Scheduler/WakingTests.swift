@@ -61,6 +61,18 @@ struct WakingTests {
         #expect(next(&core, now: 20_000) == nil)
     }
 
+    @Test func `a new label of a node wakes a refused pod with a volume claim`() {
+        var core = core([node("w1")])
+        let spec: JSON = ["volumes": [["name": "data", "persistentVolumeClaim": ["claimName": "data"]]]]
+        core.apply(pod: SchedulingPod(pod("a", spec: spec)), now: 0)
+        #expect(next(&core) == "a refused")
+        #expect(next(&core, now: 20_000) == nil)
+        var labelled = node("w1")
+        labelled["metadata", "labels", "zone"] = "a"
+        core.apply(node: SchedulingNode(labelled), now: 20_000)
+        #expect(next(&core, now: 20_000) == "a refused")
+    }
+
     @Test func `a label that a placed pod gets wakes the pod that waits for such a neighbour`() {
         let near: JSON = [
             "labelSelector": ["matchLabels": ["app": "db"]], "topologyKey": "kubernetes.io/hostname"
