@@ -39,6 +39,18 @@ import Testing
         #expect(devices == nil)
     }
 
+    @Test func `claims for all devices count with the most devices against the depth of the search`() {
+        var bench = DeviceBench()
+        bench.claim("c", ["allocationMode": "All", "count": .null])
+        let entries = (0..<256).map { ["name": .string("c\($0)"), "resourceClaimName": "c"] as JSON }
+        bench.core.apply(pod: SchedulingPod(pod("p", spec: ["resourceClaims": .array(entries)])), now: 0)
+        var chance = NoChance()
+        let attempt = bench.core.next(now: 0, using: &chance)
+        var text = ""
+        if case .refuse(let message, _)? = attempt?.decision { text = message }
+        #expect(text.contains("more than 512 requests"))
+    }
+
     @Test func `claims without requests count against the depth of the search`() {
         var bench = DeviceBench()
         bench.claim("c", devices: ["requests": []])

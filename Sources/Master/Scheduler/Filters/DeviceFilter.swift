@@ -45,12 +45,19 @@ struct DeviceFilter: Sendable {
         podUID = pod.uid
         self.inventory = inventory
         for podClaim in pod.deviceClaims where problem == nil && !awaitsClaim { add(podClaim, pod) }
-        // The search also recurses once for a claim without requests.
-        let emptyClaimCount = unallocatedClaims.filter { $0.requests.isEmpty }.count
-        let depth = unallocatedClaims.flatMap(\.requests).reduce(emptyClaimCount) { sum, request in
-            sum + 1 + (request.alternatives.map { min($0.count ?? 1, DeviceSearch.devicesMax) }.max() ?? 0)
-        }
+        let depth = unallocatedClaims.reduce(0) { $0 + Self.searchDepth(of: $1) }
         if depth > Self.depthMax { problem = "the pod's resourceclaims have more than \(Self.depthMax) requests" }
+    }
+
+    /// The greatest depth that the search can reach for a claim: one level for each request and each device.
+    private static func searchDepth(of claim: DeviceClaim) -> Int {
+        let limit = DeviceSearch.devicesMax
+        // A nil count means `allocationMode: All`, which may take as many devices as a claim can have.
+        let counts = claim.requests.map { request in
+            request.alternatives.map { min($0.count ?? limit, limit) }.max() ?? 0
+        }
+        // The search also recurses once for a claim without requests.
+        return max(1, claim.requests.count) + min(counts.reduce(0, +), limit)
     }
 
     /// Looks up one of the pod's claims and adds it to `claims`. Sets `problem` or `awaitsClaim` if it is not usable.
