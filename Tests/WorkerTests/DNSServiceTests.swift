@@ -154,6 +154,31 @@ final class UpstreamServer: Sendable {
         for group in [group, largeGroup] { try await group.shutdownGracefully() }
     }
 
+    @Test func `a TCP connection is still read after many messages that get no reply`() async throws {
+        let (service, group) = try await server(SharedZone(try ZoneTests.zone(), isComplete: true), [])
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(descriptor) }
+        var wait = timeval(tv_sec: 5, tv_usec: 0)
+        setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &wait, socklen_t(MemoryLayout<timeval>.size))
+        #expect(withAddress("127.0.0.1", UInt16(service.port ?? 0)) { connect(descriptor, $0, $1) } == 0)
+        let query = try ForwardedAnswerTests.query("web.prod.svc.cluster.local")
+        let framed: [UInt8] = [0, UInt8(query.count)] + query
+        var response = framed
+        response[4] |= 0x80
+        let responses: [UInt8] = Array(repeatElement(response, count: 100).joined())
+        for out in [responses + framed, framed] {
+            #expect(send(descriptor, out, out.count, 0) == out.count)
+            var length = [UInt8](repeating: 0, count: 2)
+            let lengthCount = recv(descriptor, &length, 2, Int32(MSG_WAITALL))
+            try #require(lengthCount == 2)
+            var answer = [UInt8](repeating: 0, count: Int(length[0]) * 256 + Int(length[1]))
+            _ = recv(descriptor, &answer, answer.count, Int32(MSG_WAITALL))
+            #expect(answer.suffix(4) == [10, 96, 3, 4])
+        }
+        await service.stop()
+        try await group.shutdownGracefully()
+    }
+
     @Test func `each kind of unsupported query is refused with its own code`() async throws {
         let (service, group) = try await server(SharedZone(try ZoneTests.zone(), isComplete: true), [])
         let version = try exchange(try ForwardedAnswerTests.query("a.org", edns: 1232, version: 1), service.port)

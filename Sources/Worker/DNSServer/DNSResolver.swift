@@ -44,17 +44,20 @@ final class DNSResolver: Sendable {
     }
 
     /// Resolves a query and calls `reply` once with the answer, now or later. Packets that are not queries get no
-    /// reply.
-    func resolve(_ bytes: [UInt8], client: String, overTCP: Bool, _ reply: @escaping @Sendable ([UInt8]) -> Void) {
+    /// reply, and the result is then false.
+    @discardableResult
+    func resolve(
+        _ bytes: [UInt8], client: String, overTCP: Bool, _ reply: @escaping @Sendable ([UInt8]) -> Void
+    ) -> Bool {
         let query: DNSQuery
         do {
             query = try DNSQuery(decoding: bytes)
         } catch {
             let isQuery = bytes.count >= Self.headerBytes && (bytes[2] & Self.responseFlag) == 0
             if isQuery { reply(Self.formatError(bytes)) }
-            return
+            return isQuery
         }
-        guard !query.isResponse else { return }
+        guard !query.isResponse else { return false }
         pendingCount.add(1, ordering: .relaxed)
         let request = DNSRequest(query: query, client: client, overTCP: overTCP) { [self] answer in
             reply(answer)
@@ -70,6 +73,7 @@ final class DNSResolver: Sendable {
         } else {
             resolve(request)
         }
+        return true
     }
 
     /// Empties the cache.

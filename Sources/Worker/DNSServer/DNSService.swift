@@ -188,14 +188,15 @@ final class DNSStreamHandler: ChannelInboundHandler {
         let channel = context.channel
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         pendingQueries += 1
-        updateAutoRead(channel)
-        resolver.resolve(bytes, client: client, overTCP: true) { answer in
+        let isQuery = resolver.resolve(bytes, client: client, overTCP: true) { answer in
             // Count the query until its answer is written, so that a client that does not read runs into the limit.
             channel.writeAndFlush(ByteBuffer(bytes: answer)).whenComplete { _ in
                 bound.value.pendingQueries -= 1
                 bound.value.updateAutoRead(channel)
             }
         }
+        if !isQuery { pendingQueries -= 1 }
+        updateAutoRead(channel)
     }
 
     private func updateAutoRead(_ channel: any Channel) {
