@@ -16,6 +16,7 @@ package struct AccessControl: Sendable {
 
     package var hasWebhooks: Bool { authorizer.chain?.hasWebhooks ?? false }
 
+    /// The user who sent the request, before impersonation. Throws 401 for invalid credentials.
     package func identify(
         _ credentials: Credentials, reader: any ObjectReader
     ) throws(StatusError) -> Identification {

@@ -19,6 +19,7 @@ enum ImpersonationMode: String {
     static func node(_ user: String) -> String? {
         guard user.hasPrefix(nodePrefix) else { return nil }
         let name = String(user.dropFirst(nodePrefix.count))
+        // `Names.dnsSubdomain` returns the problems of a name, so an empty result means valid.
         return Names.dnsSubdomain(name).isEmpty ? name : nil
     }
 
@@ -128,6 +129,7 @@ struct ConstrainedImpersonation {
 
 /// Checking single permissions.
 extension ConstrainedImpersonation {
+    /// The request for permission to assume one part of an identity, such as the group `name`.
     private func identityAttributes(
         _ resource: String, _ name: String, subresource: String = "", namespace: String = ""
     ) -> RequestAttributes {

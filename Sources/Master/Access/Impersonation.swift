@@ -72,6 +72,7 @@ package struct Impersonation: Sendable {
         }
     }
 
+    /// Requires the verb `impersonate` on an object. `group` is the API group of `resource`, empty for the core group.
     private func requirePermission(
         _ caller: UserInfo, _ group: String, _ resource: String, subresource: String = "", namespace: String = "",
         name: String,

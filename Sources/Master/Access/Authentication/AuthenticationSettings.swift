@@ -37,6 +37,7 @@ package struct AuthenticationSettings: Sendable {
             throw Problem("must be an AuthenticationConfiguration of apiserver.config.k8s.io/v1")
         }
         var issues = Issues()
+        // Reports unknown fields and values of the wrong type.
         FileShape.authentication.check(file, at: .root, refusesUnknown: true, &issues)
         let entries = file[list: "jwt"]
         if entries.count > Self.issuersMax { issues.tooMany("jwt", count: entries.count, max: Self.issuersMax) }
@@ -114,6 +115,7 @@ extension AuthenticationSettings {
                 "requiredValue": .string(String(claim[claim.index(after: equalsSign)...]))
             ])
         }
+        // As in kube-apiserver, `-` means no prefix, and the default is `<issuer>#` except for the claim `email`.
         var prefix = flags.usernamePrefix == "-" ? "" : flags.usernamePrefix
         if flags.usernamePrefix.isEmpty && flags.usernameClaim != "email" { prefix = flags.issuerURL + "#" }
         var mappings: JSON = ["username": ["claim": .string(flags.usernameClaim), "prefix": .string(prefix)]]

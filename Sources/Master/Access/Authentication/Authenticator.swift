@@ -9,11 +9,13 @@ package struct Authenticator: Sendable {
     package static let kubeletClientName = "kube-apiserver-kubelet-client"
 
     package enum TokenResult: Sendable {
+        /// The token is valid. `audiences` are those of the requested audiences that it is valid for.
         case user(Identification, audiences: [String])
         /// The token is invalid, for these reasons. A TokenReview shows them.
         case refused([String])
     }
 
+    /// Verifies service-account tokens, and knows the audiences of this API server.
     private let tokens: TokenIssuer
     private let staticTokens: [String: UserInfo]
     private let openIDTokens: OpenIDTokens?
@@ -83,6 +85,7 @@ package struct Authenticator: Sendable {
                 ? .refused(["invalid bearer token"])
                 : .user(Identification(user: Self.authenticated(user)), audiences: sharedAudiences)
         }
+        // A token that `tokens` has verified before is this cluster's own, so it need not be parsed again.
         if let openIDTokens, !openIDTokens.isEmpty, !tokens.hasVerified(token),
             let outcome = openIDTokens.verify(token, now: now)
         {

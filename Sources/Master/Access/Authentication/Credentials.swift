@@ -9,6 +9,7 @@ package struct Credentials: Sendable, Hashable {
     package struct Certificate: Sendable, Hashable {
         package var commonName: String
         package var organizations: [String]
+        /// The UID attributes of the subject. A valid certificate has at most one.
         package var userIDs: [String] = []
         package init(commonName: String, organizations: [String]) {
             self.commonName = commonName
@@ -27,6 +28,7 @@ package struct Credentials: Sendable, Hashable {
     package var proxy: FrontProxy?
     /// The path of the request: anonymous access may depend on it.
     package var path = ""
+    /// The headers of `impersonation` as two parallel arrays, because tuples are not `Hashable`.
     private var impersonationNames: [String] = []
     private var impersonationValues: [String] = []
     /// The time of the request, in seconds since 1970.

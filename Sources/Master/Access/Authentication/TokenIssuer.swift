@@ -15,7 +15,7 @@ package struct TokenIssuer: Sendable {
     /// The audiences of this API server.
     package let audiences: [String]
     private let key: ServiceAccountKey
-    /// Further keys whose tokens are accepted, for the rotation of keys.
+    /// The keys whose tokens are accepted: the public half of `key`, then further ones for the rotation of keys.
     private let verificationKeys: [ServiceAccountPublicKey]
     /// Whether tokens that kubelets request for the API are valid for a year.
     package let extendsTokens: Bool
@@ -47,6 +47,7 @@ package struct TokenIssuer: Sendable {
         -> Authenticator.TokenResult
     {
         guard let claims = claims(token) else { return .refused([]) }
+        // A legacy token is stored in a Secret, and has a fixed issuer and no audiences of its own.
         let isLegacyToken = claims["iss"]?.string == SecretToken.issuer
         guard isLegacyToken || claims["iss"]?.string.map(issuers.contains) == true else { return .refused([]) }
         let tokenAudiences = isLegacyToken ? self.audiences : Self.audiences(claims)

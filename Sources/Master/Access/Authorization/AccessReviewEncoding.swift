@@ -36,6 +36,7 @@ enum AccessReviewEncoding {
     /// Builds the SubjectAccessReview to send. Empty fields are omitted, as by Kubernetes' client.
     static func object(_ specification: JSON, version: String) -> JSON {
         var spec = specification.withoutEmpty ?? [:]
+        // In v1beta1 the list of groups has the JSON name `group`.
         if version == "v1beta1" {
             spec["group"] = spec["groups"]
             spec["groups"] = nil
@@ -62,6 +63,7 @@ enum AccessReviewEncoding {
         } catch { return nil }
     }
 
+    /// Like `fieldSelectorJSON`. Requirements with `>` or `<` are left out, because a review cannot express them.
     private static func labelSelectorJSON(_ text: String) -> JSON? {
         guard !text.isEmpty else { return nil }
         do {

@@ -6,6 +6,7 @@ import Objects
 
 package struct AuthorizationSettings: Sendable {
     package enum Step: Sendable {
+        /// The modes `Node` and `RBAC`.
         case node, roles
         /// `AlwaysAllow` and `AlwaysDeny`.
         case alwaysAllow, alwaysDeny
@@ -132,6 +133,7 @@ extension AuthorizationSettings {
     }
 }
 
+// The fields that the file may have, and their types.
 extension FileShape {
     fileprivate static let authorization: FileShape = {
         let connection = FileShape.fields(["type": .text, "kubeConfigFile": .text])

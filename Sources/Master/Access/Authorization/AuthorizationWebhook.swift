@@ -14,6 +14,7 @@ package struct AuthorizationServer: Sendable {
     /// Path and query.
     package var target: String
     package var tls: ClientTLS?
+    /// Returns the current bearer token for calls to the webhook.
     package var token: (@Sendable () -> String?)?
 
     package init(

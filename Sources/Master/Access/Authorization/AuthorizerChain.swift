@@ -8,6 +8,7 @@ import Objects
 import Synchronization
 
 package final class AuthorizerChain: Sendable {
+    /// An `AuthorizationSettings.Step` that is ready to run: a webhook has its client. `roles` is RBAC.
     package enum Step: Sendable {
         case node, roles, alwaysAllow, alwaysDeny
         case webhook(AuthorizationWebhook)
@@ -81,6 +82,7 @@ extension Authorizer {
         case .node: nodes.authorize(request, reader: reader)
         case .roles: roles.authorize(request, reader: reader)
         case .alwaysAllow: AuthorizationDecision(.allowed)
+        // As in Kubernetes, AlwaysDeny has no opinion, so a later authorizer may still allow the request.
         case .alwaysDeny: AuthorizationDecision(.noOpinion, reason: "Everything is forbidden.")
         case .webhook(let webhook): webhook.authorize(request)
         }

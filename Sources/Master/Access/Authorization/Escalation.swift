@@ -93,6 +93,7 @@ package struct Escalation: Sendable {
         return authorizer.authorize(request, reader: reader).outcome == .allowed
     }
 
+    /// The `wanted` permissions that RBAC does not grant the author, and a message for each bound role that is missing.
     private func missingPermissions(
         _ wanted: [PolicyRule], _ write: WriteRequest, _ reader: any ObjectReader
     ) -> (rules: [PolicyRule], errors: [String]) {

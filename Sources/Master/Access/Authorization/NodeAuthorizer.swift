@@ -107,7 +107,7 @@ extension NodeAuthorizer {
     /// Whether the requested object is assigned to the node, or a pod on the node refers to it.
     private func isUsedByNode(_ request: RequestAttributes, _ node: String, _ reader: any ObjectReader) -> Bool {
         let name = request.name
-        // A node may read the ConfigMap that `PodFirewall` names after it.
+        // A node may read its own `PodFirewall` ConfigMap, although no pod refers to it.
         if request.resource == "configmaps", request.namespace == PodFirewall.namespace {
             if name == PodFirewall.name(of: node) { return true }
         }
@@ -136,6 +136,7 @@ extension NodeAuthorizer {
             case "configmaps": use.references.configMaps.contains(name)
             case "serviceaccounts": use.references.account == name
             case "resourceclaims": use.references.deviceClaims.contains(name)
+            // The only resource left is persistentvolumeclaims.
             default: use.references.claims.contains(name)
             }
         }
@@ -178,7 +179,7 @@ extension NodeAuthorizer {
     }
 
     /// The objects that the node's pods refer to. They come from the `PodIndex` or, while that is not ready, from a
-    /// scan of the pods.
+    /// scan of the pods. `namespace` only narrows that scan (nil for all), so callers must still check the namespace.
     private func podReferences(_ node: String, _ namespace: String?, _ reader: any ObjectReader) -> [PodIndex.Use] {
         if let indexed = reader.uses(on: node) { return indexed }
         return reader.list(.pods, namespace: namespace).filter {

@@ -120,6 +120,7 @@ extension PolicyRule {
                 compacted.append(atom)
                 continue
             }
+            // The "/" separates the groups from the resources in the key.
             if let index = indexByResource[atom.groups + ["/"] + atom.resources] {
                 for verb in atom.verbs where !compacted[index].verbs.contains(verb) {
                     compacted[index].verbs.append(verb)

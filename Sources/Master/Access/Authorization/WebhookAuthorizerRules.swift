@@ -10,6 +10,7 @@ package struct WebhookAuthorizerRules: Sendable {
     package var timeout = Duration.seconds(30)
     /// How long the webhook's approvals are cached; nil disables the cache.
     package var authorizedTTL: Duration? = .seconds(300)
+    /// The same for all other answers.
     package var unauthorizedTTL: Duration? = .seconds(30)
     /// `failurePolicy`: whether a request is refused when the webhook gives no answer. Otherwise the next authorizer
     /// decides.
@@ -137,6 +138,7 @@ extension WebhookAuthorizerRules {
     func match(_ review: JSON) -> Match {
         var failures: [String] = []
         for condition in conditions {
+            // `.data` binds a CEL variable to JSON with the given schema.
             switch condition.evaluate(["request": .data(review, .accessReview)]).result {
             case .success(.bool(true)): continue
             case .success: return .no

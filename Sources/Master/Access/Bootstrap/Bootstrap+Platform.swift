@@ -10,6 +10,7 @@ extension Bootstrap {
         try await ensureServiceCIDR()
     }
 
+    /// Creates the default ServiceCIDR and marks it ready. A conflict with another writer is ignored.
     private func ensureServiceCIDR() async throws(StatusError) {
         let ranges = JSON.array(configuration.serviceRanges.map { .string($0) })
         let serviceCIDR: JSON = [

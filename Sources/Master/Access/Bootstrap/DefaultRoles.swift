@@ -10,6 +10,7 @@ import API
 
 package enum DefaultRoles {
     package static let group = "rbac.authorization.k8s.io"
+    /// The annotation that, if `false`, stops masters from restoring a default object's rules or subjects.
     package static let autoupdate = "rbac.authorization.kubernetes.io/autoupdate"
 
     /// The rules that the Node authorizer applies to every kubelet.
@@ -174,6 +175,7 @@ extension DefaultRoles {
     private static func addDefaultMetadata(_ object: inout JSON) {
         object["metadata", "annotations", autoupdate] = "true"
         object["metadata", "labels", "kubernetes.io/bootstrapping"] = "rbac-defaults"
+        // Maps a role to the role that aggregates it.
         let targets = [
             "system:aggregate-to-admin": "admin", "system:aggregate-to-edit": "edit",
             "system:aggregate-to-view": "view", "edit": "admin",

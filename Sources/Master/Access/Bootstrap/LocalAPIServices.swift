@@ -3,8 +3,8 @@
 import API
 
 package enum LocalAPIServices {
-    /// Its value is `onstart` for built-in groups, which are only created, and `true` for custom resources, which are
-    /// also kept up to date.
+    /// The label of the APIServices that masters maintain. Its value is `onstart` for built-in groups, which are only
+    /// created, and `true` for custom resources, which are also kept up to date.
     static let label = "kube-aggregator.kubernetes.io/automanaged"
     /// The `groupPriorityMinimum` and `versionPriority` of custom resources.
     package static let customPriority: (group: Int64, version: Int64) = (1000, 100)

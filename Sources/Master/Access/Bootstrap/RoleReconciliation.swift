@@ -12,6 +12,7 @@ package enum RoleReconciliation {
         for (key, value) in wanted.annotations where present.annotations[key] == nil {
             object["metadata", "annotations", key] = .string(value)
         }
+        // The three cases: an aggregated role, whose rules a controller maintains; a binding; an ordinary role.
         if wanted["aggregationRule"] != nil {
             if object["aggregationRule"] == nil { object["aggregationRule"] = wanted["aggregationRule"] }
         } else if wanted["roleRef"] != nil {

@@ -5,6 +5,7 @@ import API
 import NetHTTP
 
 package struct OutboundProxy: Sendable {
+    /// The address and login of the proxy; nil if none is used.
     private var relay: HTTPRelay?
     /// The entries of `NO_PROXY`, in lower case.
     private var noProxyEntries: [String] = []

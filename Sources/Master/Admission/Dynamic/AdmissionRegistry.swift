@@ -32,6 +32,7 @@ package final class AdmissionRegistry: Sendable {
     }
 
     private struct MatchCache {
+        /// The table of served resources for which `byShape` was computed. A new table empties the cache.
         var schema: SchemaTable?
         var byShape: [RequestShape: Candidates] = [:]
     }
@@ -96,6 +97,7 @@ package final class AdmissionRegistry: Sendable {
 
     /// The webhooks and policies that can match the request; nil if there are none.
     package func candidates(_ request: RequestShape, _ schema: SchemaTable) -> Candidates? {
+        // Admission configurations skip all webhooks and policies, so that a broken one can be repaired.
         if all.isEmpty || request.resource.group == KindTable.admissionGroup { return nil }
         let candidates = cache.withLock { cache -> Candidates in
             if cache.schema !== schema { cache = MatchCache(schema: schema) }
@@ -141,6 +143,7 @@ package final class LiveAdmissionRegistry: Sendable {
 
     /// Returns a registry that is at least as new as the view.
     package func current(_ view: KVView, _ schema: SchemaTable) -> AdmissionRegistry {
+        // Nil while changes are not being watched. Any newer view then causes a rebuild.
         let lastChange = changes.stamp
         return registry.withLock { registry in
             if let registry, registry.revision >= view.revision { return registry }

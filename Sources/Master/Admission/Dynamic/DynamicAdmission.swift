@@ -7,6 +7,7 @@ package struct DynamicAdmission: Sendable {
     let candidates: AdmissionRegistry.Candidates
     let context: AdmissionContext
     package var notes = AdmissionNotes()
+    /// The state of reinvocation, kept separately for mutating policies and for mutating webhooks.
     private var policies = Reinvocation()
     private var webhooks = Reinvocation()
 
@@ -52,6 +53,7 @@ private struct Reinvocation: Sendable {
     /// The webhooks or policies that run in the second pass.
     private var scheduled: Set<String> = []
 
+    /// Starts a pass. A change since `lastOutput` came from other admission steps, and also causes reinvocation.
     mutating func begin(_ object: JSON, isSecondPass: Bool) {
         if isSecondPass && object != lastOutput { recordChange() }
     }
@@ -115,6 +117,7 @@ extension DynamicAdmission {
         }
     }
 
+    /// One run of a mutating policy: for one of its bindings and one parameter object, if it has parameters.
     private struct Invocation {
         var policy: MutatingPolicy
         var binding: PolicyBinding
@@ -145,6 +148,7 @@ extension DynamicAdmission {
     }
 
     private mutating func applyPolicies(_ subject: inout AdmissionSubject, isSecondPass: Bool) throws(StatusError) {
+        // Collects the failures of policies. Its methods take nil as the binding if the policy itself is at fault.
         var errors = PolicyErrors()
         let invocations = invocations(subject, &errors)
         let namespace = invocations.isEmpty ? nil : try context.namespace(of: subject)

@@ -7,6 +7,7 @@ package struct WriteAdmission {
     private let plugins: AdmissionChain
     private let reader: any ObjectReader
     private let resource: ResourceSchema
+    /// The request's CreateOptions, UpdateOptions or DeleteOptions.
     private let options: JSON
     private var dynamic: DynamicAdmission?
 
@@ -76,6 +77,7 @@ extension WriteAdmission {
             if write.hasGeneratedName { object["metadata", "name"] = nil }
         }
         let isScale = isScale(write)
+        // A write to `scale` holds the whole object, but webhooks and policies expect a Scale.
         if isScale { object = Scale.of(object, resource) }
         let name = write.hasGeneratedName ? "" : write.objectName
         var subject = AdmissionSubject(

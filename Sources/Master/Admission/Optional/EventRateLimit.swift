@@ -94,6 +94,7 @@ package struct EventTokenBuckets: Sendable {
 }
 
 package struct EventRateLimit: AdmissionPlugin {
+    /// A class, so that copies of the plugin share the buckets.
     private final class Limits: Sendable {
         let buckets: Mutex<[EventTokenBuckets]>
         init(_ limits: [EventLimit]) { buckets = Mutex(limits.map { EventTokenBuckets($0) }) }
@@ -106,6 +107,7 @@ package struct EventRateLimit: AdmissionPlugin {
         guard write.attributes.resource == "events", ["", "events.k8s.io"].contains(write.attributes.group),
             write.operation == .create || write.operation == .update, !write.isDryRun
         else { return }
+        // Identifies this write, which is validated again each time it is planned again.
         let request = "\(write.object.uid) \(write.now)"
         let exceeded = limits.buckets.withLock { buckets -> [String] in
             var exceeded: [String] = []

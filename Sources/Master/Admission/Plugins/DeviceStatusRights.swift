@@ -35,6 +35,7 @@ struct DeviceStatusRights: AdmissionPlugin {
 
     private func checkBinding(_ request: RequestAttributes, _ reader: any ObjectReader, _ issues: inout Issues) {
         var attributes = request
+        // The permission must be cluster-wide, so the namespace and name are cleared.
         (attributes.subresource, attributes.namespace, attributes.name) = ("binding", "", "")
         guard let refusal = refusal(attributes, reader) else { return }
         issues.forbidden(

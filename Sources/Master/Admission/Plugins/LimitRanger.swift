@@ -106,6 +106,7 @@ private struct ResourceUsage {
             + (limit["maxLimitRequestRatio"]?.sortedMembers ?? []).compactMap(ratioProblem)
     }
 
+    /// The violation of one bound, if any. `bound` is a resource name with its quantity.
     func minimumProblem(_ bound: JSONObject.Member) -> String? {
         guard let minimum = Quantity(bound.value) else { return nil }
         let text = "minimum \(bound.key) usage per \(type) is \(minimum.text)"
@@ -115,6 +116,7 @@ private struct ResourceUsage {
         return nil
     }
 
+    /// The check of a maximum for claims, which compares the request. `maximumProblem` also requires a limit.
     func maximumRequestProblem(_ bound: JSONObject.Member) -> String? {
         guard let maximum = Quantity(bound.value) else { return nil }
         let text = "maximum \(bound.key) usage per \(type) is \(maximum.text)"

@@ -6,6 +6,7 @@ import Kinds
 import Objects
 
 struct MountableSecrets {
+    /// The texts that Go's `strconv.ParseBool` reads as true.
     private static let trueValues: Set<String> = ["1", "t", "T", "TRUE", "true", "True"]
 
     private let account: String

@@ -110,6 +110,7 @@ package struct NodeRestriction: AdmissionPlugin {
         func isUnchanged(_ member: String) -> Bool {
             (old["status", member] ?? .null) == (write.object["status", member] ?? .null)
         }
+        // The misspelling in the message is Kubernetes' own.
         if !isUnchanged("resourceClaimStatuses") {
             throw write.forbidden("node \(quoted) cannot update resource claim statues")
         }

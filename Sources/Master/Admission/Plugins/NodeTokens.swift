@@ -44,6 +44,7 @@ struct NodeTokens {
         if (pod["spec", "volumes"]?.elements ?? []).contains(where: { requestsAudience(requestedAudience, $0, pod) }) {
             return
         }
+        // In this permission the audience takes the place of the resource.
         var request = write.attributes
         request.verb = "request-serviceaccounts-token-audience"
         request.resource = requestedAudience

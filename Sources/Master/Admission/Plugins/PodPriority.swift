@@ -17,6 +17,7 @@ struct PodPriority: AdmissionPlugin {
         let priorityClass =
             className.isEmpty
             ? Self.globalDefaultClass(reader) : reader.get(.priorityClasses, namespace: nil, name: className)
+        // The system classes have fixed values, so they work even before their objects exist.
         if !className.isEmpty && priorityClass == nil && PriorityClassKind.systemPriorities[className] == nil {
             throw write.forbidden("no PriorityClass with name \(className) was found")
         }

@@ -90,6 +90,7 @@ struct ServiceAccountAdmission: AdmissionPlugin {
         let existing = volumes.first {
             ($0["name"]?.string ?? "").hasPrefix("kube-api-access-") && $0["projected"] != nil
         }
+        // The random-looking suffix derives from the pod's UID, so it stays the same when the write is planned again.
         let name = existing?["name"]?.string ?? Identity.name(from: "kube-api-access-", for: pod.uid)
         var hasAddedMount = false
         for member in ["initContainers", "containers"] {

@@ -128,6 +128,7 @@ extension PodSecurityAdmission {
         let name = write.objectName
         if let old = write.old {
             let before = self.policy(of: old.labels).enforce
+            // Any change of the version may be stricter.
             let isStricter = policy.enforce.version != before.version || policy.enforce.level > before.level
             if policy.enforce == before || policy.enforce.level == .privileged || !isStricter { return [] }
         }

@@ -41,6 +41,7 @@ struct PodSecurityControl: Sendable {
     typealias Check = @Sendable (PodSecurityInput) -> PodSecurityViolation?
 
     struct Version: Sendable {
+        /// The check applies from Kubernetes `1.<minor>` on.
         var minor: Int
         var check: Check
     }

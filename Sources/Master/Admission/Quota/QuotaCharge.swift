@@ -11,6 +11,7 @@ package struct QuotaCharge: Sendable {
     private let old: JSON?
     private let usage: [String: Quantity]
     private let now: Double
+    /// Builds the write's 403 error from a reason.
     private let forbidden: @Sendable (String) -> StatusError
 
     /// The charge for a write; nil if no quota counts it: deletions, cluster-scoped objects and most updates.
@@ -35,6 +36,7 @@ package struct QuotaCharge: Sendable {
         switch (request.resource, request.subresource) {
         case ("pods", "resize"): return true
         case ("pods", ""):
+            // Setting or removing this field moves the pod between the scopes Terminating and NotTerminating.
             let member = "activeDeadlineSeconds"
             return (write.object["spec", member] == nil) != (old["spec", member] == nil)
         case ("services", ""), ("persistentvolumeclaims", ""): return write.object["spec"] != old["spec"]

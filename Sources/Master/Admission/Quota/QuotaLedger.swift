@@ -12,6 +12,7 @@ import Synchronization
 package final class QuotaLedger: Sendable {
     /// The result of one attempt.
     package enum Attempt: Sendable {
+        /// The transaction was proposed, with this result. Its conditions may have failed.
         case done(Result<TxnResult, ProposeError>)
         /// The stored usage itself forbids the write.
         case refused(StatusError)
@@ -35,6 +36,7 @@ package final class QuotaLedger: Sendable {
         var inFlightCount = 0
         /// The newest revision that a write of this chain has made.
         var committedRevision = Revision.zero
+        /// The numbers of writes that have been proposed, and that have ended, since the chain was created.
         var begunCount: UInt64 = 0
         var endedCount: UInt64 = 0
         /// Incremented when a write fails, which invalidates the writes that built on it.
@@ -89,7 +91,8 @@ package final class QuotaLedger: Sendable {
         return changes
     }
 
-    /// Adds the quota updates to a transaction, and proposes it after the writes that are in flight.
+    /// Adds the quota updates to a transaction, and proposes it after the writes that are in flight. With a `fence`,
+    /// it takes effect only if the leader appends it in that term.
     package func propose(_ txn: Txn, _ charge: QuotaCharge, _ store: any ReplicatedStore, fence: Term?) async -> Attempt
     {
         var generation = 0
@@ -114,6 +117,7 @@ package final class QuotaLedger: Sendable {
     ) -> Attempt? {
         if txn.compares.contains(where: { chain.keys.contains($0.range.lower) }) { return .held }
         let view = store.view()
+        // Once the local store shows all writes of the chain, its quotas are current again.
         if chain.inFlightCount == 0 && view.revision >= chain.committedRevision { chain.values = [:] }
         let changes: [(key: Key, before: [UInt8], after: [UInt8])]
         do throws(StatusError) { changes = try Self.quotaChanges(charge, view, overriding: chain.values) } catch {
@@ -125,6 +129,7 @@ package final class QuotaLedger: Sendable {
         var (combined, usages) = (txn, [(key: Key, usage: Usage)]())
         for change in changes {
             let stored: [UInt8]
+            // `sealed` encrypts the value if encryption at rest applies to its key.
             do throws(StatusError) { stored = try store.sealed(change.after, at: change.key) } catch {
                 return .refused(error)
             }

@@ -29,7 +29,9 @@ struct ClaimRules: Sendable {
     var extra: [(key: String, value: Expression)] = []
     /// Claims that must have a certain value.
     var requiredClaims: [(claim: String, value: String)] = []
+    /// The `claimValidationRules` that have an expression.
     var claimChecks: [Check] = []
+    /// The `userValidationRules`, which see the resulting user.
     var userChecks: [Check] = []
 
     /// The types of the CEL variables `claims` and `user`.
@@ -64,6 +66,7 @@ struct ClaimRules: Sendable {
                         + "want = \(value)")
             }
         }
+        // `.data` binds a CEL variable to JSON with the given schema.
         try enforce(claimChecks, ["claims": .data(claims, Self.claimsSchema)], "claim validation expression")
         try enforce(userChecks, ["user": .data(Self.json(user), Self.userSchema)], "user info validation rule")
         return user

@@ -8,10 +8,12 @@ package struct CompactToken: Sendable {
     /// Longer tokens are refused.
     static let bytesMax = 64 << 10
 
+    /// The header's `alg`; nil if it is not supported.
     package let algorithm: SignatureAlgorithm?
     /// The ID of the signing key; empty if the token names none.
     let keyID: String
     let claims: JSON
+    /// The bytes that the signature covers: `<header>.<payload>`, still encoded.
     let signingInput: [UInt8]
     let signature: [UInt8]
 
@@ -48,6 +50,7 @@ package struct CompactToken: Sendable {
     }
 }
 
+/// A public key of an issuer. Its `id` and `algorithm` are empty if the issuer does not state them.
 package struct WebKey: Sendable {
     let id: String
     private let algorithm: String

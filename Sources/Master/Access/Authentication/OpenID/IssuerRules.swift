@@ -133,6 +133,8 @@ extension ClaimRules {
         validateEmailVerified(at: fieldPath["username"]["expression"], &issues)
     }
 
+    /// Compiles an expression, or adds an issue and returns nil. `types` are the allowed result types; empty allows
+    /// any.
     private static func compile(
         _ text: String, _ environment: CELEnvironment = claimsEnvironment, _ types: [CELType] = [], at path: FieldPath,
         _ issues: inout Issues
@@ -175,6 +177,7 @@ extension ClaimRules {
             let key = mapping[text: "key"]
             let fieldPath = path[index]
             let domain = key.contains("/") ? String(key.prefix { $0 != "/" }) : ""
+            // `Names.dnsSubdomain` returns the problems of a name, so an empty result means valid.
             if domain.isEmpty || !Names.dnsSubdomain(domain).isEmpty || key.hasSuffix("/") {
                 issues.invalid(
                     fieldPath["key"], .string(key), "must be a domain-prefixed path (such as \"acme.io/foo\")")

@@ -16,7 +16,9 @@ final class OpenIDIssuer: Sendable {
     }
 
     private struct State {
+        /// The keys from the last successful fetch; nil before the first.
         var keys: [WebKey]?
+        /// The error of the last fetch; nil if it succeeded.
         var failure: String?
         var lastAttemptAt = -Double.infinity
         var isFetching = false
@@ -67,6 +69,7 @@ final class OpenIDIssuer: Sendable {
             return failure.map { .refused("oidc: authenticator not initialized: \($0)") } ?? .unknownKey
         }
         let candidates = cachedKeys.filter { token.keyID.isEmpty || $0.id.isEmpty || $0.id == token.keyID }
+        // A failure is final only if the token names its key and there was a key to try. Otherwise a fetch may help.
         guard candidates.contains(where: { $0.hasSigned(token, algorithm) }) else {
             return candidates.isEmpty || token.keyID.isEmpty
                 ? .unknownKey

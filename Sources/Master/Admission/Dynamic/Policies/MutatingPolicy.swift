@@ -13,6 +13,8 @@ struct MutatingPolicy: Sendable {
     let common: PolicyCommon
     let allowsReinvocation: Bool
     private let mutations: [Mutation]
+    /// The policy's MutatingAdmissionPolicyBindings. In the functions below, `bindings` are the values of CEL
+    /// variables.
     var bindings: [PolicyBinding] = []
 
     init(_ json: JSON) {
@@ -31,7 +33,7 @@ struct MutatingPolicy: Sendable {
     }
 
     /// The object after all mutations in their order, in the version of `match`. A mutation that fails is skipped and
-    /// reported.
+    /// reported. `namespace` is the Namespace object, for the variable `namespaceObject`.
     func mutated(
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON?, namespace: JSON?, _ context: AdmissionContext
     ) -> (object: JSON, errors: [String]) {
@@ -66,6 +68,7 @@ struct MutatingPolicy: Sendable {
                 throw EvaluationError("error applying patch: \(error.message)")
             }
         case .patch(let expression):
+            // A failed `test` operation leaves the object unchanged and is not an error.
             return try MutatedObject.patched(object, try Self.evaluate(expression, bindings)) ?? object
         }
     }

@@ -116,6 +116,7 @@ struct PolicyCommon: Sendable {
             do throws(CELCompileError) {
                 try composition.define(name, variable["expression"]?.string ?? "")
             } catch {
+                // The expression does not compile. Later expressions may name the variable, but reading it fails.
                 composition.declareWithoutValue(name)
             }
         }

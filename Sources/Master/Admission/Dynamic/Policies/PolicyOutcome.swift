@@ -27,6 +27,7 @@ struct PolicyDenials {
         first = first ?? ("ValidatingAdmissionPolicy '\(policy.name)'\(withBinding) denied request: \(message)", reason)
     }
 
+    /// Records that a policy or binding cannot be applied. `binding` is nil if the policy itself is at fault.
     mutating func addConfigurationError(_ policy: PolicyCommon, _ binding: PolicyBinding?, _ message: String) {
         if policy.ignoresFailures { return }
         deny(policy, binding, "failed to configure \(binding == nil ? "policy" : "binding"): \(message)")
@@ -44,6 +45,7 @@ struct PolicyDenials {
                     notes.warnings.append(
                         "Validation failed for ValidatingAdmissionPolicy '\(policy.name)' with binding "
                             + "'\(binding.name)': \(denial.message)")
+                // The action `Audit`.
                 default: notes.annotations.append(Self.auditAnnotation(denial, policy, binding))
                 }
             }
@@ -110,6 +112,7 @@ struct PolicyErrors {
 
     func refusal(_ subject: AdmissionSubject) -> StatusError? {
         guard let first = messages.first else { return nil }
+        // The message is the first error alone, without the usual prefix. The code is 403 whatever the reason is.
         var refusal = subject.forbidden("").withDetails(reason: reason, causes: messages)
         refusal.status["message"] = .string(first)
         refusal.status["code"] = 403

@@ -57,6 +57,7 @@ package struct PolicyTypeCheck: Sendable {
         return kinds.sorted { ($0.group, $0.version, $0.kind) < ($1.group, $1.version, $1.kind) }
     }
 
+    /// The CEL environment in which `object` and `oldObject` have the type of `kind`; nil if that type is unknown.
     private func environment(_ spec: JSON, _ kind: GroupVersionKind) -> CELEnvironment? {
         guard let object = schema.expressionSchema(kind) else { return nil }
         let parameters = spec["paramKind"].flatMap { $0.isNull ? nil : $0 }

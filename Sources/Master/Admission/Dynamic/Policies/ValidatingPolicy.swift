@@ -33,11 +33,14 @@ struct ValidatingPolicy: Sendable {
     let common: PolicyCommon
     private let validations: [Validation]
     private let annotations: [(key: String, value: AdmissionExpression)]
+    /// The policy's ValidatingAdmissionPolicyBindings. In the functions below, `bindings` are the values of CEL
+    /// variables.
     var bindings: [PolicyBinding] = []
 
     init(_ json: JSON) {
         let common = PolicyCommon(json, declaresPatchTypes: false)
         let environment = common.composition.environment
+        // Message expressions see the policy's variables, but not `authorizer`.
         let withoutAuthorizer = common.composition.variables(
             in: AdmissionVariables.environment(hasParams: common.parameterKind != nil, hasAuthorizer: false))
         self.common = common
@@ -55,6 +58,7 @@ struct ValidatingPolicy: Sendable {
         }
     }
 
+    /// Evaluates the policy for one parameter object. `namespace` is the Namespace object, for `namespaceObject`.
     func evaluate(
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON?, namespace: JSON?, _ context: AdmissionContext
     ) -> Result {
@@ -79,7 +83,8 @@ struct ValidatingPolicy: Sendable {
         return result
     }
 
-    /// The denial for an evaluation error; none if the failure policy is `Ignore`.
+    /// The denial for an evaluation error; none if the failure policy is `Ignore`. `index` is that of the validation,
+    /// or 0 if the error belongs to no single one.
     private func failure(_ message: String, _ index: Int) -> [Denial] {
         common.ignoresFailures ? [] : [Denial(index: index, message: message)]
     }

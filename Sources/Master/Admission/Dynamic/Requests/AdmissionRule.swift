@@ -50,6 +50,7 @@ package struct AdmissionRule: Sendable {
         names = Set(strings("resourceNames"))
     }
 
+    /// Whether the rule matches the request, taken as one for `resource`: its own resource or an equivalent one.
     package func matches(_ request: RequestShape, as resource: GroupVersionResource) -> Bool {
         let isClusterScoped = !request.isInNamespace || resource == .namespaces
         if (scope == "Namespaced" && isClusterScoped) || (scope == "Cluster" && !isClusterScoped) { return false }

@@ -134,12 +134,14 @@ package struct AdmissionContext: Sendable {
         _ subject: AdmissionSubject, _ match: MatchedKind, params: JSON? = nil, namespace: JSON? = nil
     ) -> [String: CELBinding] {
         let authorizer = RequestAuthorizer(user: subject.user, access: access, reader: reader)
+        // The check behind `authorizer.requestResource`, preset to the object of this request.
         var check = CELAccessCheck()
         check.group = subject.resource.group
         check.resource = subject.resource.resource
         check.subresource = subject.subresource
         check.namespace = subject.namespace
         check.name = subject.name
+        // `.data` binds a variable to JSON with a schema, here `.dynamic` for any type; `.value` to a ready CEL value.
         func data(_ object: JSON) -> CELBinding {
             .data(KindConversion.converted(object, to: match.kind, schema), .dynamic)
         }

@@ -4,6 +4,7 @@ import CEL
 import Kinds
 
 struct Webhook: Sendable {
+    /// The name of the configuration that contains the webhook.
     let configuration: String
     let target: WebhookTarget
     let criteria: MatchCriteria

@@ -5,11 +5,14 @@ import NetHTTP
 import NetPKI
 
 package struct WebhookURL {
+    /// The webhook's `clientConfig`: its URL or Service, and its CA bundle.
     let place: WebhookClientConfig
     let endpoint: HTTPEndpoint
+    /// Path and query.
     let target: String
     /// `host:port`.
     let authority: String
+    /// The whole URL, for error messages.
     private let text: String
 
     /// The URL of a webhook. `timeoutSeconds`, if given, is passed to it in the query.

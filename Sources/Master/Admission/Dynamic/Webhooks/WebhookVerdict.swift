@@ -59,6 +59,7 @@ package struct WebhookVerdict: Sendable, Hashable {
         }
         let patch = try patch(response, version: version, isMutating: isMutating)
         if let patch, verdict.isAllowed { verdict.patch = try operations(patch) }
+        // `.none` is the absent optional. A plain `nil` could also be read as JSON null.
         if version == "v1", verdict.patch != .none, let type = response["patchType"], type != "JSONPatch" {
             throw WebhookFailure("unsupported patch type \(type.messageText)")
         }
