@@ -156,7 +156,7 @@ package struct BackendTable: Sendable {
     /// Records the results of one round of probes. Returns the backends whose connections must be closed.
     package mutating func recordProbes(_ healthByBackend: [Backend: BackendHealth]) -> [Backend] {
         for (backend, health) in healthByBackend {
-            // The count of closed connections is halved each round, and reset for a backend that has recovered.
+            // The count of closed connections is halved each round, and reset for a backend that is not active.
             let recentlyClosed = rows[backend]?.state == .active ? (rows[backend]?.recentlyClosed ?? 0) / 2 : 0
             rows[backend]?.recentlyClosed = recentlyClosed
             if health != .failed {

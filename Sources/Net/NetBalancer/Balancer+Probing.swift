@@ -55,6 +55,7 @@ extension Balancer {
     /// Probes all backends, records the results, schedules the next round, and disconnects the backends that failed.
     private func runRound(_ backends: [Backend], _ limit: TimeAmount) async {
         let startedAt = NIODeadline.now()
+        // The health and the response time of each backend.
         let results = await withTaskGroup(of: (Backend, (health: BackendHealth, time: TimeAmount)).self) { group in
             for backend in backends {
                 group.addTask { (backend, (await self.checkHealth(backend, limit), NIODeadline.now() - startedAt)) }
@@ -62,6 +63,8 @@ extension Balancer {
             return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
         let healthByBackend = results.mapValues(\.health)
+        // A backend that refuses connections may be finishing requests, so the table lets it keep its clients for a
+        // while. A frozen one loses them sooner.
         var refusing: [Backend] = []
         for backend in backends where healthByBackend[backend] == .failed {
             if await isRefusingConnections(backend) { refusing.append(backend) }

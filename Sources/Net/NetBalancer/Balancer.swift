@@ -35,17 +35,19 @@ package final class Balancer: Sendable {
     /// Checks a backend's health within the given time. Without a probe, the balancer only tries a TCP connection.
     package typealias Probe = @Sendable (Backend, TimeAmount) async -> BackendHealth
 
-    /// The state of the rounds of probes.
+    /// The state of the rounds of probes: none has started yet, one is running, or the next one is scheduled.
     enum Round { case none, running, waiting(Scheduled<Void>) }
 
     /// The backend side of a forwarded connection.
     struct Connection {
         var backend: Backend
         var channel: any Channel
+        /// Since when the client has been waiting for bytes from the backend.
         var responseWait: ResponseWait
     }
 
     struct State {
+        /// The health and load of each backend, which decide the order in which backends are tried.
         var table: BackendTable
         var listeners: [any Channel] = []
         var connections: [ObjectIdentifier: Connection] = [:]
@@ -207,6 +209,7 @@ package final class Balancer: Sendable {
             guard state.withLock({ $0.table.refused(backend) }) else { return }
             logger.info("backend refuses connections", metadata: ["backend": "\(backend)"])
         } else {
+            // Any other failure, such as a timeout, only moves the backend down the order until a probe decides.
             state.withLock { $0.table.markSuspect(backend) }
             startRound()
         }

@@ -7,6 +7,7 @@ struct HTTP2InputState {
     /// A header block whose CONTINUATION frames are still arriving.
     struct HeaderBlock {
         var stream: UInt32
+        /// Whether the HEADERS frame had END_STREAM, so that the request ends with this block.
         var isLast: Bool
         var bytes: ByteBuffer
         var continuations = 0
@@ -19,6 +20,7 @@ struct HTTP2InputState {
     var lastStream: UInt32 = 0
     var hasPreface = false
     var hasSettings = false
+    /// The flow-control window of the whole connection; each stream has its own as well.
     var window: HTTP2ReceiveWindow
     /// The number of consecutive DATA frames without content.
     var emptyFrames = 0
@@ -115,6 +117,8 @@ extension HTTP2Connection {
             input.hasSettings = true
             service.handle(.handshakeCompleted)
         }
+        // `peer.window` is the initial send window of streams. A change also applies to the open ones (RFC 9113
+        // §6.9.2).
         guard peer.window != oldWindow else { return }
         for stream in streams.values {
             stream.sendWindow += peer.window - oldWindow
@@ -137,6 +141,7 @@ extension HTTP2Connection {
             throw HTTP2ConnectionError(.frameSize, "WINDOW_UPDATE")
         }
         let bytes = Int(word & 0x7fff_ffff)  // The top bit is reserved.
+        // Used only if the update is invalid: it is 0, or it makes the window too large.
         let errorCode: HTTP2Code = bytes == 0 ? .protocolError : .flowControl
         if head.stream == 0 {
             guard bytes > 0, sendWindow + bytes <= HTTP2.windowMax else {

@@ -13,6 +13,7 @@ extension HTTP2Connection {
     /// Sends a PING. The service gets `pingAnswered` when the client has answered it.
     package func sendPing() {
         beginFrame(.ping, length: 8)
+        // The payload is arbitrary; the answer's payload is not checked.
         output.writeInteger(UInt64(1))
     }
 
@@ -75,6 +76,7 @@ extension HTTP2Connection {
         hasRoom ? min(sendWindow, stream.sendWindow, HTTP2.frameBytesMax) : 0
     }
 
+    /// Whether the socket takes more, and the output buffer holds less than one batch.
     private var hasRoom: Bool { isWritable && output.readableBytes < settings.batchBytes }
 
     /// Writes a DATA frame. `write` adds `length` bytes, and returns how many of them to report to the `HTTP2Sender`.
@@ -117,6 +119,7 @@ extension HTTP2Connection {
             let length = min(stream.waitingBytes, sendableBytes(of: stream))
             guard length > 0 else { continue }
             var isLast = false
+            // `ending` is set once the response is complete. `.data` means no trailers, so the last DATA frame ends it.
             if case .data = stream.ending { isLast = length == stream.waitingBytes }
             writeData(stream, length: length, isLast: isLast) { stream.waiting.dequeue(length, &$0) }
             waitingBytes -= length

@@ -18,7 +18,9 @@ package final class HTTP2Connection: ChannelDuplexHandler {
     /// Whether streams were open since the last `idle` event.
     package private(set) var isBusy = false
 
+    /// The receive buffer, the header decoder and the counters of the receiving side.
     var input: HTTP2InputState
+    /// The settings that the client has sent.
     var peer = HTTP2PeerSettings()
     /// The bytes that the client's flow-control window for the whole connection still allows.
     var sendWindow = HTTP2.initialWindowBytes

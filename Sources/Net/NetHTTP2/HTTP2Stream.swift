@@ -24,11 +24,13 @@ package final class HTTP2Stream {
     private var isOutputEnded = false
     private var dropsRestOfInput = false
 
+    /// The bytes that the client's window for this stream still allows. A SETTINGS frame can make it negative.
     var sendWindow: Int
     var receiveWindow: HTTP2ReceiveWindow
     /// Received bytes that were not returned to the client's window, because the handler wants no input.
     var heldBytes = 0
     var waiting = HTTP2SendQueue()
+    /// Set by `end`; nil while the response may get more bytes.
     var ending: Ending?
     /// Whether the stream is in the connection's `sendQueue`.
     var isInSendQueue = false

@@ -53,6 +53,7 @@ extension RuntimeClient {
         } catch  where error.isUnimplemented {
             // containerd before version 2 lacks this call, so fall back to reading its configuration.
         }
+        // Field 1 is `verbose`, which adds the runtime's configuration to the response.
         let details: RuntimeDetails = try decode(try await unary("Status") { $0.bool(1, true) })
         return details.info["config"].flatMap { CgroupDriver(containerd: $0) }
     }

@@ -235,6 +235,7 @@ package struct ContainerConfig: Sendable, Equatable {
         writer.int32(18, stopSignal)
     }
 
+    /// Compares the encodings, because the tuples in `devices` prevent a synthesized `==`.
     package static func == (left: Self, right: Self) -> Bool { left.encoded == right.encoded }
 
     /// The message's bytes.
@@ -266,6 +267,7 @@ struct ContainerMetadata: ProtobufMessage {
 }
 
 /// A container as `ListContainers` returns it.
+/// `attempt` is its restart count, and `createdAt` is in nanoseconds since 1970.
 package struct ContainerEntry: Sendable, Equatable, ProtobufMessage {
     package var id = ""
     package var sandboxID = ""
@@ -298,7 +300,7 @@ package struct ContainerEntry: Sendable, Equatable, ProtobufMessage {
 /// `ContainerStatusResponse.status`. Times are nanoseconds since 1970.
 package struct ContainerStatus: Sendable, Equatable, ProtobufMessage {
     package var id = ""
-    /// The runtime's name, which is not part of its response.
+    /// The runtime's name, for `fullID`. It is not part of the response, so the caller sets it.
     package var runtime = "containerd"
     package var name = ""
     package var attempt: UInt32 = 0

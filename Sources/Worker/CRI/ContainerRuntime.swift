@@ -45,6 +45,7 @@ package struct RuntimeError: Error, Sendable, Equatable, CustomStringConvertible
 package protocol ContainerRuntime: Sendable {
     func version() async throws(RuntimeError) -> RuntimeVersion
     func conditions() async throws(RuntimeError) -> [RuntimeCondition]
+    /// The optional features that the runtime and its handlers support.
     func abilities() async throws(RuntimeError) -> RuntimeCapabilities
     /// The runtime's cgroup driver; nil if the runtime does not report it.
     func groupDriver() async throws(RuntimeError) -> CgroupDriver?
@@ -73,11 +74,15 @@ package protocol ContainerRuntime: Sendable {
     ) async throws(RuntimeError)
     /// Writes the container's state to an archive at `location`. A timeout of 0 selects the runtime's default.
     func checkpoint(_ id: String, to location: String, timeoutSeconds: Int64) async throws(RuntimeError)
+    /// Makes the runtime reopen the container's log file, after it was rotated.
     func reopenLog(_ id: String) async throws(RuntimeError)
+    /// Runs a command in a container until it ends. A timeout of 0 means no limit.
     func execSync(_ id: String, command: [String], timeoutSeconds: Int64) async throws(RuntimeError) -> ExecResult
     /// Prepares an exec session, and returns its single-use URL on the runtime's streaming server.
     func exec(_ id: String, command: [String], _ streams: StreamOptions) async throws(RuntimeError) -> String
+    /// Like `exec`, but attaches to the container's own process.
     func attach(_ id: String, _ streams: StreamOptions) async throws(RuntimeError) -> String
+    /// Prepares a port-forward session, and returns its URL like `exec`.
     func portForward(sandboxID: String, ports: [Int32]) async throws(RuntimeError) -> String
     func images() async throws(RuntimeError) -> [Image]
     /// The status of an image; nil if it is not present.
@@ -90,6 +95,7 @@ package protocol ContainerRuntime: Sendable {
     func removeImage(_ reference: String) async throws(RuntimeError)
     func imageFilesystems() async throws(RuntimeError) -> [FilesystemUsage]
     /// Creates a read-only snapshot of an image and returns its mounts. It is kept under `key` until `removeView`.
+    /// The caller chooses `key`. A second call with the same key returns the existing snapshot.
     func viewImage(_ reference: String, key: String) async throws(RuntimeError) -> [SnapshotMount]
     func removeView(_ key: String) async throws(RuntimeError)
 }

@@ -7,8 +7,10 @@ package struct Image: Sendable, Equatable, ProtobufMessage {
     package var tags: [String] = []
     package var digests: [String] = []
     package var sizeBytes: UInt64 = 0
+    /// The image's user if it is given as a number. If it is given as a name, `username` has it.
     package var runAsUser: Int64?
     package var username = ""
+    /// Whether the image must not be garbage-collected, like the pause image.
     package var isPinned = false
     package init() {}
 
@@ -38,6 +40,7 @@ struct WrappedInt: ProtobufMessage {
 package struct RegistryCredentials: Sendable, Hashable {
     package var username = ""
     package var password = ""
+    /// `username:password` in Base64, as in Docker's configuration file.
     package var auth = ""
     package var serverAddress = ""
     package var identityToken = ""
@@ -131,6 +134,7 @@ package struct ContainerStats: Sendable, Equatable, ProtobufMessage {
     package var cpuNanoseconds: Int64 = 0
     var memoryTimestamp: Int64 = 0
     package var workingSetBytes: Int64 = 0
+    /// The size of the container's writable layer. `filesystemInodes` counts its inodes.
     package var filesystemBytes: UInt64 = 0
     package var filesystemInodes: UInt64 = 0
     package init() {}
@@ -161,6 +165,7 @@ package struct ContainerStats: Sendable, Equatable, ProtobufMessage {
     }
 }
 
+/// The message `ContainerAttributes`, which says which container the statistics belong to.
 struct StatsAttributes: ProtobufMessage {
     var id = ""
     var labels: [String: String] = [:]

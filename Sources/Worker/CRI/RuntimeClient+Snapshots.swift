@@ -34,9 +34,13 @@ extension RuntimeClient {
     /// The label that keeps containerd's garbage collector from removing an unused snapshot.
     private static let gcRootLabel = "containerd.io/gc.root"
 
+    /// Creates a read-only snapshot of the image, and returns its mounts. `key` is the snapshot's name, which the
+    /// caller chooses and later passes to `removeView`.
     package func viewImage(_ reference: String, key: String) async throws(RuntimeError) -> [SnapshotMount] {
         let parentSnapshot = try await chainID(of: reference)
         let snapshotter = try await snapshotter()
+        // Calls `View`, which creates the snapshot on top of `parent`, or `Mounts`, which looks up an existing one. The
+        // request of `Mounts` has no parent and no labels, so `parent` is empty for it.
         func mounts(_ method: String, parent: String) async throws(RuntimeError) -> [SnapshotMount] {
             var request = ProtobufWriter()
             request.string(1, snapshotter)

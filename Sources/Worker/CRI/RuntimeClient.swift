@@ -38,6 +38,8 @@ package struct RuntimeClient: ContainerRuntime {
         }
     }
 
+    /// The return type selects the message that `decode` reads, here and below. `SingleString`, `SingleMessage` and
+    /// `RepeatedMessage` are responses whose field 1 is the result.
     package func version() async throws(RuntimeError) -> RuntimeVersion {
         try decode(try await unary("Version") { $0.string(1, "v1") })
     }

@@ -15,6 +15,7 @@ extension RuntimeClient {
         var configuration = GRPCChannelConfiguration()
         configuration.messageBytesMax = 64 << 20
         let channel = GRPCChannel(target: .unix(path: socketPath(endpoint)), configuration: configuration, group: group)
+        // The closure makes one call: `path` names the gRPC method, and `seconds` is the timeout.
         let client = RuntimeClient { path, request, seconds throws(RuntimeError) in
             do throws(GRPCStatus) {
                 return try await channel.unary(

@@ -14,6 +14,7 @@ package struct NamespaceOptions: Sendable, Equatable {
     package var network = NamespaceMode.pod
     package var pid = NamespaceMode.container
     package var ipc = NamespaceMode.pod
+    /// The container whose namespace is joined in the mode `.target`, for an ephemeral container.
     package var targetID = ""
     /// The IDs of the pod's own user namespace; nil if it uses the node's.
     package var users: UserRange?
@@ -57,6 +58,7 @@ package struct SecurityProfile: Sendable, Equatable {
         case localhost = 2
     }
     package var kind: Kind
+    /// For the kind `.localhost`: the path of the seccomp profile, or the name of the AppArmor profile.
     package var localhost = ""
     package init(_ kind: Kind, localhost: String = "") {
         self.kind = kind
@@ -114,6 +116,7 @@ package struct SandboxSecurity: Sendable, Equatable {
     package var runAsUser: Int64?
     package var runAsGroup: Int64?
     package var supplementalGroups: [Int64] = []
+    /// Whether the sandbox gets only the listed groups, whatever the image says (`supplementalGroupsPolicy: Strict`).
     package var hasStrictGroups = false
     package var isPrivileged = false
     package var seccomp: SecurityProfile?
@@ -201,6 +204,7 @@ package struct SandboxConfig: Sendable, Equatable {
 }
 
 /// A sandbox as `ListPodSandbox` returns it.
+/// `createdAt` is in nanoseconds since 1970.
 package struct Sandbox: Sendable, Equatable, ProtobufMessage {
     package var id = ""
     package var metadata = SandboxMetadata()
@@ -224,6 +228,7 @@ package struct Sandbox: Sendable, Equatable, ProtobufMessage {
 }
 
 /// `PodSandboxStatusResponse.status`: a sandbox and its addresses.
+/// `isReady` starts as true, because the state SANDBOX_READY is 0 and protobuf omits it on the wire.
 package struct SandboxStatus: Sendable, Equatable, ProtobufMessage {
     package var id = ""
     package var isReady = true

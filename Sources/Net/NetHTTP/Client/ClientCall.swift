@@ -17,6 +17,7 @@ package final class ClientCall: Sendable {
     }
 
     let request: HTTPClientRequest
+    /// The headers to send: those of `request` plus the client's defaults.
     let headers: [(String, String)]
     /// The buffer for the response body.
     let body: BodyBuffer
@@ -38,6 +39,7 @@ package final class ClientCall: Sendable {
     /// Whether the call failed before its response began.
     var hasFailed: Bool { state.withLock { $0.hasFailed } }
 
+    /// Registers the caller, which is resumed with the response head or an error.
     func wait(_ continuation: CheckedContinuation<Outcome, Never>) {
         let existingOutcome = state.withLock { state -> Outcome? in
             if state.outcome == nil { state.continuation = continuation }
@@ -46,6 +48,7 @@ package final class ClientCall: Sendable {
         if let existingOutcome { continuation.resume(returning: existingOutcome) }
     }
 
+    /// Stores the scheduled timeout, so that it can be cancelled when the call ends.
     func setDeadline(_ task: Scheduled<Void>) {
         let hasAlreadyFailed = state.withLock { state -> Bool in
             if !state.hasFailed { state.deadline = task }
@@ -74,6 +77,7 @@ package final class ClientCall: Sendable {
     }
 
     /// True when another attempt may be made after a failure before the response head.
+    /// `wasSent` is false if the server cannot have seen the request.
     func mayRetry(wasSent: Bool) -> Bool {
         let isIdempotent = request.method == "GET" || request.method == "HEAD"
         return state.withLock { state in

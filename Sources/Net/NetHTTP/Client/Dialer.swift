@@ -1,4 +1,4 @@
-// Opens one client connection within one timeout: name resolution, TCP or Unix socket, an optional tunnel through a
+// Opens one client connection, with timeouts: name resolution, TCP or Unix socket, an optional tunnel through a
 // relay, and the TLS handshake with ALPN. It never leaves a channel open after a failure.
 import NIOCore
 import NIOPosix
@@ -37,10 +37,11 @@ struct DialKey: Hashable, Sendable {
 
 struct Dialer: Sendable {
     let group: any EventLoopGroup
+    /// The time limit for connecting, and again for the tunnel and the TLS handshake together.
     let timeout: TimeAmount
 
-    /// Completes on the channel's event loop with the channel and the agreed protocol ("h2", "http/1.1" or nil).
-    /// `configure` runs on the loop before any byte of the peer is delivered.
+    /// Calls `completion` on the channel's event loop. `configure` gets the agreed protocol ("h2", "http/1.1" or nil).
+    /// It runs on the loop before any byte of the peer is delivered.
     func dial(
         _ key: DialKey, configure: @escaping @Sendable (any Channel, String?) throws -> Void,
         completion: @escaping @Sendable (Result<any Channel, HTTPClientError>) -> Void
@@ -55,6 +56,7 @@ struct Dialer: Sendable {
                     try setUpPipeline(channel, key, handshake, configure)
                 }
             }
+        // For a Unix socket, `bootstrap` is not used.
         let isTCP = key.endpoint.unixPath == nil
         let connecting = connect(isTCP ? bootstrap : unixBootstrap(loop, key, handshake, configure), key.endpoint)
         connecting.whenComplete { result in

@@ -34,10 +34,12 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
     typealias OutboundOut = HTTPClientRequestPart
 
     weak var connection: HTTP1ClientConnection?
+    /// The pool, which is told when the connection is free or closed, and which may retry a failed call.
     private let owner: any ClientConnectionOwner
     private let idleTimeout: TimeAmount
     private var context: ChannelHandlerContext?
     private var call: ClientCall?
+    /// Whether the head of the current call's response has arrived. From then on the call cannot be retried.
     private var hasHead = false
     private var keepAlive = false
     /// Whether the connection was removed from its pool.
@@ -46,6 +48,7 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
     /// Whether NIO asked to read the socket while the response body's buffer was full.
     private var isReadDeferred = false
     private var idleTimer: PhaseTimer?
+    /// The last parser error, which becomes the reason if the connection closes during a call.
     private var lastError: String?
 
     init(owner: any ClientConnectionOwner, idleTimeout: TimeAmount) {
@@ -78,6 +81,7 @@ final class HTTP1ClientHandler: ChannelDuplexHandler {
             owner.failed(call, .closed("the pooled connection was closed"), wasSent: false)
             return
         }
+        // The call timed out or was cancelled on its way here, so the connection is free again.
         if call.hasFailed, let connection { return owner.released(connection) }
         idleTimer?.pause()
         self.call = call

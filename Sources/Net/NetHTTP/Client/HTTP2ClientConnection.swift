@@ -18,6 +18,7 @@ package final class HTTP2ClientConnection: ClientConnection {
         self.channel = channel
         let pipeline = channel.pipeline.syncOperations
         let (http2, stream) = Self.settings(configuration)
+        // The trailing closure closes any stream that the server opens (server push).
         multiplexer = try pipeline.configureHTTP2Pipeline(
             mode: .client, connectionConfiguration: http2, streamConfiguration: stream
         ) { pushed in pushed.close() }
@@ -85,6 +86,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     private let configuration: HTTPClientConfiguration
     private var context: ChannelHandlerContext?
     private var openStreams = 0
+    /// Whether the connection was removed from its pool. It closes when its last stream ends.
     private var isRetired = false
     private var idleTimer: PhaseTimer?
     private var pingTimer: PhaseTimer?
@@ -181,6 +183,7 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // An error of one stream leaves the connection usable.
         if error is NIOHTTP2Errors.StreamError { return }
         context.close(promise: nil)
     }

@@ -11,6 +11,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
     typealias OutboundOut = HTTP2Frame.FramePayload
 
     private let connection: HTTP2ClientConnection
+    /// The call; nil once its end or failure was reported.
     private var call: ClientCall?
     private var hasHead = false
     /// Whether NIO asked to read while the response body's buffer was full.
@@ -146,6 +147,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) { failCall("the stream was closed") }
 
+    /// Fails the call. Before the response head it goes back to the pool, which may retry it.
     private func failCall(_ reason: String) {
         guard let call else { return }
         self.call = nil

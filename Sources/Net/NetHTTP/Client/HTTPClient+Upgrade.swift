@@ -59,6 +59,7 @@ extension HTTPClient {
     }
 
     /// Dials a new connection outside the pool, and waits for `pendingResult` within the timeout.
+    /// `configure` sets up the pipeline, and must arrange for `pendingResult` to be resolved.
     private func dialUnpooled<T: Sendable>(
         _ endpoint: HTTPEndpoint, _ tls: ClientTLS?, _ timeout: TimeAmount?, _ pendingResult: OneShotResult<T>,
         _ configure: @escaping @Sendable (any Channel) throws -> Void
@@ -143,6 +144,7 @@ final class UpgradeHandler: ChannelInboundHandler, RemovableChannelHandler {
 
     private let request: HTTPClientRequest
     private let headers: [(String, String)]
+    /// The limit on the body of a response that declines the upgrade. Pieces that would exceed it are dropped.
     private let bytesMax: Int
     private let pendingResult: OneShotResult<HTTPUpgradeResponse>
     private var head: HTTPResponseHead?

@@ -41,6 +41,8 @@ package final class HTTPClient: Sendable {
         try await begin(request, deadlineCoversBody: false)
     }
 
+    /// Sends a request and returns at the response head. With `deadlineCoversBody`, the timeout keeps running until the
+    /// body is complete.
     private func begin(
         _ request: HTTPClientRequest, deadlineCoversBody: Bool
     ) async throws(HTTPClientError) -> HTTPClientStream {
@@ -121,6 +123,7 @@ package final class HTTPClient: Sendable {
                 return updatePool(key) { $0.dialFailed(.shutdown) }
             }
             updatePool(key) { $0.dialed(connection, isHTTP2: isHTTP2) }
+            // A connection that closed before it was in the pool has reported its retirement too early.
             if !channel.isActive { updatePool(key) { $0.retired(connection) } }
         }
     }

@@ -3,6 +3,7 @@
 // never leaves a call waiting with nothing to wake it.
 
 struct HostPool {
+    /// An HTTP/2 connection with its number of open streams, and the lower of the client's and the server's limit.
     struct HTTP2Entry {
         let connection: any ClientConnection
         var streams: Int

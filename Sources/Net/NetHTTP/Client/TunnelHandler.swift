@@ -10,6 +10,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     /// The limit on the size of the relay's response.
     static let responseBytesMax = 16 << 10
 
+    /// The `host:port` to which the relay is to connect.
     private let target: String
     private let authorization: String?
     private var hasSentRequest = false
@@ -62,6 +63,7 @@ final class TunnelHandler: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     private struct Head {
+        /// The status code; 0 if the status line is malformed.
         var status: Int
         /// The size of the head, including its empty line.
         var length: Int

@@ -16,6 +16,7 @@ enum RawOperation: Sendable {
 package final class RawConnection: Sendable {
     private struct State {
         var queue: [RawOperation] = []
+        /// Whether a call of `drain` is pending.
         var isScheduled = false
         var isClosed = false
         var isInputClosed = false

@@ -18,6 +18,8 @@ package enum Gzip {
         while true {
             let length = min(input.readableBytes, pieceBytes)
             let isLast = length == input.readableBytes
+            // `tern_gzip_some` wraps zlib's `deflate`. It sets `consumed` to the input bytes that it read, and returns
+            // the bytes that it wrote, or a negative number on failure.
             var (consumed, produced) = (0, 0)
             output.writeWithUnsafeMutableBytes(minimumWritableBytes: pieceBytes) { freeSpace in
                 produced = input.withUnsafeReadableBytes { bytes in

@@ -63,12 +63,14 @@ package struct HTTPClientConfiguration: Sendable {
     package var pingTimeout: TimeAmount = .seconds(5)
     /// An unused connection is closed after this.
     package var idleTimeout: TimeAmount = .seconds(90)
+    /// The limit on the connections to one host, including those that are being opened.
     package var connectionsPerHostMax = 64
     /// The limit on the calls that wait for a connection to one host.
     package var waitersPerHostMax = 4096
     package var streamsPerConnectionMax = 256
     /// The limit on the body bytes of one response that wait for their reader. Above it, reading stops.
     package var bodyBufferBytesMax = 256 << 10
+    /// The limit on a body that `HTTPClient.send` reads whole. Streamed responses have none.
     package var responseBytesMax = 64 << 20
     package var headerBytesMax = 1 << 20
 

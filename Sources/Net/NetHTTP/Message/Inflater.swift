@@ -29,6 +29,8 @@ package final class Inflater {
         var output = ByteBuffer()
         var hasFailed = false
         output.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytesMax) { freeSpace in
+            // `tern_inflate_some` wraps zlib's `inflate`. It sets `consumed` to the input bytes that it read, and
+            // returns the bytes that it wrote, or a negative number on failure.
             var consumed = 0
             let produced = input.withUnsafeReadableBytes { bytes in
                 tern_inflate_some(
@@ -50,6 +52,7 @@ package final class Inflater {
         guard let first: UInt8 = input.getInteger(at: input.readerIndex), input.readableBytes > 1 else { return nil }
         // 0x1F begins gzip; a zlib header has the method 8 in its low bits; all else is bare deflate.
         let hasHeader = first == 0x1F || (first & 0x0F) == 8
+        // The argument 1 selects bare deflate.
         stream = tern_inflate_body_new(hasHeader ? 0 : 1)
         guard let stream else { throw InflateError() }
         return stream

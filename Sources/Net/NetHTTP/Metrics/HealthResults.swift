@@ -15,6 +15,7 @@ package struct HealthResults: Sendable {
         ProcessMetrics.registerStartTime(registry)
     }
 
+    /// Records one result of the check `name`. `type` is the endpoint that ran it, such as `readyz`.
     package func record(_ name: String, of type: String, isGood: Bool) {
         lastResult.set(isGood ? 1 : 0, [name, type])
         resultCounts.add(1, [name, type, isGood ? "success" : "error"])

@@ -64,6 +64,7 @@ package final class MetricsRegistry: Sendable {
 package final class MetricFamily: Sendable {
     enum Kind: Sendable { case counter, gauge, histogram([Double]) }
 
+    /// The data for one set of label values. Counters and gauges use `value`, and histograms the other fields.
     private struct Series {
         var value = 0.0
         var sum = 0.0

@@ -15,6 +15,7 @@ enum SPDYFrame: Equatable {
     case windowUpdate(stream: UInt32, delta: UInt32)
     case other(kind: UInt16)
 
+    /// Compares the descriptions, because the tuples in `settings` prevent a synthesized `==`.
     static func == (a: SPDYFrame, b: SPDYFrame) -> Bool { "\(a)" == "\(b)" }
 }
 

@@ -51,6 +51,7 @@ package final class SPDYStream: Sendable {
     /// Closes the sending side of the stream.
     package func finishSending() { send(ByteBuffer(), isLast: true) }
 
+    /// Aborts the stream and frees its place in the session. It does not trigger `onEnd`.
     package func reset() {
         state.withLock { $0.isReset = true }
         session.write(.reset(stream: id, status: ResetStatus.cancel))
@@ -77,6 +78,7 @@ package final class SPDYStream: Sendable {
         deliver()
     }
 
+    /// Ends both directions, because the peer has reset the stream or the connection is gone.
     func ended() {
         state.withLock { state in
             state.isInputClosed = true

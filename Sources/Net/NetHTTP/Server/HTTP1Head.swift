@@ -41,6 +41,7 @@ func reasonPhrase(_ status: Int) -> StaticString {
 }
 
 extension ByteBuffer {
+    /// Writes the status line and the headers. The caller may add headers, and writes the empty line that ends them.
     mutating func writeResponseHead(status: Int, headers: [(String, String)], isHTTP10: Bool = false) {
         writeStaticString(isHTTP10 ? "HTTP/1.0 " : "HTTP/1.1 ")
         writeString(String(status))

@@ -28,6 +28,7 @@ extension HTTP1ServerHandler: ResponseSink {
     }
 
     private func sendComplete(_ response: HTTPServerResponse, _ active: ActiveResponse) {
+        // `framing` is set once a head was sent. `accepted` takes the dropped bytes off the writer's pending count.
         guard active.framing == nil else { return active.writer.accepted(response.body.readableBytes) }
         let size = response.body.readableBytes
         let hasBody = !active.isHeadRequest && allowsBody(response.status)
@@ -92,6 +93,7 @@ extension HTTP1ServerHandler: ResponseSink {
         context?.write(wrapOutboundOut(ByteBuffer(staticString: "\r\n")), promise: nil)
     }
 
+    /// Ends a streamed response. If no head was sent, the response is an empty 200.
     private func sendEnd(_ active: ActiveResponse) {
         guard let framing = active.framing else {
             return sendComplete(HTTPServerResponse(status: 200, headers: [], body: ByteBuffer()), active)
@@ -113,6 +115,7 @@ extension HTTP1ServerHandler: ResponseSink {
         write(rest, to: context) { writer.accepted(size) }
     }
 
+    /// Writes one piece, and counts its completion as progress for the handler's check for stalled clients.
     private func write(_ bytes: ByteBuffer, to context: ChannelHandlerContext, _ completion: @escaping () -> Void) {
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { [weak self] _ in

@@ -15,7 +15,9 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         var head: HTTPRequestHead
         /// The request's body; nil if it has none.
         var body: IncomingBody?
+        /// The request that was built from `head` for admission; nil if there is no body.
         var request: HTTPRequest?
+        /// Whether an error response is already queued for this request, so that its rest is ignored.
         var isRefused = false
         /// The service has the request already and reads its body while it arrives.
         var isServedEarly = false
@@ -77,6 +79,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// started.
     var completedWrites = 0
     private var completedWritesAtLastCheck = 0
+    /// Whether bytes have arrived since the end of the last request.
     private var hasPartialRequest = false
     /// Whether NIO asked to read the socket while `mayRead` was false.
     private var isReadDeferred = false
@@ -94,6 +97,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         timer = PhaseTimer(eventLoop: context.eventLoop) { [weak self] in self?.phaseTimedOut() }
+        // A client that connects while the server stops gets only a short time for its first request.
         timer?.start(isStopping ? Self.lingerTime : configuration.headerTimeout)
     }
 
@@ -153,6 +157,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if mayRead { context.read() } else { isReadDeferred = true }
     }
 
+    /// False while a request waits in the queue, or while the buffer of a streamed body is full.
     private var mayRead: Bool { phase == .upgraded || (queue.isEmpty && (incoming?.body?.hasRoom ?? true)) }
 
     /// Drops the request that is arriving. A service that is reading its body gets `error`.
@@ -208,6 +213,7 @@ final class HTTP1ServerHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        // `HTTPServer` fires this event when it stops or asks its clients to reconnect.
         if event is ServerStopping {
             connection.isDraining = true
             if phase == .idle { timer?.start(Self.idleTimeoutWhileStopping) }
@@ -347,6 +353,7 @@ extension HTTP1ServerHandler {
         guard active == nil, ![.closed, .lingering, .upgraded].contains(phase), let next = queue.first, let context,
             context.channel.isWritable
         else { return }
+        // The service has not decided yet; `onDecision` calls this function again.
         if case .request(_, let body?, _, _) = next, body.admission == nil { return }
         queue.removeFirst()
         switch next {

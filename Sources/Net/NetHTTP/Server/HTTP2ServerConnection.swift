@@ -16,6 +16,7 @@ final class HTTP2ServerConnection: HTTP2Service {
 
     let state: ServerConnectionState
     let eventLoop: any EventLoop
+    /// The channel handler that does framing and flow control, and reports its events to this object.
     private var http2: HTTP2Connection?
     private var context: ChannelHandlerContext?
     /// Runs while no stream is open, and ends the connection.

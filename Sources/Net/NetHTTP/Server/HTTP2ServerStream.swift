@@ -18,7 +18,9 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
     private let stream: HTTP2Stream
     private let connection: HTTP2ServerConnection
     private var state = State.receiving
+    /// The request, until it is passed to the service or refused.
     private var request: HTTPRequest?
+    /// The arriving body; nil if the request has none, and after it was handed over completely or dropped.
     private var body: IncomingBody?
     /// The time at which a request that is still incomplete gets a 408.
     private(set) var bodyDeadline: NIODeadline?
@@ -51,6 +53,7 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
         self.request = request
         isHeadRequest = head.method == "HEAD"
         remainingBodyBytes = head.contentLength
+        // The request has no body. The connection calls `inputEnded` next, which serves it.
         if stream.isInputEnded { return }
         let isStreamed = shared.service.streamsBody(of: request)
         guard isStreamed || (head.contentLength ?? 0) <= shared.configuration.requestBytesMax else {
@@ -83,6 +86,7 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
         guard state != .ended else { return }
         guard (remainingBodyBytes ?? 0) == 0 else { return stream.reset(.protocolError) }
         isRequestComplete = true
+        // In the other states the service is already reading a streamed body, which ends here.
         if state == .receiving { serve() } else { body.take()?.finish(.success(())) }
     }
 
@@ -111,6 +115,7 @@ final class HTTP2ServerStream: HTTP2StreamHandler {
         stream.resumeInput()
     }
 
+    /// Ends the receiving state, and creates the writer through which the response is sent.
     private func beginResponse() -> HTTPResponseWriter {
         bodyDeadline = nil
         state = .serving
@@ -174,6 +179,7 @@ extension HTTP2ServerStream: ResponseSink {
         }
         // 204 No Content and 304 Not Modified never have a body.
         let hasBody = size > 0 && !isHeadRequest && response.status != 204 && response.status != 304
+        // Bytes that are never sent must still leave the writer's count of pending bytes.
         if !hasBody { writer.accepted(size) }
         finish {
             sendHead(response.status, response.headers, length: response.status == 204 ? nil : size, isLast: !hasBody)
@@ -200,6 +206,7 @@ extension HTTP2ServerStream: ResponseSink {
         }
     }
 
+    /// Sends the headers. A `length` replaces any `content-length` among them; `isLast` means that no body follows.
     private func sendHead(_ status: Int, _ headers: [(String, String)], length: Int?, isLast: Bool) {
         stream.sendHead(isLast: isLast) { fields in
             fields.add(status: status)

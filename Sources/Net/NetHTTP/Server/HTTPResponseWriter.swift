@@ -8,6 +8,7 @@ import Synchronization
 package final class HTTPResponseWriter: Sendable {
     private struct State {
         var queue: [ResponseOperation] = []
+        /// Whether a call of `drain` is pending.
         var isScheduled = false
         var isFinished = false
         var status: Int?
@@ -142,6 +143,7 @@ package final class HTTPResponseWriter: Sendable {
         case direct
     }
 
+    /// Runs or queues an operation. Its body size, `bytes`, counts as pending until the sink calls `accepted`.
     private func enqueue(_ operation: ResponseOperation, bytes: Int, batch: ResponseBatch? = nil) {
         let dispatch = state.withLock { state -> Dispatch in
             if state.isFinished { return .dropped }

@@ -23,6 +23,7 @@ package final class HTTPServer: Sendable {
     private struct State {
         var listener: (any Channel)?
         var connections: [ObjectIdentifier: any Channel] = [:]
+        /// Set at the end of the grace period, and refuses new connections. `shared.stopping` is set at its start.
         var isStopped = false
     }
 
@@ -79,6 +80,7 @@ package final class HTTPServer: Sendable {
     }
 
     /// Serves HTTP/1.1 on a connection that another listener accepted, whose TLS (if any) is set up.
+    /// `certificate` is the client's verified one; the connection counts as secure only if it is given.
     package func adopt(_ channel: any Channel, certificate: ClientCertificate?) throws {
         guard register(channel) else { throw ChannelError.ioOnClosedChannel }
         let connection = ServerConnectionState(

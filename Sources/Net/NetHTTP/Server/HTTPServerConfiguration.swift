@@ -40,7 +40,9 @@ package struct HTTPServerConfiguration: Sendable {
     package var tls: ServerTLS?
     /// The limit on one request body, unless the service streams it.
     package var requestBytesMax = 3 << 20
+    /// The limit on the size of all headers of one request together.
     package var headerBytesMax = 1 << 20
+    /// The limit on the number of headers of one HTTP/1.1 request.
     package var headerFieldsMax = 256
     /// A connection without a request for this long is closed.
     package var idleTimeout: TimeAmount = .minutes(5)
@@ -71,7 +73,7 @@ package struct HTTPServerConfiguration: Sendable {
     package var discardBytesMax = 64 << 20
     /// The clock for checking the expiry of client certificates, in seconds since 1970.
     package var clock: @Sendable () -> Int64 = { wallClockSeconds() }
-    /// Makes the response to requests that never reach the service (413, 431, 400, 408).
+    /// Makes the response to requests that never reach the service (400, 408, 413, 429, 431).
     package var errorResponder: @Sendable (HTTPServerError) -> HTTPServerResponse = { error in
         HTTPServerResponse(
             status: error.status, headers: [("content-type", "text/plain; charset=utf-8")],

@@ -37,7 +37,7 @@ package enum HTTPAdmission: Sendable {
 
 /// A request context that is notified if the server refuses the request after admission.
 package protocol HTTPAdmittedContext: Sendable {
-    /// The server itself refuses the request, with this status: its body is too large or too slow.
+    /// The server itself refuses the request, with this status: its body is too large, too slow or over budget.
     func refused(status: Int)
 }
 

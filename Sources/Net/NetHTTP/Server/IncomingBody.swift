@@ -4,10 +4,12 @@
 import NIOCore
 
 final class IncomingBody {
+    /// The body so far; empty if it is streamed.
     private(set) var bytes = ByteBuffer()
     /// The service's decision about the request; nil until it has decided.
     private(set) var admission: HTTPAdmission?
     private let shared: SharedServerState
+    /// This body's share of a budget. It is returned when the last reference to the object goes away.
     private var reservation: BodyReservation
     private var isDropped = false
     /// Called once, when the service has admitted or refused the request.
@@ -18,6 +20,7 @@ final class IncomingBody {
     /// The limit on the bytes of a streamed body that wait for the service.
     static let streamBytesMax = 64 << 10
 
+    /// `host` is the client's address, to which the bytes are charged until the service admits the request.
     init(shared: SharedServerState, host: String, isStreamed: Bool = false) {
         self.shared = shared
         reservation = BodyReservation(shared.unadmittedBodyBudget, party: host)
@@ -103,6 +106,7 @@ final class IncomingBody {
     func attach(to request: inout HTTPRequest, wantsMore: @escaping @Sendable () -> Void) {
         request.body = bytes
         if let stream {
+            // A reader that cancels also resumes the connection's reading; the rest of the body is then discarded.
             stream.attach(wantsMore: wantsMore, cancel: wantsMore)
             request.bodyStream = HTTPBodyStream(stream)
         }

@@ -40,6 +40,7 @@ final class ServerConnectionState {
     let remoteAddress: String
     let isSecure: Bool
     var clientCertificate: ClientCertificate?
+    /// Why the client's certificate was refused; nil if it was accepted or the client presented none.
     var clientCertificateFailure: String?
     /// Whether the connection will close soon, so that the client must send further requests on another one.
     var isDraining = false
@@ -96,6 +97,7 @@ final class PhaseTimer {
         self.onExpired = onExpired
     }
 
+    /// Sets the deadline to `limit` from now, replacing any earlier one. `onExpired` is called once when it passes.
     func start(_ limit: TimeAmount) {
         let deadline = NIODeadline.now() + limit
         self.deadline = deadline

@@ -16,6 +16,7 @@ enum ServerPipeline {
         let connection = ServerConnectionState(
             shared: shared, remoteAddress: address, isSecure: shared.configuration.tls != nil)
         guard let tls = shared.configuration.tls else { return try addHTTP1(pipeline, connection) }
+        // `verdict` receives the result of verifying the client's certificate.
         let (handler, verdict) = tls.makeHandler()
         try pipeline.addHandler(handler)
         try pipeline.addHandler(TLSNegotiation(connection: connection, tls: tls, handler: handler, verdict: verdict))

@@ -41,6 +41,7 @@ enum WebSocketCloseCode {
 }
 
 struct WebSocketDecoder {
+    /// The role of this end, which receives the frames.
     let role: WebSocketRole
     let messageBytesMax: Int
     private var input = ByteBuffer()

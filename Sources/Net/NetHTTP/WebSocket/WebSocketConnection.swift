@@ -26,6 +26,7 @@ package final class WebSocketConnection: Sendable {
         var messageHandler: (@Sendable (ByteBuffer, _ isText: Bool) -> Void)?
         var closeCallbacks: [@Sendable (UInt16) -> Void] = []
         var closeCode = WebSocketCloseCode.connectionLost
+        /// Whether either side has begun the closing handshake. `isClosed` means that the connection is gone.
         var isClosing = false
         var isClosed = false
     }
@@ -75,7 +76,7 @@ package final class WebSocketConnection: Sendable {
         raw.onReceive { [weak self] bytes in self?.received(bytes) }
     }
 
-    /// Calls `callback` exactly once with the close code: the peer's, or 1006 when the connection was lost.
+    /// Calls `callback` exactly once with the code of the side that closed first, or 1006 if the connection was lost.
     package func onClose(_ callback: @escaping @Sendable (UInt16) -> Void) {
         let finalCode = state.withLock { state -> UInt16? in
             if !state.isClosed { state.closeCallbacks.append(callback) }
@@ -116,6 +117,7 @@ package final class WebSocketConnection: Sendable {
         return try outcome.get()
     }
 
+    /// Pings are not answered while this many bytes are unsent.
     private static let pongBacklogBytesMax = 4 << 20
 
     private func handle(_ event: WebSocketEvent, _ handler: MessageHandler?) {
