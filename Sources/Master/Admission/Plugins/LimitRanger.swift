@@ -47,7 +47,8 @@ struct LimitRanger: AdmissionPlugin {
             request.resource == "pods"
             && ((write.operation == .create && request.subresource.isEmpty) || request.subresource == "resize")
         let isClaim = request.resource == "persistentvolumeclaims" && request.subresource.isEmpty
-        guard isPod || isClaim else { return }
+        // An object that is being deleted must be able to lose its finalizers, whatever limits came later.
+        guard isPod || isClaim, write.old?.isBeingDeleted != true else { return }
         for range in reader.list(.limitRanges, namespace: request.namespace) {
             var problems: [String] = []
             for limit in range["spec"]?[list: "limits"] ?? [] {
