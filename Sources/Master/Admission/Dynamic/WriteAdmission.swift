@@ -79,7 +79,7 @@ extension WriteAdmission {
         let isScale = isScale(write)
         // A write to `scale` holds the whole object, but webhooks and policies expect a Scale.
         if isScale { object = Scale.of(object, resource) }
-        let name = write.hasGeneratedName ? "" : write.objectName
+        let name = isMutating && write.hasGeneratedName ? "" : write.objectName
         var subject = AdmissionSubject(
             operation: write.operation, resource: write.resource, kind: isScale ? Scale.kind : write.kind,
             namespace: write.resource == .namespaces ? name : write.attributes.namespace, name: name, object: object,
