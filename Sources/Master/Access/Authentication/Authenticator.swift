@@ -96,9 +96,10 @@ package struct Authenticator: Sendable {
             identification.user = Self.authenticated(identification.user)
             return .user(identification, audiences: matched)
         case .refused(let reasons):
-            if let user = BootstrapToken.authenticate(token, now: now, reader: reader) {
-                let identification = Identification(user: Self.authenticated(user))
-                return .user(identification, audiences: tokens.audiences.filter(acceptedAudiences.contains))
+            // A bootstrap token is valid only for this API server's audiences.
+            let sharedAudiences = tokens.audiences.filter(acceptedAudiences.contains)
+            if !sharedAudiences.isEmpty, let user = BootstrapToken.authenticate(token, now: now, reader: reader) {
+                return .user(Identification(user: Self.authenticated(user)), audiences: sharedAudiences)
             }
             return .refused(["invalid bearer token"] + reasons)
         }
