@@ -121,7 +121,7 @@ extension ClaimRules {
     ) throws(TokenRejection) -> [String] {
         switch source {
         case .claim(let claim, let prefix):
-            guard let value = claims[claim] else { return [] }
+            guard let value = claims[claim], !value.isNull else { return [] }
             if let single = value.string { return [prefix + single] }
             guard case .array(let elements) = value, elements.allSatisfy({ $0.string != nil }) else {
                 throw TokenRejection(
