@@ -20,7 +20,7 @@ final class WatchConversion {
     private let eventLoop: any EventLoop
     private var waiting: [FeedEvent] = []
     private var isRunning = false
-    private var isEnded = false
+    private(set) var isEnded = false
     /// Receives the converted events, and returns false when it accepts no more.
     private let deliver: (FeedEvent) -> Bool
     private let fail: (StatusError) -> Void
