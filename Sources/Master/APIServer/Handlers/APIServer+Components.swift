@@ -55,7 +55,7 @@ extension APIServer {
         _ exchange: Exchange, _ resource: ResourceSchema, _ statuses: [FeedObject], _ query: ListQuery,
         _ revision: Revision
     ) {
-        guard !exchange.path.name.isEmpty else {
+        guard exchange.path.verb == "get" else {
             let matching = statuses.filter { query.filter.matches($0) }
             // `storedBytes` only sizes the response buffer, so an estimate is enough.
             return sendList(

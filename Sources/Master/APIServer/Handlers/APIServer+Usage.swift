@@ -87,7 +87,8 @@ extension APIServer {
     }
 
     private func sendMetrics(_ exchange: Exchange, _ items: [JSON], _ kind: String) throws(StatusError) {
-        if exchange.path.name.isEmpty {
+        // A list has a name too, if it selects by `metadata.name`.
+        if exchange.path.verb == "list" {
             return exchange.json(
                 200,
                 [
