@@ -9,6 +9,7 @@ struct AggregatedClient: ObjectClient {
     let local: InProcessClient
     /// The client for the resources of aggregated API servers.
     let remote: RESTClient
+    /// The kinds that the API serves; it knows which resources belong to aggregated API servers.
     let catalogue: LiveCatalogue
 
     private func client(_ resource: GroupVersionResource) -> any ObjectClient {
@@ -39,6 +40,7 @@ struct AggregatedClient: ObjectClient {
         try await client(resource).watch(resource, namespace: namespace, options)
     }
 
+    /// Concerns only the watches of built-in and custom resources.
     func requestBookmarks() async throws(StatusError) -> String { try await local.requestBookmarks() }
 
     func create(

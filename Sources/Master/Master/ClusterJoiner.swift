@@ -22,6 +22,7 @@ struct ClusterJoiner: Sendable {
     /// Whether this master must join its cluster before its replica can be opened.
     func isNeeded() throws -> Bool {
         guard try ClusterRecord(configuration.identityDirectory) != nil || configuration.joins else { return false }
+        // Discard a blank store that was left when the other masters refused to bootstrap with this one.
         if try UnusedStore.clear(storeDirectory) { return true }
         return !StoreIdentity.hasData(storeDirectory)
     }
@@ -63,6 +64,7 @@ struct ClusterJoiner: Sendable {
     }
 
     /// Gets a member ID from `peer` and writes it to the store. Throws if `peer` refuses or does not answer.
+    /// The result is always true.
     private func join(through peer: PeerAddress) async throws -> Bool {
         let me = try ownAddress(), cluster = configuration.configuredClusterID
         let directory = try await PeerDirectory.ask(
@@ -75,6 +77,7 @@ struct ClusterJoiner: Sendable {
             // The member was added by 'tern member add' and has never started, so its ID can be used as it is.
             memberID = registered.id
         } else {
+            // Ask for a new member ID in place of this master's earlier one.
             let reentryRequest = PeerReentry(cluster: cluster, member: registered?.id ?? me.id)
             switch try await reentryRequest.ask(host: peer.host, port: peer.port, tls: tls, group: group) {
             case .accepted(let id): memberID = id

@@ -41,6 +41,7 @@ struct ComponentService: HTTPService {
     let metrics: MetricsRegistry
     /// Whether the masters have a leader. The component runs on the leader, so this is its `leaderElection` check.
     let hasLeader: @Sendable () -> Bool
+    /// The results of health checks, as the metrics of `/metrics/slis`.
     private let health = HealthResults()
 
     init(

@@ -33,6 +33,7 @@ final class ControllerMetrics: Sendable {
         }
     }
 
+    /// Adds a controller's observation to its counter or, if the metric has buckets, to its histogram.
     func record(_ measure: MetricObservation) {
         if measure.name.buckets == nil {
             families[measure.name]?.add(measure.value, measure.labels)

@@ -31,6 +31,7 @@ package final class MasterNode: Sendable {
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
     private let serving: ServingCertificate
+    /// The store's etcd v3 interface; nil if it is disabled.
     private let etcd: EtcdServer?
     private let metrics: MetricsRegistry
     private let group: any EventLoopGroup
@@ -38,12 +39,15 @@ package final class MasterNode: Sendable {
     private let componentServers = Mutex<[HTTPServer]>([])
     private let leaderTasks: LeaderTasks
     private let recordUpdater: ClusterRecordUpdater
+    /// Queries the other masters for the dashboard.
     private let peers: MasterPeers
     /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
     /// The encryption of stored values; nil if they are stored unencrypted.
     private let encryption: ValueEncryption?
+    /// Keeps this master from serving while it lacks the key of a stored value.
     private let keyCheck = KeyCheck()
+    /// Asks clients to reconnect while this master knows no leader.
     private let clientDisconnector: ClientDisconnector
     /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
     private let loopbackClient: RESTClient
@@ -159,6 +163,7 @@ package final class MasterNode: Sendable {
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
+        // A joining master starts as a learner. This publishes its name and promotes it to a voter.
         if replica.configuration.joins { Task { [replica] in await replica.completeJoin(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
             switch leadership {
@@ -168,6 +173,7 @@ package final class MasterNode: Sendable {
         }
     }
 
+    /// Opens the monitoring ports of kube-controller-manager and kube-scheduler.
     private func serveComponents() async {
         for component in ComponentPort.all(configuration) {
             let service = ComponentService(component, server, metrics) { [replica] in replica.leaderlessSince == nil }
@@ -234,6 +240,7 @@ package final class MasterNode: Sendable {
             initialPeers: configuration.peers, listenHost: configuration.listenHost, listenPort: configuration.peerPort,
             tls: try peerTLS(configuration, identity), logger: logger)
         let isEncrypted = ValueEncryption.file(configuration) != nil
+        // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues
         // If the store's member ID is not one of `--initial-cluster`, this master has joined an existing cluster.
         if let storedIdentity = try StoreIdentity(result.dataDirectory),
@@ -262,12 +269,14 @@ package final class MasterNode: Sendable {
     ) throws -> APIServerConfiguration {
         var settings = APIServerConfiguration(name: configuration.name)
         settings.build = configuration.build
+        // Writes of Leases get their own executor, so that renewals do not queue behind other writes.
         settings.leaseExecutor = UrgentLoop()
         configuration.access.apply(to: &settings)
         let kubelet = try identity.kubeletClientCertificate()
         settings.kubelet = KubeletAccess(
             tls: try ClientTLS(trustRootsPEM: identity.clusterCA.certificatePEM, identity: try TLSIdentity(kubelet)))
         settings.kubelet?.isForeign = KubeletAddressFilter(configuration).isForeign
+        // Finds the API of a master by its name. A witness only votes, and has no API.
         settings.master = { [replica, port = configuration.apiPort] name in
             replica.status.members.first { $0.name == name && !$0.isWitness }.map {
                 HTTPEndpoint(host: $0.host, port: port, isSecure: true)
@@ -360,6 +369,7 @@ package final class MasterNode: Sendable {
             })
         options.cloud = try makeCloudProvider(configuration)
         options.masters = { Set(replica.status.members.map(\.name)) }
+        // A token's JWT header identifies the key that signed it. These are the headers of all accepted keys.
         options.tokenHeaders = Set(
             ([identity.serviceAccountKey.publicKey] + identity.tokenKeys + configuration.serviceAccounts.keys)
                 .map(\.tokenHeader))

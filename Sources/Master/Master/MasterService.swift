@@ -20,7 +20,9 @@ struct MasterService: HTTPService {
     /// PEM of the cluster's CA.
     let authorityPEM: String
     let configuration: MasterConfiguration
+    /// Serves the rotation of the CAs and the token key.
     let keys: KeyService
+    /// Knows whether this master has the keys that decrypt the stored values.
     let keyCheck: KeyCheck
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
@@ -43,6 +45,8 @@ struct MasterService: HTTPService {
         server.admit(head, on: eventLoop, decide)
     }
 
+    /// Routes a request. `server.record` audits it without authorization; `server.permit` checks RBAC as well. A
+    /// certificate's `isUser` means that the cluster's CA verified it, so that its subject is the user.
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         guard Self.isHandledHere(request.path) else {
             guard let reason = notServingReason else { return server.respond(to: request, response) }
@@ -127,6 +131,7 @@ struct MasterService: HTTPService {
         return json
     }
 
+    /// Installs the key files that `tern keys` sends, and restarts this master once the response has been sent.
     private func receiveKeys(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
         guard KeyService.isSender(request.clientCertificate) else {
             return sendJSON(response, 403, ["error": "only 'tern keys' with an identity directory may send keys"])

@@ -28,6 +28,8 @@ final class SchedulerMetrics: Sendable {
             labels: ["operation"], buckets: exponentialBuckets(0.001, 15))
     }
 
+    /// Records one timing: of the search for a node (`algorithm`), of a whole attempt, of a pod's total wait with its
+    /// number of attempts (`scheduled`), or of the wait for its volumes.
     func record(_ measure: SchedulerMeasure) {
         switch measure {
         case .algorithm(let time): algorithmDuration.observe(time / .seconds(1))

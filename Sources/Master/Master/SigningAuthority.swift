@@ -13,6 +13,7 @@ package struct SigningRefusal: Error, CustomStringConvertible {
 package enum SigningAuthority {
     static let validitySecondsMax: Int64 = 365 * 86_400
 
+    /// Builds the controllers' interface to the CA `authority`.
     /// `taken` returns the names and addresses that no kubelet's serving certificate may contain.
     static func make(
         _ authority: NetPKI.CertificateAuthority, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
@@ -54,6 +55,8 @@ package enum SigningAuthority {
 
 extension TakenNames {
     /// The names and addresses to which clients of the API and of services connect.
+    /// `masters` are the store's members. `sharedNames` are those in every master's certificate, such as the name of a
+    /// load balancer.
     package init(
         masters: [(name: String, host: String)], _ configuration: MasterConfiguration,
         _ sharedNames: ControlPlaneNames = ControlPlaneNames()

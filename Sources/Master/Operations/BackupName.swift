@@ -11,6 +11,7 @@ package struct BackupName: Hashable, Sendable {
 
     /// The start time of the newest backup among these file names, in seconds since 1970.
     package static func newest(_ names: [String]) -> Double? {
+        // With `keep: 0`, `surplus` returns all backups, the newest last.
         guard let name = surplus(names, keep: 0).last else { return nil }
         // The digits are YYYYMMDDhhmmss.
         let digits = name.dropFirst("tern-".count).filter(\.isNumber).map(String.init)

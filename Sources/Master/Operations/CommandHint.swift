@@ -27,6 +27,7 @@ package enum CommandHint {
     /// The Levenshtein distance: the number of letters to insert, remove or replace.
     private static func editDistance(_ word: String, _ other: String) -> Int {
         let other = Array(other)
+        // `row[n]` is the distance between the letters of `word` read so far and the first n letters of `other`.
         var row = Array(0...other.count)
         for (line, letter) in word.enumerated() {
             var diagonal = row[0]

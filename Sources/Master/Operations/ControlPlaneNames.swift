@@ -88,6 +88,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     private static func isValidName(_ text: String, mayBeWildcard: Bool) -> Bool {
         if IPAddress(text) != nil { return true }
         let name = mayBeWildcard && text.hasPrefix("*.") ? String(text.dropFirst(2)) : text
+        // `dnsSubdomain` returns the name's problems.
         return Names.dnsSubdomain(name).isEmpty
     }
 

@@ -65,6 +65,7 @@ package struct DeletedObject: Hashable, Sendable {
         }
     }
 
+    /// Unbinds a PersistentVolumeClaim, so that it is bound anew.
     private static func clearVolumeBinding(_ object: inout JSON) {
         object["spec", "volumeName"] = nil
         for name in ["bind-completed", "bound-by-controller"] {

@@ -77,6 +77,7 @@ package enum Diagnosis {
 
     // MARK: - Masters
 
+    /// Checks each master, and then their number and their leader. `now` is in seconds since 1970.
     package static func masters(
         _ masters: [MasterFacts], now: Double, at environment: RunEnvironment = .machines
     ) -> [Finding] {
@@ -196,6 +197,8 @@ package enum Diagnosis {
     // MARK: - Certificates
 
     /// Checks the expiry of a certificate. `end` is in seconds since 1970.
+    /// A CA (`isAuthority`) is reported in advance; any other certificate is a worker's, and is reported once it has
+    /// expired.
     package static func certificate(_ subject: String, end: Double, now: Double, isAuthority: Bool) -> Finding {
         let days = Int((end - now) / secondsPerDay)
         if isAuthority {

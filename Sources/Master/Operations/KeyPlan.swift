@@ -16,6 +16,8 @@ package struct KeyPlan: Sendable {
 
     /// The reason why a node has not adopted the key yet; nil if it has.
     package func problem(_ node: JSON) -> String? {
+        // The node reports the CAs that it trusts (`trusted`), the CAs that signed its own certificates (`issuers`),
+        // and the key that signed its pods' tokens (`tokens`).
         let keys = NodeKeys(node)
         switch (key, wanted.stage) {
         case (.cluster, _):
@@ -31,6 +33,7 @@ package struct KeyPlan: Sendable {
 
     /// The steps that the operator must take before `tern keys finish`; empty if no rotation is in progress.
     package var remainingSteps: [String] {
+        // In the stage `signing`, the new key signs and the old one is still trusted.
         guard wanted.stage == .signing else { return [] }
         let steps =
             switch key {

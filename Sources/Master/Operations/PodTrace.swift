@@ -65,6 +65,8 @@ package struct PodTrace: Sendable {
 
     // MARK: Masters
 
+    /// Adds the steps of the create request. `write` is a master's record of it; without one, only the pod's
+    /// creationTimestamp is known.
     private mutating func addCreation(_ write: JSON?) {
         guard let write, let began = write["began"]?.double else {
             let owner = pod["metadata", "managedFields"]?[0]?["manager"]?.string
@@ -172,6 +174,7 @@ package struct PodTrace: Sendable {
             .compactMap { $0["name"] }
     }
 
+    /// The trace as JSON, for the dashboard and `tern trace pod`.
     package var tree: JSON {
         var tree: JSON = [
             "namespace": .string(pod.namespace), "name": .string(pod.name), "uid": .string(pod.uid),

@@ -80,6 +80,7 @@ package struct ServiceFlags: Hashable, Sendable {
     }
 
     /// The value of a flag as the service gets it; if it occurs several times, the last one.
+    /// Setting it changes only the generated flags, never the operator's.
     package subscript(name: String) -> String? {
         get {
             let all = flags + options

@@ -5,6 +5,7 @@ import API
 package struct UndeletePlan: Sendable {
     /// One object to restore.
     package struct Step: Hashable, Sendable {
+        /// The object as it was before its deletion.
         package var past: DeletedObject
         /// The references to owners that still exist or are also restored. Restored owners appear with their former
         /// UIDs.
@@ -14,6 +15,7 @@ package struct UndeletePlan: Sendable {
 
         /// The object to create. `newUIDs` maps the former uids of restored objects to their new ones. References to
         /// owners that do not exist are left out.
+        /// `present` has the uids of the objects that exist now.
         package func object(_ newUIDs: [String: String], present: Set<String>) -> JSON {
             var object = past.objectToCreate
             let owners = owners.compactMap { owner -> JSON? in

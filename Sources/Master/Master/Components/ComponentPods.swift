@@ -11,6 +11,7 @@ package struct ComponentHost: Hashable, Sendable {
             self == .master
                 ? ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"] : ["kube-proxy"]
         }
+        /// The value of the pods' `tier` label.
         var tier: String { self == .master ? ComponentPod.masterTier : ComponentPod.workerTier }
     }
     package var role: Role
@@ -47,6 +48,8 @@ package struct ComponentPods: Sendable {
 
     /// The names of the pods that are missing or do not show the current state of their host. `pod` looks a pod up in
     /// the cache.
+    /// In a `PodView`, `isReady` is the Ready condition, `isProgramReady` the container's `ready`, and `programStart`
+    /// the container's start time.
     package func outdated(_ hosts: [ComponentHost], _ pod: (_ name: String) -> PodView?) -> Set<String> {
         var names: Set<String> = []
         for host in hosts {
@@ -75,6 +78,7 @@ package struct ComponentPods: Sendable {
                 let name = "\(component)-\(host.name)"
                 guard names?.contains(name) ?? true else { return nil }
                 guard let pod = present[name] else { return .create(self.pod(component, host)) }
+                // Leave another pod of the same name alone.
                 guard ComponentPod.isComponent(pod) else { return nil }
                 if pod.isBeingDeleted { return .remove(name: name, uid: pod.uid) }
                 let status = self.status(component, host, pod["status"])
@@ -86,6 +90,7 @@ package struct ComponentPods: Sendable {
         }
     }
 
+    /// A new pod, without a status. `ComponentPod` has the names and values that mark it as a mirror pod from Tern.
     private func pod(_ component: String, _ host: ComponentHost) -> JSON {
         [
             "apiVersion": "v1", "kind": "Pod",
@@ -115,6 +120,7 @@ package struct ComponentPods: Sendable {
         }
     }
 
+    /// The pod's new status; `previous` is its present one. A changed start time counts as a restart.
     private func status(_ component: String, _ host: ComponentHost, _ previous: JSON?) -> JSON {
         let isReady = isReady(component, host)
         let oldContainer = previous?["containerStatuses"]?.elements.first

@@ -12,7 +12,9 @@ package struct AccessSettings: Sendable {
     package var authorization = AuthorizationSettings()
     /// The servers of authorization webhooks, by the paths of their kubeconfigs.
     package var authorizationServers: [String: AuthorizationServer] = [:]
+    /// The admission plugins that are enabled or disabled.
     package var plugins = PluginChoice()
+    /// The limits of the EventRateLimit admission plugin.
     package var eventLimits: [EventLimit] = []
     package var frontProxy = FrontProxySettings()
     /// The CAs of front proxies in PEM; nil selects the cluster's own.

@@ -58,6 +58,7 @@ struct Dashboard: MasterPages {
     private func trace(
         _ request: MasterPageRequest, namespace: String, name: String
     ) async throws(StatusError) -> JSON {
+        // Throws unless the user may read the pod.
         try request.require(.pods, namespace: namespace, name: name)
         guard let pod = request.objects.get(.pods, namespace: namespace, name: name) else {
             throw Status.notFound(.pods, name)

@@ -12,6 +12,7 @@ struct DataKey: Sendable {
     private static let aesKeySizes = [16, 24, 32]
     /// The secret as the plugin encrypted it.
     let wrapped: WrappedKey
+    /// The decrypted secret: a seed or, if `wrapped.sourceType` is `.key`, the AES-GCM key itself.
     private let secret: SymmetricKey
 
     /// Throws if the secret that the plugin returned has an invalid length.

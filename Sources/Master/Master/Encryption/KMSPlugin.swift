@@ -19,6 +19,7 @@ final class KMSPlugin: ValueSealer {
     private static let writeGracePeriod = Duration.seconds(180)
     /// The time that other masters have to decrypt a new data key before it is used.
     private static let propagationMilliseconds = 1000
+    /// The prefix of the storage keys under which the encrypted data keys are recorded.
     private static let storePrefix = "/tern/kms/"
 
     private struct State {
@@ -33,6 +34,7 @@ final class KMSPlugin: ValueSealer {
     }
 
     let settings: EncryptionConfiguration.Plugin
+    /// The bytes that begin every value of this provider: `k8s:enc:kms:v2:NAME:`.
     let prefix: [UInt8]
     private let client: KMSClient
     private let store: any ReplicatedStore
@@ -69,6 +71,8 @@ final class KMSPlugin: ValueSealer {
         return try current.key.seal(value, at: key)
     }
 
+    /// Decrypts a value. If its data key is not cached, this throws and has the plugin decrypt that key for a later
+    /// read.
     func open(_ sealed: ArraySlice<UInt8>, at key: Key) throws(EncryptionError) -> [UInt8] {
         let object = try EncryptedObject(sealed)
         guard let cachedKey = state.withLock({ $0.keys[object.key] }) else {
@@ -145,6 +149,7 @@ final class KMSPlugin: ValueSealer {
         let expiry = ContinuousClock.now + Self.writeGracePeriod
         let cachedKey = state.withLock { state -> DataKey? in
             if let current = state.current?.key, current.wrapped.keyID == keyID { return current }
+            // Take the smallest encrypted key, so that masters that know the same keys choose the same one.
             return state.keys.values.filter { $0.wrapped.keyID == keyID && $0.wrapped.sourceType == .seed }
                 .min { $0.wrapped.source.lexicographicallyPrecedes($1.wrapped.source) }
         }
@@ -204,6 +209,7 @@ final class KMSPlugin: ValueSealer {
 
     private static let pendingUnwrapsMax = 16
 
+    /// Has the plugin decrypt a data key, and caches the result.
     private func unwrap(_ wrapped: WrappedKey) async {
         do throws(EncryptionError) {
             let key = try DataKey(wrapped, secret: try await client.decrypt(wrapped, uid: Self.uid()))

@@ -22,7 +22,7 @@ final class ValueEncryption: Sendable {
         var text: [UInt8]
         var configuration: EncryptionConfiguration
         var plugins: [KMSPlugin] = []
-        /// The fingerprints of this master's keys that other masters lack, by master name.
+        /// For each other master, the fingerprints of this master's keys that it lacks.
         var missingKeys: [String: Set<String>] = [:]
         var lastError = ""
         /// The term in which this master leads; nil if it does not lead.
@@ -32,6 +32,7 @@ final class ValueEncryption: Sendable {
         var rewrittenCount = 0
         var task: Task<Void, Never>?
     }
+    /// The path of the encryption configuration.
     let file: String
     private let reloadsAutomatically: Bool
     /// Whether a flag named the configuration file.
@@ -41,6 +42,7 @@ final class ValueEncryption: Sendable {
     private let group: any EventLoopGroup
     private let logger: Logger
     private let state: Mutex<State>
+    /// The replica, wrapped so that it encrypts and decrypts values. Its `keys` are the ones in use.
     let store: EncryptedStore
 
     /// The path of the master's encryption configuration; nil if it has none.
@@ -161,6 +163,7 @@ final class ValueEncryption: Sendable {
             if record.value.starts(with: KeyValue.encryptedPrefix + Array("kms:".utf8)) {
                 return keys.hasReader(of: record.value)
             }
+            // `opened` returns the record unchanged if it cannot decrypt it.
             return keys.opened(record).isEncrypted == false
         }
         guard !missing.isEmpty else { return }
@@ -189,6 +192,7 @@ final class ValueEncryption: Sendable {
 
     // MARK: - Periodic work
 
+    /// Does one round of the periodic work. `count` is the number of earlier ticks.
     private func tick(_ count: Int) async {
         for plugin in state.withLock({ $0.plugins }) { await plugin.loadRecordedKeys() }
         if reloadsAutomatically && count % Self.ticksPerReload == Self.ticksPerReload - 1 { await reload() }
@@ -200,6 +204,7 @@ final class ValueEncryption: Sendable {
     }
 
     /// Logs which masters are still preventing encryption.
+    /// `allowsEncryptedValues` becomes true once all members can read such values.
     private func logIfNotEncrypting() {
         let status = replica.status, view = replica.view()
         guard status.leader != nil, !status.isBehind, store.keys.encrypts, !view.allowsEncryptedValues else { return }

@@ -15,7 +15,7 @@ package struct ClusterIdentity: Sendable {
     /// Cross-signed certificates that chain the cluster's CA to earlier ones (`CertificateAuthority.bridge`).
     private var bridgesPEM = ""
 
-    /// The file that is written last, so that its presence marks a complete directory.
+    /// The file of `serviceAccountKey`. It is written last, so that its presence marks a complete directory.
     package static let completionMarkerFile = "sa.key"
 
     /// Reads the directory, which must exist, and creates missing files. Several masters may share it and start

@@ -13,6 +13,7 @@ struct IdentityDirectory {
         ("ca", "tern-ca"), ("store-ca", "tern-store-ca"), ("front-proxy-ca", "tern-front-proxy-ca")
     ]
     private var stagingDirectory: String { "\(path)/new" }
+    /// The path of `sa.key`, the key that signs service account tokens.
     /// The file whose presence marks a complete directory.
     private var markerPath: String { "\(path)/\(ClusterIdentity.completionMarkerFile)" }
 
@@ -43,6 +44,7 @@ struct IdentityDirectory {
             """)
     }
 
+    /// Writes new CAs, the encryption configuration (`KeyFile`) and, last, the token key to the staging directory.
     private func stageFiles() throws(PKIError) {
         guard mkdir(stagingDirectory, 0o700) == 0 || errno == EEXIST else {
             throw .file(path: stagingDirectory, errno: errno)

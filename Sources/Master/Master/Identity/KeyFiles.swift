@@ -12,9 +12,10 @@ package struct KeyFiles: Sendable, Hashable {
     /// The number of earlier CAs that stay cross-signed. A client that trusts only an older one needs the new CA file.
     static let bridgesMax = 3
 
-    /// The contents of the files by name; empty for a file that does not exist.
+    /// The contents of the files by name. A file that does not exist has no entry.
     package private(set) var contents: [String: String] = [:]
 
+    /// Reads the files that exist. `SealedIdentity` lists the names of all files of a `pki` directory.
     package init(directory: String) throws(PKIError) {
         for name in SealedIdentity.files + SealedIdentity.optionalFiles where PrivateFile.exists("\(directory)/\(name)")
         {
@@ -27,6 +28,7 @@ package struct KeyFiles: Sendable, Hashable {
         for name in SealedIdentity.files + SealedIdentity.optionalFiles { self.contents[name] = contents[name] }
     }
 
+    /// The content of a file. An empty string stands for a missing file, so assigning one removes the file.
     private subscript(name: String) -> String {
         get { contents[name] ?? "" }
         set { contents[name] = newValue.isEmpty ? nil : newValue }
@@ -68,6 +70,7 @@ package struct KeyFiles: Sendable, Hashable {
         return facts
     }
 
+    /// The rotation state of one key. A CA is identified by its certificate's fingerprint, a token key by its key ID.
     package func facts(_ key: ClusterKey) throws(PKIError) -> KeyFacts {
         var next: String?
         let signer: String, trusted: [String]
@@ -101,16 +104,20 @@ package struct KeyFiles: Sendable, Hashable {
         return result
     }
 
+    /// The public keys whose tokens are accepted, the signing one first. `completionMarkerFile` is `sa.key`, the
+    /// private key that signs service account tokens.
     private func trustedTokenKeys() throws(PKIError) -> [ServiceAccountPublicKey] {
         let own = try ServiceAccountKey(pem: self[ClusterIdentity.completionMarkerFile]).publicKey
         let others = self[Self.tokenKeysFile]
         return try [own] + (others.isEmpty ? [] : ServiceAccountPublicKey.all(pem: others).filter { $0 != own })
     }
 
+    /// The CA that signs now. Its `certificatePEM` has all certificates of the `.crt` file; `ownPEM` has only its own.
     private func authority(_ key: ClusterKey) throws(PKIError) -> CertificateAuthority {
         try CertificateAuthority(certificatePEM: self["\(key.file).crt"], keyPEM: self["\(key.file).key"])
     }
 
+    /// The private key that `prepare` created and that does not sign yet, as PEM.
     private func nextKey(_ key: ClusterKey) -> String? { contents["\(key.file).next.key"] }
 
     /// The CA that has the private key `pem`; nil if its certificate is not among the trusted ones.

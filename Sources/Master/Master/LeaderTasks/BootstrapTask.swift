@@ -17,9 +17,11 @@ final class BootstrapTask: LeaderTask {
     private let configuration: MasterConfiguration
     private let identity: ClusterIdentity
     private let replica: Replica
+    /// The kinds that the API serves. Its `current` is replaced by a new object whenever they change.
     private let catalogue: LiveCatalogue
     private let logger: Logger
     private let task = RestartableTask()
+    /// The closure is the clock, in milliseconds since 1970.
     private let events = EventRecorder(component: "tern-master") { Int64(Timestamp.nowSeconds() * 1000) }
 
     init(

@@ -19,9 +19,10 @@ struct CompiledRules: ValueRules {
 
     let rules: [Rule]
     private let celSchema: CELSchema
+    /// The schema's OpenAPI `type`, such as `object`.
     private let type: String
 
-    /// Compiles the rules of a schema; nil if CEL has no type for it.
+    /// Compiles the rules of a schema; nil if CEL has no type for it. `isRoot` says that it describes a whole resource.
     init?(_ schema: JSON, isRoot: Bool) {
         guard let celSchema = CELSchema(openAPI: schema, isResourceRoot: isRoot) else { return nil }
         self.celSchema = celSchema
@@ -31,6 +32,7 @@ struct CompiledRules: ValueRules {
 
     private static func compile(_ json: JSON, _ celSchema: CELSchema) -> Rule {
         let old = json["optionalOldSelf"] == true ? CELSchema.optional(celSchema) : celSchema
+        // As in Kubernetes, cost estimates look up all sizes in the schema of `self`, even those of `oldSelf`.
         let environment = CELEnvironment.kubernetes.declaring("self", celSchema).declaring("oldSelf", old)
             .estimatingSizes(from: "self")
         func compiled(_ text: String, _ type: CELType) -> Result<CELProgram, CELCompileError> {
@@ -108,6 +110,7 @@ struct CompiledRules: ValueRules {
     private func failure(
         _ failure: CELFailure, _ rule: Rule, _ path: String, _ budget: inout UInt64
     ) -> StatusCause {
+        // `.value` is an ordinary error, such as a missing key. The other kinds mean that a limit was exceeded.
         if failure.kind != .value {
             budget = 0
             let text = "no further validation rules will be run due to call cost exceeds limit for rule"

@@ -17,6 +17,7 @@ package enum Definition {
             hasCondition("Established", tree)
         else { return [] }
         let versions = tree["spec", "versions"]?.elements ?? []
+        // The outline has a number in place of each schema; equal schemas have equal numbers.
         let schemas = versions.map { $0["schema"] ?? .null }
         let storage = versions.first { $0["storage"] == true }?["name"]?.string ?? ""
         let firstStored = tree["status", "storedVersions"]?[0]?.string
@@ -51,6 +52,7 @@ package enum Definition {
             ?? false
     }
 
+    /// Parses the whole CRD and returns the schema of one version. Without one, any object is allowed.
     private static func schema(_ version: String, in kv: KeyValue) -> JSON {
         let tree = StoredObject(kv.value, revision: kv.modRevision)?.tree(kind)
         let entry = tree?["spec", "versions"]?.elements.first { $0["name"]?.string == version }
@@ -81,6 +83,7 @@ package enum Definition {
 
     private static func strings(_ tree: JSON?) -> [String] { (tree?.elements ?? []).compactMap(\.string) }
 
+    /// Fills in the subresources, printer columns and deprecation warning of one version. `tree` is the whole CRD.
     private static func readTraits(_ version: JSON, _ tree: JSON, _ traits: inout CustomKind.Traits) {
         traits.hasStatus = version["subresources", "status"] != nil
         if let scale = version["subresources", "scale"] {

@@ -70,6 +70,7 @@ struct RuleEstimate {
         guard let celSchema = CELSchema(openAPI: json, isResourceRoot: isRoot),
             let compiled = CompiledRules(json, isRoot: isRoot)
         else { return }
+        // Without a declared limit, assume as many values as fit into one request.
         let occurrences = cardinality ?? celSchema.cardinalityMax
         for (index, rule) in compiled.rules.enumerated() {
             let path = "\(path).x-kubernetes-validations[\(index)]"

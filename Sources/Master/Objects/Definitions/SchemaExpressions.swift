@@ -43,6 +43,7 @@ private struct CELPattern: TextPattern {
     let program: CELProgram
 
     func matches(_ text: String) -> Bool {
+        // Bind `self` to the text; the second `.string` is its schema.
         let outcome = program.evaluate(["self": .data(.string(text), .string)], costMax: Self.costMax)
         if case .success(.bool(true)) = outcome.result { return true }
         return false

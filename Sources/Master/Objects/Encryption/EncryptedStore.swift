@@ -61,6 +61,7 @@ package final class EncryptedStore: ReplicatedStore {
         if case .put(let request) = op { request.key } else { nil }
     }
 
+    /// Encrypts one value. It stays unencrypted until all members can read encrypted values.
     package func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8] {
         guard store.view().allowsEncryptedValues else { return value }
         do throws(EncryptionError) { return try keys.sealed(value, at: key) } catch {

@@ -120,6 +120,7 @@ package struct EncryptionConfiguration: Sendable {
         }
     }
 
+    /// Parses one element of `providers`. `plugins` collects the names of KMS providers, which must be unique.
     private static func provider(
         _ json: JSON, at path: FieldPath, _ plugins: inout Set<String>, _ issues: inout Issues
     ) -> Provider? {
@@ -138,6 +139,7 @@ package struct EncryptionConfiguration: Sendable {
         guard let kind = NamedKey.Provider(rawValue: member.key) else { return nil }
         let keys = member.value[list: "keys"]
         if keys.isEmpty { issues.required(providerPath["keys"], "at least one keys is required") }
+        // `$0` is the key's index, and `$1` its JSON.
         return .keys(keys.enumerated().compactMap { key(kind, $1, at: providerPath["keys"][$0], &issues) })
     }
 

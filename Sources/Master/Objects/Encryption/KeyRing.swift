@@ -13,6 +13,7 @@ package final class KeyRing: ValueOpener {
     }
     /// The rules, the most specific one first.
     private let rules: [Rule]
+    /// All configured keys and plugins. Each of them may decrypt.
     private let readers: [any ValueSealer]
 
     /// Builds the ring from a configuration. `missingKeys` holds the fingerprints of the keys that some master does not

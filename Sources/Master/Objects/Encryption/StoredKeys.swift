@@ -51,6 +51,7 @@ package enum StoredKeys {
         _ key: Key, in store: any ReplicatedStore, fence: Term?
     ) async throws(StatusError) -> Bool {
         guard let record = store.view().get(key) else { return true }
+        // `get` decrypts, so a value that is still encrypted is unreadable.
         if record.isEncrypted { return false }
         let put = PutRequest(key: key, value: try store.sealed(record.value, at: key), keepsLease: true)
         let txn = Txn(compares: [.modRevision(of: key, is: record.modRevision)], success: [.put(put)])

@@ -62,6 +62,7 @@ package final class PodIndex: Sendable {
         StoreFollower(store, prefix: Self.prefix, on: eventLoop) { [weak self] update in
             guard let self else { return }
             switch update {
+            // The watch has begun, or begun again after it was `lost`. `reached` only reports progress.
             case .began: rebuild(store)
             case .changed(_, let events): markChanged(events)
             case .reached: break

@@ -69,6 +69,8 @@ package enum MirrorPodReferences {
         "flocker", "gcePersistentDisk", "gitRepo", "hostPath", "image", "iscsi", "nfs", "photonPersistentDisk",
         "portworxVolume", "quobyte", "rbd", "scaleIO", "storageos", "vsphereVolume"
     ]
+    /// For each volume type, the objects that it refers to, in the words of Kubernetes' message. `projections` has the
+    /// same for the sources of a projected volume.
     private static let volumes: [String: String] = [
         "configMap": "configmaps (via configmap volumes)", "secret": "secrets (via secret volumes)",
         "csi": "csidrivers (via CSI volumes)", "glusterfs": "endpoints (via glusterFS volumes)",

@@ -30,6 +30,7 @@ package struct ViewReader: ObjectReader {
 
     package func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON? {
         guard let schema = schema.resource(resource) else { return nil }
+        // `stored` and `forEachStored` do not decrypt; the cache does that on a miss.
         let record = view.stored(StoreKey.object(resource, namespace: namespace, name: name))
         return record.flatMap { trees.tree($0, schema, view) }
     }

@@ -189,6 +189,7 @@ package struct BodyDecoder: Sendable {
 
     /// Sorts the keys of free-form members (a ControllerRevision's data), as upstream does in objects that it has built
     /// itself. A client's own JSON keeps its order.
+    /// A member that equals the one in `old` is left as it is.
     package func sortingFreeForm(_ input: JSON, _ kind: GroupVersionKind, unlessSameAs old: JSON? = nil) -> JSON {
         var object = input
         for field in schema.type(of: kind)?.fields ?? [] {

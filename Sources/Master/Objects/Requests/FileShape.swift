@@ -44,6 +44,7 @@ package enum FileShape: Sendable {
 extension FileShape {
     static let texts = FileShape.list(.text)
 
+    /// The shape of an `AuthenticationConfiguration` file.
     package static let authentication: FileShape = {
         let source = FileShape.fields(["claim": .text, "prefix": .text, "expression": .text])
         let issuer = FileShape.fields([

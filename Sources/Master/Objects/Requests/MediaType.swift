@@ -53,6 +53,7 @@ package struct MediaType: Sendable, Hashable {
     /// The clauses of an Accept header, best first; clauses of one quality keep their order.
     package static func clauses(_ accept: String) -> [MediaType] {
         let all = accept.split(separator: ",").prefix(clausesMax).compactMap { MediaType($0) }.filter { $0.quality > 0 }
+        // The crossed operands sort by descending quality, and then by ascending position.
         return all.enumerated().sorted { ($1.element.quality, $0.offset) < ($0.element.quality, $1.offset) }.map(
             \.element)
     }
@@ -87,6 +88,7 @@ package enum Form: Sendable, Hashable {
     case object
     /// `meta.k8s.io/<version>` Table.
     case table(version: String)
+    /// `PartialObjectMetadata`, and its list, in `meta.k8s.io/<version>`.
     case metadata(version: String)
     case metadataList(version: String)
 

@@ -75,5 +75,6 @@ extension WriteRequest {
         return !prefix.isEmpty && name.hasPrefix(prefix) && name.utf8.count == prefix.utf8.count + Identity.suffixBytes
     }
 
+    /// The 403 error with which admission refuses this write.
     package func forbidden(_ reason: String) -> StatusError { Status.forbidden(resource, nameInErrors, reason) }
 }

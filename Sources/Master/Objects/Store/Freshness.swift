@@ -38,6 +38,7 @@ package struct ReadView: Sendable {
 extension ReplicatedStore {
     /// Gets a view with the requested freshness. `done` is called once, on this thread or on the store's thread.
     package func read(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
+        // A member is quarantined while its state is missing or wrong. A linearizable read has a barrier anyway.
         guard freshness != .linearizable, isQuarantined else { return readLocally(freshness, done) }
         // A quarantined member must not serve its own state. The barrier succeeds once the leader has sent a snapshot,
         // and fails if there is no leader.
@@ -49,6 +50,7 @@ extension ReplicatedStore {
         }
     }
 
+    /// Reads this member's state, after a ReadIndex if `freshness` requires one.
     private func readLocally(
         _ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void
     ) {

@@ -15,6 +15,7 @@ package protocol ReplicatedStore: Sendable {
     /// A snapshot of this member's state in memory, which may lag behind the leader.
     func view() -> KVView
     func view(at revision: Revision) throws(ReadError) -> KVView
+    /// Delivers the changes in `range` that follow the revision `after`, until the watch ends or is cancelled.
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID
     func cancel(_ watch: WatchID)
     /// Creates a lease. Keys that are attached to the lease are deleted when it expires.

@@ -94,6 +94,7 @@ enum AutoscalerConversion {
         source["metricName"] = source["metric", "name"]
         source[name == "external" ? "metricSelector" : "selector"] = source["metric", "selector"]
         source["metric"] = nil
+        // In v1, `target` names the object that the metric describes.
         source["target"] = source["describedObject"]
         source["describedObject"] = nil
         return ["type": metric["type"] ?? "", name: source]

@@ -28,6 +28,8 @@ package enum EventConversion {
 extension ResourceSchema {
     /// Whether a stored object can be served unparsed in this version.
     package func isServedAsStored(_ object: StoredObject) -> Bool {
+        // `custom` is nil for a built-in kind. A custom resource needs no parsing if a webhook has converted it, or if
+        // it needs no pruning or defaulting under the present CRD (`isCurrent`).
         guard let custom else { return !StoredForm.isConverted(kind) }
         return object.isConverted || custom.isCurrent(object.revision.rawValue)
     }

@@ -19,6 +19,7 @@ extension StoredObject {
     /// The bytes that contain the uncompressed JSON, and the offset at which it begins.
     var text: (bytes: [UInt8], start: Int) { isCompressed ? (expanded, 0) : (bytes, start) }
 
+    /// The decompressed JSON. It is computed again on each access.
     private var expanded: [UInt8] {
         [UInt8](unsafeUninitializedCapacity: textBytes) { output, count in
             let code = bytes[start...].withUnsafeBufferPointer { input in

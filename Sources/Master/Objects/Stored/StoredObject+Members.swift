@@ -5,6 +5,8 @@ import API
 
 extension StoredObject {
     /// The JSON text of a top-level member other than `metadata`, such as `spec`.
+    /// Here and below, `text` gives the uncompressed bytes and the offset of the JSON in them. `metadataStart` and
+    /// `metadataEnd` are relative to that offset.
     package func member(_ name: StaticString) -> ArraySlice<UInt8>? {
         let (bytes, start) = text
         return Self.value(of: name, after: start + metadataEnd, in: bytes).map { Self.text(ofValueAt: $0, in: bytes) }

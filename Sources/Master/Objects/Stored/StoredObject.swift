@@ -36,6 +36,7 @@ package struct StoredObject: Sendable {
     let resourceVersionOffset: Int
     /// The offset within the JSON just after the closing brace of `metadata`.
     let metadataEnd: Int
+    /// The store's revision of the value's last change, which is the object's resourceVersion.
     package let revision: Revision
 
     package init?(_ value: [UInt8], revision: Revision) {
@@ -78,6 +79,7 @@ package struct StoredObject: Sendable {
 
     /// Writes `"metadata":{...},...}`. The caller must already have written the opening brace and any members before
     /// these.
+    /// If given, `revision` replaces the object's resourceVersion, here and in the other `write` methods.
     package func writeMembers(into buffer: inout ByteBuffer, revision: Revision? = nil) {
         let (bytes, start) = text
         bytes.withUnsafeBytes { raw in

@@ -16,6 +16,7 @@ package struct StoredProtobuf {
 
     private static let definitionPrefix = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
+    /// Returns nil if the type has no protobuf fields (`wire.targets`), or for whole objects of a custom resource.
     package init?(_ resource: ResourceSchema, metadataVersion: String? = nil, in table: SchemaTable) {
         let typeSchema =
             metadataVersion == nil
@@ -69,6 +70,7 @@ package struct StoredProtobuf {
         return buffer.slice()
     }
 
+    /// The start of the protobuf envelope, which names the apiVersion and the kind.
     private func head(_ kind: String) -> [UInt8] {
         ProtobufEnvelope.head(
             apiVersion: metadataVersion.map { "meta.k8s.io/\($0)" } ?? resource.kind.apiVersion, kind: kind)

@@ -11,6 +11,7 @@ package enum StoredTerms {
     /// Returns the JSON member name under which a field selector's field is indexed, or nil if the field is not
     /// indexed.
     package static func member(of field: String, in resource: GroupVersionResource) -> String? {
+        // `stored` maps Events of `events.k8s.io` to the core group, under which they are stored.
         switch (resource.stored.group, resource.resource, field) {
         case ("", "pods", "spec.nodeName"): "nodeName"
         case ("", "events", "involvedObject.name"), ("", "events", "regarding.name"): "name"
@@ -37,6 +38,7 @@ package enum StoredTerms {
 
 /// Search terms of uncompressed values.
 extension StoredObject {
+    /// Adds each label as a term. `at` is the offset of the brace or comma before a label, `value` that of its value.
     fileprivate func addLabels(to signature: inout Signature) {
         guard var at = Self.value(of: "labels", after: start + Self.metadataStart, in: bytes) else { return }
         while let value = Self.nextValue(after: at, in: bytes) {
@@ -46,6 +48,7 @@ extension StoredObject {
         }
     }
 
+    /// Adds the member `name` of the top-level member `parent` as a term, if it exists.
     fileprivate func add(_ name: StaticString, of parent: StaticString, to signature: inout Signature) {
         guard let object = Self.value(of: parent, after: start + metadataEnd, in: bytes),
             let value = Self.value(of: name, after: object, in: bytes)
