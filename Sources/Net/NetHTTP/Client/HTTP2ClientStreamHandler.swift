@@ -129,6 +129,7 @@ final class HTTP2ClientStreamHandler: ChannelDuplexHandler {
     }
 
     private func finishResponse() {
+        guard hasHead else { return failCall("the response has no valid status") }
         let finishedCall = call
         call = nil
         finishedCall?.ended(.success(()))

@@ -10,7 +10,6 @@ import Synchronization
 package final class HTTPClient: Sendable {
     private struct State {
         var pools: [DialKey: HostPool] = [:]
-        var calls: [ObjectIdentifier: ClientCall] = [:]
         var isShutdown = false
     }
 
