@@ -44,7 +44,10 @@ final class Watcher {
         if let conversion {
             // The other selectors are applied after the conversion, which may change labels and fields.
             if let object, !subscription.filter.nameAndNamespaceOnly.matches(object) { return true }
-            return conversion.enqueue(event)
+            if conversion.enqueue(event) { return true }
+            // Too many events wait for the webhook. End the response, so that the client resumes.
+            if !conversion.isEnded { sink.finish() }
+            return false
         }
         return deliverIfMatching(event)
     }
