@@ -88,7 +88,7 @@ extension APIServer {
 
     private func sendMetrics(_ exchange: Exchange, _ items: [JSON], _ kind: String) throws(StatusError) {
         // A list has a name too, if it selects by `metadata.name`.
-        if exchange.path.verb == "list" {
+        if exchange.path.name.isEmpty || exchange.path.verb == "list" {
             return exchange.json(
                 200,
                 [
