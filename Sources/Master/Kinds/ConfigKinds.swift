@@ -103,6 +103,7 @@ struct SecretKind: StoredKind {
         }
     }
 
+    /// Go's error message if a Docker configuration is not a JSON object or null; otherwise nil.
     private static func problem(ofRegistries bytes: [UInt8]) -> String? {
         do throws(JSONError) {
             let wrongType =
@@ -127,9 +128,11 @@ struct SecretKind: StoredKind {
     }
 }
 
+/// Helpers that ConfigMaps and Secrets share.
 enum ConfigData {
     static func sorted(_ map: JSON?) -> [JSONObject.Member] { (map?.object?.members ?? []).sorted { $0.key < $1.key } }
 
+    /// If the stored object has `immutable: true`, rejects changes of that flag and of the fields named in `members`.
     static func validateImmutability(_ new: JSON, _ old: JSON, members: [String], _ issues: inout Issues) {
         guard old["immutable"]?.bool == true else { return }
         let detail = "field is immutable when `immutable` is set"

@@ -7,6 +7,7 @@ struct EventKind: StoredKind {
     init() {}
     var nameRule: NameRule { .pathSegment }
     var createsOnUpdate: Bool { true }
+    /// The limit for `reportingInstance`, `action` and `reason`, not for the Event's own name.
     private static let nameBytesMax = 128
     private static let noteBytesMax = 1024
 
@@ -117,6 +118,7 @@ private struct EventFields {
         isEventsAPI = object.apiVersion.hasPrefix("events.k8s.io/")
     }
 
+    /// The name in `events.k8s.io` of each core field that is named differently there.
     private static let eventsAPINames = [
         "involvedObject": "regarding", "message": "note", "source": "deprecatedSource", "count": "deprecatedCount",
         "firstTimestamp": "deprecatedFirstTimestamp", "lastTimestamp": "deprecatedLastTimestamp"

@@ -12,6 +12,7 @@ package struct KindTable: Sendable {
     private let kinds: [GroupResource: any KindBehavior]
     private let unknownKind = UnknownKind()
 
+    /// `network` has the ranges from which Services get their addresses and node ports.
     package init(network: ServiceNetwork = ServiceNetwork()) {
         var kinds: [GroupResource: any KindBehavior] = [:]
         func add(_ group: String, _ resource: String, _ kind: any KindBehavior) {

@@ -61,6 +61,7 @@ struct NodeKind: StoredKind {
         validateResources(object, &issues)
         let path: FieldPath = "spec.podCIDRs"
         let ranges = object["spec", "podCIDRs"]?.elements ?? []
+        // `Names.cidrText` is the message "must be a valid CIDR value ...".
         for (i, range) in ranges.enumerated() where !Names.isCIDR(range.string ?? "") {
             issues.invalid(path[i], range, Names.cidrText)
         }

@@ -17,6 +17,7 @@ package enum NodeRanges {
         let ranges = cidrs.compactMap { CIDR($0) }
         let prefix = StoreKey.prefix(.nodes)
         var firstOverlap: (range: String, node: String)?
+        // The closure returns true to continue with the next Node, and false to stop.
         view.forEach(.prefix(Key(prefix))) { kv in
             let name = String(decoding: kv.key.bytes.dropFirst(prefix.utf8.count), as: UTF8.self)
             guard name != node, let stored = StoredObject(kv.value, revision: kv.modRevision),

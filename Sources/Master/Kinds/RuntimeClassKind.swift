@@ -17,6 +17,7 @@ struct RuntimeClassKind: StoredKind {
             issues.invalid("handler", .string(handler), Names.label(handler))
         }
         if let overhead = object["overhead", "podFixed"], !overhead.isNull {
+            // The overhead follows the rules for a container's limits.
             ResourceValidation(claims: []).validateContainerResources(["limits": overhead], at: "overhead", &issues)
         }
         let scheduling = object["scheduling"] ?? [:]

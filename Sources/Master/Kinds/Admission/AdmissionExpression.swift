@@ -28,6 +28,7 @@ package struct AdmissionExpression: Sendable {
     package let text: String
     private let program: Result<CELProgram, CELCompileError>
 
+    /// Compiles `text`. `types` are the allowed result types; an empty list allows any.
     package init(_ text: String, _ environment: CELEnvironment, returning types: [CELType] = []) {
         self.text = text
         do throws(CELCompileError) {
@@ -74,6 +75,7 @@ package struct MatchConditions: Sendable {
     }
 
     private let conditions: [AdmissionExpression]
+    /// True for `failurePolicy: Ignore`: an error then counts as no match.
     private let ignoresFailures: Bool
 
     package init(_ json: JSON?, _ environment: CELEnvironment, ignoresFailures: Bool) {

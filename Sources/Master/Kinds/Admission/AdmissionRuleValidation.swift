@@ -52,6 +52,7 @@ enum AdmissionRuleValidation {
             }
             let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2 else {
+                // As in Kubernetes, each entry overwrites the flag, so only the last one without a subresource counts.
                 hasResourceWithoutSubresource = text != "*"
                 continue
             }
@@ -123,6 +124,7 @@ enum AdmissionRuleValidation {
     }
 
     /// Reports why an expression does not compile.
+    /// `types` are the allowed result types.
     static func validateExpression(
         _ text: String, _ environment: CELEnvironment, _ types: [CELType], at path: FieldPath, _ issues: inout Issues
     ) {

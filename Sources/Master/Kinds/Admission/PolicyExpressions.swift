@@ -46,6 +46,7 @@ struct PolicyExpressions {
             }
             do throws(CELCompileError) { try composition.define(name, text) } catch {
                 issues.invalid(path[i]["expression"], .string(text), error.detail)
+                // Declare the name anyway, so that expressions that read it report no follow-up error.
                 composition.declareWithoutValue(name)
             }
         }
@@ -81,6 +82,7 @@ struct PolicyExpressions {
         issues.oneOf(path["reason"], validation["reason"], Self.reasons)
     }
 
+    /// `policy` is the policy's name, which prefixes each key.
     func validateAuditAnnotations(_ annotations: [JSON], of policy: String, at path: FieldPath, _ issues: inout Issues)
     {
         if annotations.count > Self.auditAnnotationsMax {
@@ -122,6 +124,7 @@ struct PolicyExpressions {
         if mutation.has(field) {
             let text = (mutation[field]?[text: "expression"] ?? "").trimmedSpace
             let expressionPath = path[field]["expression"]
+            // The types of `JSONPatch{...}` and `Object{...}` exist only in an environment from `declaringPatches()`.
             let resultType = type == "JSONPatch" ? AdmissionVariables.patch : AdmissionVariables.configuration
             if text.isEmpty {
                 issues.required(expressionPath)

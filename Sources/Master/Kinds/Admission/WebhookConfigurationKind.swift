@@ -7,6 +7,7 @@ struct WebhookConfigurationKind: StoredKind {
     /// The checks that are relaxed for an update, because the stored object already violates them or the fields are
     /// unchanged.
     private struct Leniency {
+        /// Whether `sideEffects` may also be `Some` or `Unknown`.
         var allowsSideEffects = false
         var allowsUnknownVersions = false
         var allowsDuplicateNames = false
@@ -16,6 +17,7 @@ struct WebhookConfigurationKind: StoredKind {
 
     private static let sideEffects = ["None", "NoneOnDryRun"]
     private static let allSideEffects = ["None", "NoneOnDryRun", "Some", "Unknown"]
+    /// The AdmissionReview versions that the server can send.
     private static let versions = ["v1", "v1beta1"]
     private static let selectors = ["namespaceSelector", "objectSelector"]
     private let isMutating: Bool
@@ -46,6 +48,7 @@ struct WebhookConfigurationKind: StoredKind {
         check(new, leniency, &issues)
     }
 
+    /// Also true for an empty list, which `validateReviewVersions` reports separately.
     private static func hasKnownVersion(_ webhook: JSON) -> Bool {
         let requestedVersions = webhook[list: "admissionReviewVersions"]
         return requestedVersions.isEmpty || requestedVersions.contains { versions.contains($0.string ?? "") }

@@ -29,6 +29,7 @@ struct CronJobKind: StoredKind {
         warnings += JobValidation.warnings(write.object["spec", "jobTemplate", "spec"], at: "spec.jobTemplate.spec")
         warnings += PodWarnings.forTemplate(write, at: "spec.jobTemplate.spec.template")
         if write.old != nil, write.object["spec"]?[text: "schedule"].contains("TZ") == true {
+            // The doubled `spec.spec` is in Kubernetes' message too.
             let link = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
             warnings.append(
                 "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see \(link) for more details")
@@ -93,6 +94,7 @@ struct CronJobKind: StoredKind {
             let link = "https://www.iana.org/time-zones"
             return issues.invalid(path, .string(name), "timeZone must be an explicit time zone as defined in \(link)")
         }
+        // `ZoneFiles` looks the name up in the time zone database.
         if ZoneFiles.zone(name) == nil { issues.invalid(path, .string(name), "unknown time zone \(name)") }
     }
 

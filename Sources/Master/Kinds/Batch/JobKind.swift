@@ -86,6 +86,7 @@ struct JobKind: StoredKind {
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" { return JobStatusValidation(new, old).check(&issues) }
         validateJob(new, old: old, &issues)
+        // `validateJob` has run this check already. Kubernetes runs it twice too, and so repeats its errors.
         JobValidation.validateSpecAndSelector(new["spec"] ?? [:], old: old["spec"], &issues)
         let (spec, oldSpec) = (new["spec"] ?? [:], old["spec"] ?? [:])
         validateCompletionsUpdate(spec, oldSpec, &issues)
@@ -118,12 +119,14 @@ struct JobKind: StoredKind {
         let hasStarted = status.has("startTime") && !JobConditions(status).isTrue("Suspended")
         let isRunning = hasStarted || (status["active"]?.int ?? 0) > 0
         guard isSuspended, !isRunning else { return issues.immutable("spec.template", newTemplate, oldTemplate) }
+        // Copy the fields that may change into the old template. Any remaining difference is forbidden.
         var allowedTemplate = oldTemplate
         for field in ["annotations", "labels"] { allowedTemplate["metadata", field] = newTemplate["metadata", field] }
         for field in ["nodeSelector", "tolerations", "schedulingGates"] {
             allowedTemplate["spec", field] = newTemplate["spec", field]
         }
         allowedTemplate["spec", "affinity", "nodeAffinity"] = newTemplate["spec", "affinity", "nodeAffinity"]
+        // An `affinity` that is now empty must compare equal to an absent one.
         if allowedTemplate["spec", "affinity"] == [:] {
             allowedTemplate["spec", "affinity"] = newTemplate["spec", "affinity"]
         }

@@ -6,6 +6,7 @@ struct JobPolicyValidation {
     private static let rulesMax = 20
     private static let valuesMax = 255
     private static let indexesBytesMax = 64 * 1024
+    /// The Job's spec, whose field path is `path`.
     let spec: JSON
     let path: FieldPath
 
@@ -78,6 +79,7 @@ struct JobPolicyValidation {
         if numbers != numbers.sorted() { issues.invalid(valuesPath, codes["values"], "must be ordered") }
     }
 
+    /// Unlike `Issues.requireOneOf`, this lists the allowed values when the field is missing.
     private func requireOneOf(
         _ object: JSON, _ field: String, _ allowed: [String], at objectPath: FieldPath, _ issues: inout Issues
     ) {
@@ -158,6 +160,7 @@ enum JobIndexText {
         return .success(total)
     }
 
+    /// Parses one element of the list: `1` or `3-5`.
     private static func range(_ part: Substring, below completions: Int64) -> Result<ClosedRange<Int64>, Problem> {
         func parseError(_ message: String) -> Result<ClosedRange<Int64>, Problem> {
             .failure(Problem(message: message))

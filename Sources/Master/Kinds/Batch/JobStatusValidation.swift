@@ -26,7 +26,9 @@ struct JobStatusValidation {
     private var completions: Int64? { spec["completions"]?.int }
     /// Whether the update changes any of these status fields.
     private func hasChanged(_ fields: String...) -> Bool { fields.contains { status[$0] != oldStatus[$0] } }
+    /// A counter of the new status; 0 if it is absent.
     private func count(_ field: String) -> Int64 { status[field]?.int ?? 0 }
+    /// A timestamp of the new status, in seconds since 1970.
     private func time(_ field: String) -> Double? { status[field]?.string.flatMap(Timestamp.parse) }
     private var isCompleteChanged: Bool { newConditions.isComplete != oldConditions.isComplete }
     private var isFailedChanged: Bool { newConditions.isFailed != oldConditions.isFailed }
@@ -144,6 +146,7 @@ struct JobStatusValidation {
             issues.invalid(path["failedIndexes"], .string(failed), detail)
         }
         let count = completions ?? 0
+        // `IndexIntervals` parses a list such as `1,3-5`, and skips malformed parts.
         let commonIndex = IndexIntervals(failed, below: count).firstCommon(
             with: IndexIntervals(completed, below: count))
         if let commonIndex {

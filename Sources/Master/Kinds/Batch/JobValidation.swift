@@ -11,6 +11,7 @@ struct JobValidation {
     private static let limitForHighCompletions: Int64 = 10_000
     private static let managedByBytesMax = 63
 
+    /// The Job's spec, whose field path is `path`.
     let spec: JSON
     let path: FieldPath
 
@@ -39,6 +40,7 @@ struct JobValidation {
         }
     }
 
+    /// `old` is the spec that an update replaces. Errors that its pod template already had are not reported.
     func check(old: JSON?, _ issues: inout Issues) {
         let counts = [
             "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished",

@@ -20,6 +20,7 @@ extension KindBehavior {
 
 /// The simplified behaviour of a stored kind: the members that each built-in kind implements.
 package protocol StoredKind: KindBehavior {
+    /// The rule for `metadata.name`.
     var nameRule: NameRule { get }
     var isNamespaced: Bool { get }
     /// Whether `status` is written through a subresource only.
@@ -65,6 +66,7 @@ extension StoredKind {
 
     package func prepareForUpdate(_ write: inout WriteRequest, subresource: String) {
         guard let old = write.old else { return }
+        // Take the UID, timestamps, generation and other server-owned metadata from the stored object.
         Metadata.carryOver(&write.object, from: old)
         if hasStatus {
             if subresource == "status" {

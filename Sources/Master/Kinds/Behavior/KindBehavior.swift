@@ -13,11 +13,13 @@ package protocol KindBehavior: Sendable {
     /// Called before an update is validated; `subresource` is empty for the object itself. Restores the fields that
     /// this subresource may not change, and raises the generation.
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
+    /// The errors for a 422 response; empty if the object is valid.
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]
     /// Adds allocations and other effects to the write's transaction. Called after validation; throws to reject the
     /// write.
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError)
+    /// The texts of the response's `Warning` headers.
     func warnings(_ write: WriteRequest) -> [String]
     /// Whether PUT creates an absent object (Lease, Role, Endpoints, Event, ...).
     var createsOnUpdate: Bool { get }

@@ -17,6 +17,7 @@ struct CertificateSigningRequestKind: StoredKind {
         "key encipherment", "microsoft sgc", "netscape sgc", "ocsp signing", "s/mime", "server auth", "signing",
         "timestamping"
     ]
+    /// The condition types that only the `approval` subresource may add or change.
     static let approvalTypes = ["Approved", "Denied"]
 
     func prepareNewObject(_ write: inout WriteRequest) {

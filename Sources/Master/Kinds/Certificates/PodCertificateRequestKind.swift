@@ -69,6 +69,7 @@ struct PodCertificateRequestKind: StoredKind {
         }
     }
 
+    /// Checks that `signature` signs the pod's `uid`. `bytes` is the public key in DER.
     private func validateSignature(
         _ signature: [UInt8], by bytes: [UInt8], _ uid: String, at path: FieldPath, _ issues: inout Issues
     ) {
@@ -113,6 +114,7 @@ struct PodCertificateStatusValidation {
     private static let terminalTypes = ["Issued", "Denied", "Failed"]
     private static let chainPath: FieldPath = "status.certificateChain"
 
+    /// `Issued`, `Denied` or `Failed`; nil while the request is pending.
     private static func terminalConditionType(_ request: JSON) -> String? {
         (request["status"]?[list: "conditions"] ?? []).first {
             terminalTypes.contains($0[text: "type"]) && $0["status"] == "True"
@@ -171,6 +173,7 @@ struct PodCertificateStatusValidation {
         if blocks.contains(where: { $0.type != "CERTIFICATE" }) {
             return reportInvalid("issued certificate chain must consist entirely of CERTIFICATE PEM blocks")
         }
+        // `ClientCertificate` parses any X.509 certificate, not only a client's.
         var certificates: [ClientCertificate] = []
         for block in blocks {
             do throws(PKIError) { certificates.append(try ClientCertificate(der: block.bytes ?? [])) } catch {

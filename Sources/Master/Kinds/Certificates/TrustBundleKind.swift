@@ -70,6 +70,7 @@ struct TrustBundleKind: StoredKind {
         issues.invalid(path, "<value omitted>", problems)
     }
 
+    /// The reason why the block is not a CA certificate, worded to follow "entry 0"; nil if it is one.
     private static func problem(of block: PEMBlock) -> String? {
         if block.type != "CERTIFICATE" { return "has bad block type: \(block.type)" }
         if block.hasHeaders { return "has PEM block headers" }

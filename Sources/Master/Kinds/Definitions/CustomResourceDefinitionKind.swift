@@ -5,6 +5,7 @@ import Objects
 
 package struct CustomResourceDefinitionKind: StoredKind {
     static let cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io"
+    /// Compiles the regular expressions and CEL rules of schemas.
     private let language: any SchemaLanguage
 
     package init(language: any SchemaLanguage) { self.language = language }
@@ -87,6 +88,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
 }
 
 extension CustomResourceDefinitionKind {
+    /// Checks `spec.names` or `status.acceptedNames`. Empty names are not reported here.
     static func validateNames(_ names: JSON?, _ path: FieldPath, _ issues: inout Issues) {
         for name in ["plural", "singular", "kind", "listKind"] {
             let text = names?[name]?.string ?? ""

@@ -5,7 +5,9 @@ import KVCore
 import Objects
 
 package struct CustomResourceKind: KindBehavior {
+    /// The served resource. Only its scope is used here.
     package let resource: ResourceSchema
+    /// The requested version of the CRD: its `schema`, and in `traits` its subresources and the CRD's state.
     package let custom: CustomKind
 
     package var allowsUnconditionalUpdate: Bool { false }
@@ -47,6 +49,7 @@ package struct CustomResourceKind: KindBehavior {
         if write.operation == .create && custom.traits.isTerminating {
             throw write.forbidden("create not allowed while custom resource definition is terminating")
         }
+        // `traits.definition` is the CRD's name, and `key` is its key in the store.
         let key = Definition.key(custom.traits.definition)
         write.guards.append(.modRevision(of: key, is: Revision(custom.traits.revision)))
     }
@@ -78,6 +81,7 @@ package struct CustomResourceKind: KindBehavior {
             + check(write.object, old: old, isStatus: subresource == "status")
     }
 
+    /// Here and below, the field `<nil>` is how Kubernetes prints an error that has no field path.
     private static let tooComplexError = FieldError(
         reason: "FieldValueInvalid",
         message: "Invalid value: \"\": the object cannot be checked: its schema has too many alternatives for its size",
@@ -87,14 +91,17 @@ package struct CustomResourceKind: KindBehavior {
     /// status subresource.
     private func check(_ object: JSON, old: JSON?, isStatus: Bool) -> [FieldError] {
         let schema = custom.schema
+        // `ValueCheck` applies the OpenAPI constraints; `base` prefixes the paths of its errors.
         var values = ValueCheck(base: isStatus ? "status" : "")
         if !isStatus {
             values.check(object, schema, old: old)
         } else if let status = object["status"], let statusSchema = schema.properties["status"] {
             values.check(status, statusSchema, old: old?["status"])
         }
+        // The check stops early when it exceeds its limit of steps.
         guard values.isComplete else { return [Self.tooComplexError] }
         var causes = values.causes + validateScaleReplicas(object, isStatus: isStatus)
+        // `StructureCheck` applies the `x-kubernetes-*` extensions, including the CEL rules.
         var structure = StructureCheck()
         if !isStatus {
             structure.validateEmbeddedResources(object, schema) { Self.validateEmbeddedMetadata($0, at: $1) }
@@ -128,6 +135,7 @@ package struct CustomResourceKind: KindBehavior {
     /// Checks the metadata of an embedded resource.
     private static func validateEmbeddedMetadata(_ resource: JSON, at path: String) -> [FieldError] {
         var named = resource
+        // An embedded resource needs no name, but `Metadata.check` requires one.
         if named.name.isEmpty { named["metadata", "name"] = "fakename" }
         let isNamespaced = !named.namespace.isEmpty
         return Metadata.check(
@@ -142,6 +150,7 @@ package struct CustomResourceKind: KindBehavior {
     /// Checks the replica counts that the scale subresource shows.
     private func validateScaleReplicas(_ object: JSON, isStatus: Bool) -> [FieldError] {
         guard let paths = custom.traits.scale else { return [] }
+        // Each path is a list of field names. A status write skips the spec's path.
         return [isStatus ? [] : paths.specReplicas, paths.statusReplicas].filter { !$0.isEmpty }.compactMap { path in
             guard let value = object.value(at: path), !value.isNull else { return nil }
             let problem: String

@@ -9,6 +9,7 @@ struct DefinitionCheck {
     private let object: JSON
     private let specJSON: JSON
     private let versions: [JSON]
+    /// Compiles the regular expressions and CEL rules of schemas.
     private let language: any SchemaLanguage
     private let allowsInvalidCABundle: Bool
 
@@ -78,6 +79,7 @@ struct DefinitionCheck {
         if versions.count(where: { $0["storage"] == true }) != 1 {
             issues.invalid(path, printedVersions, "must have exactly one version marked as storage version")
         }
+        // Kubernetes copies the first version's name to the internal field `spec.version`, and checks it again.
         if let first = versions.first?["name"]?.string {
             issues.invalid("spec.version", .string(first), Names.dns1035Label(first))
         }
@@ -123,6 +125,7 @@ struct DefinitionCheck {
         if isSameInAllVersions("selectableFields") { validateSelectableFields(first, path["selectableFields"]) }
     }
 
+    /// Here and in the other checks of a version's field, `version` is the whole element of `spec.versions`.
     private mutating func validateSchema(_ version: JSON, _ path: FieldPath) {
         guard let openAPISchema = version["schema", "openAPIV3Schema"], !openAPISchema.isNull else { return }
         let hasStatus = version["subresources", "status"] != nil

@@ -28,6 +28,7 @@ struct SchemaCheck {
     /// Restrictions on a schema node that follow from its ancestors.
     private struct Context {
         var isRoot = false
+        /// Whether the node is at or below `metadata`, `kind` or `apiVersion` of the root or an embedded resource.
         var isInsideMetadata = false
         /// The reason why a default is forbidden here; nil if it is allowed.
         var noDefaultReason: String?
@@ -39,6 +40,7 @@ struct SchemaCheck {
         "properties", "externalDocs", "example", "x-kubernetes-preserve-unknown-fields", "x-kubernetes-validations"
     ]
 
+    /// Checks the stricter rules for the root schema of a version that has a status subresource.
     private mutating func validateRootWithStatus(_ root: JSON, _ path: FieldPath) {
         if let type = root["type"]?.string, type != "object" {
             let detail =
@@ -139,6 +141,7 @@ extension SchemaCheck {
             issues.invalid(path[preserveUnknownFields], false, "must be true or undefined")
         }
         let type = node["type"]?.string ?? ""
+        // Each entry has the middle of an extension's name, the `type` that it needs, and its allowed values.
         let kinds = [("map", "object", ["atomic", "granular"]), ("list", "array", ["atomic", "set", "map"])]
         for (kind, requiredType, values) in kinds {
             let name = "x-kubernetes-\(kind)-type"
@@ -202,6 +205,7 @@ extension SchemaCheck {
             let propertyPath = path["items"]["properties"].key(key.string ?? "")
             if property["type"] == "array" || property["type"] == "object" {
                 let detail = "must be a scalar type if parent array's x-kubernetes-list-type is map"
+                // As in Kubernetes, the error shows the type of the item, not that of the property.
                 issues.invalid(propertyPath["type"], items["type"], detail)
             }
             let detailPrefix = "this property is in x-kubernetes-list-map-keys, so it"
@@ -262,6 +266,7 @@ extension SchemaCheck {
             if !normalizer.unknown.isEmpty || pruned["v"] != value {
                 issues.invalid(defaultPath, value, "must not have unknown fields")
             }
+            // Validate the default like a value in a custom resource. `base` prefixes the paths of the errors.
             var check = ValueCheck(base: defaultPath.text)
             check.check(value, schema)
             issues.add(check.causes)

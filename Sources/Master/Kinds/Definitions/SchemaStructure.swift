@@ -8,6 +8,7 @@ struct SchemaStructure {
     private enum Level { case root, item, field }
 
     private var issues = Issues()
+    /// Compiles the regular expressions of `pattern` fields.
     private let language: any SchemaLanguage
 
     private static let unsupportedFields = [
@@ -118,6 +119,7 @@ struct SchemaStructure {
 
 // Checks of the schemas under `allOf`, `anyOf`, `oneOf` and `not`.
 extension SchemaStructure {
+    /// `skipsAnyOf` is true if the node's `anyOf` is the integer-or-string pair, whose members may have a `type`.
     private mutating func validateValueRestrictions(_ node: JSON, _ path: FieldPath, skipsAnyOf: Bool) {
         if !skipsAnyOf {
             for (index, subschema) in (node["anyOf"]?.elements ?? []).enumerated() {
@@ -165,6 +167,8 @@ extension SchemaStructure {
     }
 
     /// Every field that is restricted under `allOf`, `anyOf`, `oneOf` or `not` must exist in the schema itself.
+    /// `restrictions`, at `path`, is the node that has these keywords. `schema`, at `schemaPath`, is the node that must
+    /// declare the fields; it is nil if there is none.
     private mutating func validateCompleteness(
         _ restrictions: JSON, _ schema: JSON?, _ schemaPath: FieldPath, _ path: FieldPath
     ) {

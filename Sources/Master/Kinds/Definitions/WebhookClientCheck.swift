@@ -28,6 +28,7 @@ enum WebhookClientCheck {
         if !query.isEmpty { issues.invalid(path, .string(query), "query parameters are not permitted in the URL") }
     }
 
+    /// Splits at the first `separator`. Without one, `after` is empty.
     private static func cut(_ text: String, at separator: Character) -> (before: String, after: String) {
         guard let index = text.firstIndex(of: separator) else { return (text, "") }
         return (String(text[..<index]), String(text[text.index(after: index)...]))

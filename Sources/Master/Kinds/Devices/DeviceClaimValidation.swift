@@ -72,6 +72,7 @@ struct DeviceClaimValidation {
         }
     }
 
+    /// Checks the `exactly` of a request, or one element of its `firstAvailable`.
     private func validateDeviceRequest(_ request: JSON, at path: FieldPath, _ issues: inout Issues) {
         let name = request[text: "deviceClassName"]
         if name.isEmpty {
@@ -186,7 +187,9 @@ extension DeviceClaimValidation {
 
 /// Names of attributes, capacities and pools.
 enum DeviceNames {
+    /// The effects of device taints and tolerations.
     static let effects = ["NoExecute", "NoSchedule", "None"]
+    /// The limit for the name of an attribute or capacity, without its domain.
     static let idBytesMax = 32
     static let poolBytesMax = 253
 

@@ -7,6 +7,7 @@ struct ResourceClaimKind: StoredKind {
     init() {}
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
+    /// The maximum length of `status.reservedFor`.
     static let consumersMax = 256
 
     func check(_ object: JSON, _ issues: inout Issues) {

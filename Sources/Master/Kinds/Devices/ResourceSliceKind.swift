@@ -77,6 +77,7 @@ struct ResourceSliceKind: StoredKind {
         }
     }
 
+    /// `selectsNodesPerDevice` is the slice's `perDeviceNodeSelection`.
     private func validateDevice(_ device: JSON, selectsNodesPerDevice: Bool, at path: FieldPath, _ issues: inout Issues)
     {
         let name = device[text: "name"]

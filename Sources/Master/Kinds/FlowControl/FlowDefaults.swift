@@ -80,6 +80,7 @@ package enum FlowDefaults {
 extension FlowDefaults {
     private static let allUserGroups = ["system:unauthenticated", "system:authenticated"]
 
+    /// `kubeSystemAccounts` adds a subject for all ServiceAccounts in `kube-system`.
     private static func subjects(
         groups: [String] = [], users: [String] = [], kubeSystemAccounts: Bool = false
     ) -> [JSON] {
@@ -89,6 +90,8 @@ extension FlowDefaults {
                 ? [["kind": "ServiceAccount", "serviceAccount": ["namespace": "kube-system", "name": "*"]]] : [])
     }
 
+    /// A rule for the resources `names` of an API group, in all namespaces. With `isClusterScoped` it also matches
+    /// requests without a namespace.
     private static func resourceRule(
         _ verbs: [String], _ group: String, _ names: [String], isClusterScoped: Bool
     ) -> JSON {
@@ -101,8 +104,9 @@ extension FlowDefaults {
         return rule
     }
 
-    /// Builds a FlowSchema with one rule. `method` is its distinguisher. Without `resources` and `paths`, it matches
-    /// every request of the subjects.
+    /// Builds a FlowSchema with one rule. `level` names its priority level, `precedence` is its `matchingPrecedence`,
+    /// and `method` its distinguisher. `resources` and `paths` are its resource and non-resource rules; without both,
+    /// it matches every request of the subjects.
     private static func schema(
         _ name: String, _ level: String, _ precedence: Int64, by method: String?, _ subjects: [JSON],
         resources: [JSON]? = nil, paths: [JSON]? = nil

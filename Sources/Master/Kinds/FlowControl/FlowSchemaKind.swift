@@ -67,6 +67,7 @@ struct FlowSchemaKind: StoredKind {
     }
 
     /// Checks that a list contains either `*` or explicit values, not both. Returns true if the values need validation.
+    /// `pluralName` names the values in a message, and `missing` is the message for an empty list.
     private func validateWildcardList(
         _ rule: JSON, _ field: String, _ pluralName: String, missing: String, at path: FieldPath, _ issues: inout Issues
     ) -> Bool {

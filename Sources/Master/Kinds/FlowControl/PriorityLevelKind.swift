@@ -11,6 +11,7 @@ struct PriorityLevelKind: StoredKind {
     var createsOnUpdate: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
     static let queuesMax: Int64 = 10_000_000
+    /// The bits of a flow's hash that are available for choosing its queues.
     static let hashBitsMax = 60
 
     func check(_ object: JSON, _ issues: inout Issues) {
@@ -54,6 +55,7 @@ struct PriorityLevelKind: StoredKind {
         let response = limited["limitResponse"] ?? [:]
         let limitResponsePath = path["limitResponse"]
         let queuing = response.has("queuing") ? response["queuing"] : nil
+        // The two messages say "Limited" where they mean "Queue", as Kubernetes' do.
         switch response[text: "type"] {
         case "Reject":
             if queuing != nil {

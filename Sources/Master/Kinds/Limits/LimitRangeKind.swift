@@ -84,6 +84,7 @@ package struct LimitRangeKind: StoredKind {
         }
     }
 
+    /// Checks the `maxLimitRequestRatio` of the resource `name`: it must be between 1 and `maximum / minimum`.
     private func validateRatio(
         _ ratio: Quantity?, _ minimum: Quantity?, _ maximum: Quantity?, at path: FieldPath, _ name: String,
         _ issues: inout Issues

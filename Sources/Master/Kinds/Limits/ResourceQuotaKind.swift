@@ -37,6 +37,7 @@ struct ResourceQuotaKind: StoredKind {
         }
     }
 
+    /// As in Kubernetes, the same error is repeated for each resource to which a scope does not apply.
     private func validateScopes(_ spec: JSON, _ issues: inout Issues) {
         let scopes = spec[list: "scopes"]
         if scopes.isEmpty { return }

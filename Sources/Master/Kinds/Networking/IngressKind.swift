@@ -102,11 +102,13 @@ struct IngressKind: StoredKind {
     }
 }
 
+/// Validation of host names, which may begin with the wildcard `*.`.
 enum IngressHosts {
     static func problems(_ host: String) -> [String] {
         host.contains("*") ? Names.wildcardSubdomain(host) : Names.dnsSubdomain(host)
     }
 
+    /// Reports the `problems` of the host, and also rejects an IP address.
     static func check(_ host: String, at path: FieldPath, _ issues: inout Issues) {
         if IPAddress(host) != nil { issues.invalid(path, .string(host), "must be a DNS name, not an IP address") }
         issues.invalid(path, .string(host), problems(host))

@@ -36,6 +36,7 @@ struct NetworkPolicyKind: StoredKind {
             // `invalid` adds one error per problem in the list, so none for a valid value.
             issues.invalid(path["port"], .int(number), Names.portNumber(number))
             guard let endPort else { return }
+            // As in Kubernetes, this error shows the value of `port`.
             if endPort < number {
                 issues.invalid(path["endPort"], .int(number), "must be greater than or equal to `port`")
             }

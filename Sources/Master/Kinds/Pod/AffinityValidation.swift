@@ -119,6 +119,7 @@ enum MatchLabelKeys {
         for expression in selector?[list: "matchExpressions"] ?? [] {
             let key = expression[text: "key"]
             if !seen.insert(key).inserted, let index = keys.lastIndex(of: key) {
+                // As in Kubernetes, the path has the index but omits `matchLabelKeys`.
                 issues.invalid(path[index], .string(key), "exists in both matchLabelKeys and labelSelector")
             }
         }

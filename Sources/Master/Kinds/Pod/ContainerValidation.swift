@@ -36,7 +36,9 @@ package struct ContainerValidation {
             validateCommonFields(container, at: path[i], &issues)
             RestartValidation.check(container, isInit: true, at: path[i], &issues)
             if !container[text: "name"].isEmpty { validateUniqueName(container, in: &names, at: path[i], &issues) }
+            // Init containers run one at a time, so each is checked alone.
             validateUniqueHostPorts([container], at: path, &issues)
+            // A sidecar may have hooks and probes.
             if container["restartPolicy"] == "Always" {
                 validateLifecycleAndProbes(container, at: path[i], &issues)
                 continue

@@ -23,6 +23,7 @@ enum EnvironmentValidation {
         }
     }
 
+    /// `hasValue` says whether the variable also has a non-empty `value`.
     private static func validateValueFrom(_ source: JSON, hasValue: Bool, at path: FieldPath, _ issues: inout Issues) {
         let setFields = ["fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef"].filter(
             source.has)
@@ -86,6 +87,7 @@ enum EnvironmentValidation {
             if name.isEmpty {
                 issues.required(path[index][field]["name"])
             } else {
+                // As in Kubernetes, the name is checked like a `generateName`, so it may end with a dash.
                 let problems = NameRule.subdomain.problems(name, isPrefix: true)
                 issues.invalid(path[index][field]["name"], .string(name), problems)
             }

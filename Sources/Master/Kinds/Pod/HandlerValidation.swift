@@ -55,6 +55,7 @@ struct HandlerValidation {
         case "tcpSocket": Self.validatePortNumberOrName(action["port"], at: path["port"], &issues)
         case "grpc": issues.port(path["port"], action["port"])
         default:
+            // The remaining kind is `sleep`.
             let seconds = action["seconds"]?.int ?? 0
             guard let grace = graceSeconds, seconds < 0 || seconds > grace else { return }
             let detail = "must be non-negative and less than terminationGracePeriodSeconds (\(grace))"

@@ -102,6 +102,7 @@ struct MountValidation {
         }
     }
 
+    /// `targets` collects the device paths that the container has used so far.
     private func validateDevicePath(
         _ target: String, in targets: inout Set<String>, at path: FieldPath, _ issues: inout Issues
     ) {

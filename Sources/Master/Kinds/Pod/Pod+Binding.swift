@@ -17,6 +17,7 @@ package enum PodBinding {
         for (key, value) in binding.labels.sorted(by: { $0.key < $1.key }) {
             pod["metadata", "labels", key] = .string(value)
         }
+        // Give the pod the node's zone and region labels.
         TopologyLabels.copy(from: node, to: &pod)
         pod.setValue(nil, at: ["status", "nominatedNodeName"])
         setScheduled(&pod, now: now)

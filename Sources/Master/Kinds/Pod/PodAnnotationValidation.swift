@@ -5,12 +5,14 @@ import Objects
 
 package enum PodAnnotationValidation {
     package static let seccompPod = "seccomp.security.alpha.kubernetes.io/pod"
+    /// The prefix of an annotation key; the container's name follows it.
     package static let seccompContainer = "container.seccomp.security.alpha.kubernetes.io/"
     private static let deletionCost = "controller.kubernetes.io/pod-deletion-cost"
 
     /// Checks the annotations of a pod or a pod template.
     static func check(_ pod: JSON, at path: FieldPath, _ issues: inout Issues) {
         let annotations = pod.annotations
+        // `ComponentPod.mirror` is the annotation `kubernetes.io/config.mirror`.
         if let mirrorValue = annotations[ComponentPod.mirror], (pod["spec", "nodeName"]?.string ?? "").isEmpty {
             issues.invalid(
                 path.key(ComponentPod.mirror), .string(mirrorValue),
@@ -144,6 +146,7 @@ package enum AppArmorAnnotation {
                 let annotatedProfile = profile(annotation)
                 SecurityValidation.validateAppArmorProfile(annotatedProfile, at: .root, &problems)
                 let isValid = annotatedProfile != nil && problems.isEmpty
+                // The container inherits this profile from the pod, so it needs no field and no warning.
                 if isValid && annotatedProfile == podLevel { return }
                 if isValid { container["securityContext", "appArmorProfile"] = annotatedProfile }
                 warnings.append(warning(name, at: .root))

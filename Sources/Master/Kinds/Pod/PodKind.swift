@@ -12,6 +12,7 @@ struct PodKind: StoredKind {
 
     func prepareNewObject(_ write: inout WriteRequest) {
         write.object.modify("spec") { GatedFields.drop(&$0, old: nil) }
+        // Expand `matchLabelKeys` and `mismatchLabelKeys` into the label selectors of the pod's terms.
         MatchLabelKeys.merge(into: &write.object)
         write.warnings += AppArmorAnnotation.copyToFields(&write.object)
         var status: JSON = [
@@ -102,6 +103,7 @@ struct PodKind: StoredKind {
     }
 
     private func validateEphemeralContainersUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        // This annotation marks the mirror pod of a static pod.
         if old.annotations[ComponentPod.mirror] != nil {
             return issues.forbidden(.root, "static pods do not support ephemeral containers")
         }

@@ -127,6 +127,7 @@ struct PodSpecValidation {
     /// A pod with its own user namespace may not share the host's namespaces.
     private func validateUserNamespace(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard spec["hostUsers"] == false else { return }
+        // `printedName` is the spelling in Kubernetes' error path.
         for (field, printedName) in [("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")]
         where spec[field] == true {
             issues.forbidden(path[printedName], "when `hostUsers` is false")
@@ -169,6 +170,7 @@ struct PodSpecValidation {
             issues.requireOneOf(spec, "preemptionPolicy", ["PreemptLowerPriority", "Never"], at: path)
         }
         if let overhead = spec["overhead"] {
+            // The overhead follows the rules for a container's limits.
             ResourceValidation(claims: []).validateContainerResources(
                 ["limits": overhead], at: path["overhead"], &issues)
         }
@@ -225,7 +227,7 @@ extension PodSpecValidation {
         }
     }
 
-    /// Checks an updated template. Errors that the old template already had are not reported.
+    /// Checks a template, without reporting the errors that `old` already had. `old` is nil on a create.
     static func validateTemplate(_ template: JSON?, replacing old: JSON?, at path: FieldPath, _ issues: inout Issues) {
         if let old, template == old { return }
         var newIssues = Issues()
@@ -269,6 +271,7 @@ enum TolerationValidation {
             if !value.isEmpty {
                 issues.invalid(path["operator"], .string(value), "value must be empty when `operator` is 'Exists'")
             }
+        // These operators need a feature gate that is off. Kubernetes rejects them, yet lists them as supported.
         case "Lt", "Gt": issues.unsupported(path["operator"], .string(operation), ["Equal", "Exists", "Lt", "Gt"])
         default: issues.unsupported(path["operator"], .string(operation), ["Equal", "Exists"])
         }

@@ -67,6 +67,7 @@ enum PodStatusValidation {
         }
     }
 
+    /// Checks `podIPs` or `hostIPs`. The spelling of an address that is in the stored list `old` is not checked again.
     private static func validateAddresses(_ list: [JSON], _ old: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let oldAddresses = Set((old?.elements ?? []).map { $0[text: "ip"] })
         let ips = list.map { $0[text: "ip"] }
@@ -84,6 +85,7 @@ enum PodStatusValidation {
 
 /// Decides whether a terminated container may be restarted, by its own restart rules or the pod's `restartPolicy`.
 enum RestartRules {
+    /// `container` is nil for an ephemeral container, or if the spec has no container of that name.
     static func allowsRestart(_ container: JSON?, in spec: JSON, exitCode: Int64) -> Bool {
         let allContainers = ContainerValidation.all(of: spec, at: .root).map(\.value)
         let restartsAll = allContainers.contains { container in

@@ -125,6 +125,7 @@ enum PodUpdateValidation {
         guard isGated else { return spec }
         spec["nodeSelector"] = old["nodeSelector"]
         spec.setValue(old["affinity", "nodeAffinity"], at: ["affinity", "nodeAffinity"])
+        // An `affinity` that is now empty must compare equal to an absent one.
         if spec["affinity"] == [:] { spec["affinity"] = old["affinity"] }
         return spec
     }
@@ -153,6 +154,7 @@ extension PodUpdateValidation {
         }
     }
 
+    /// A node selector term as error messages show it.
     private static func printed(_ term: JSON) -> JSON { term.printed(["matchExpressions", "matchFields"]) }
 
     /// Whether the new term only appends requirements to the old one. An empty term matches no node and must stay

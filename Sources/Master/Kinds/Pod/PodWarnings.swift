@@ -6,6 +6,7 @@ import Objects
 struct PodWarnings {
     private let spec: JSON
     private let annotations: [String: String]
+    /// The field path of the template, or the empty path `.root` for a pod.
     private let root: FieldPath
     private var path: FieldPath { root["spec"] }
     private let isTemplate: Bool
@@ -100,6 +101,7 @@ struct PodWarnings {
         return warnings
     }
 
+    /// Warns about the seccomp annotation `key`, unless the security context has the field that replaced it.
     private func seccompWarnings(_ key: String, _ context: JSON?) -> [String] {
         guard annotations[key] != nil, context?["seccompProfile"] == nil else { return [] }
         return ["\(annotationPath(key)): non-functional in v1.27+; use the \"seccompProfile\" field instead"]
@@ -131,7 +133,9 @@ struct PodWarnings {
 extension PodWarnings {
     private struct Port {
         var pathText: String
+        /// The `hostIP`; empty if it is not set.
         var address: String
+        /// 0 if it is not set.
         var hostPort: Int64
     }
 
@@ -165,6 +169,7 @@ extension PodWarnings {
         return warnings + duplicateNameWarnings
     }
 
+    /// Compares two ports that have the same `containerPort` and protocol.
     private static func conflictWarning(_ current: Port, _ other: Port) -> String? {
         let kind: String
         if current.address == other.address && current.hostPort == other.hostPort {

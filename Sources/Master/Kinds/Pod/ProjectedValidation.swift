@@ -4,7 +4,9 @@ import Objects
 
 struct ProjectedValidation {
     private static let keyTypes = ["RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519"]
+    /// The field path of the volume's `projected`.
     private let path: FieldPath
+    /// The files of the sources that have been checked so far.
     private var filePaths = Set<String>()
 
     static func check(_ volume: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -73,6 +75,7 @@ struct ProjectedValidation {
             issues.invalid(sourcePath, bundle.printed(fields), "only one of name and signerName may be used")
         case (let name?, nil):
             if name.isEmpty { issues.required(sourcePath["name"], "must be a valid object name") }
+            // The name of a signer's bundle has a prefix such as `example.com:signer:`, which is not checked.
             let unprefixedName =
                 name.split(separator: ":", omittingEmptySubsequences: false).last.map(String.init) ?? ""
             for problem in Names.dnsSubdomain(unprefixedName) {
@@ -122,6 +125,7 @@ struct ProjectedValidation {
         }
     }
 
+    /// The problems of a key that must have a domain prefix, such as `acme.io/foo`.
     static func prefixedKeyProblems(_ key: String) -> [String] {
         let problems = Names.qualifiedName(key)
         let isPrefixed = key.contains("/")

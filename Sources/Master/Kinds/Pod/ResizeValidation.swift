@@ -6,6 +6,7 @@ enum ResizeValidation {
     static func check(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         PodUpdateValidation.validateUpdatedPod(new, old, &issues)
         // The next two errors replace all others.
+        // The annotation `ComponentPod.mirror` marks the mirror pod of a static pod.
         if old.annotations[ComponentPod.mirror] != nil {
             issues = Issues()
             return issues.forbidden(.root, "static pods cannot be resized")
@@ -38,6 +39,7 @@ enum ResizeValidation {
         }
     }
 
+    /// `list` is the name of the field: `containers` or `initContainers`.
     private static func validateContainers(_ new: [JSON], _ old: [JSON], _ list: String, _ issues: inout Issues) {
         let path = FieldPath("spec")[list]
         guard new.count == old.count else {

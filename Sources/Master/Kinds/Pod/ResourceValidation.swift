@@ -166,6 +166,7 @@ extension ResourceValidation {
     private static func validatePodCoversContainers(
         _ spec: JSON, _ resources: JSON, at path: FieldPath, _ issues: inout Issues
     ) {
+        // All requests are compared with the containers' total, but of the limits only huge pages.
         for (list, isCompared) in [("requests", { _ in true }), ("limits", isHugePages)] as [(String, (String) -> Bool)]
         {
             for (name, sum) in PodResources.containerTotals(spec, list).byName.sorted(by: { $0.key < $1.key })
@@ -177,6 +178,7 @@ extension ResourceValidation {
                 issues.invalid(path[list].key(name), value, detail)
             }
         }
+        // No single container may have a higher limit than the pod.
         for (i, container) in spec[list: "containers"].enumerated() {
             for entry in container["resources", "limits"]?.sortedMembers ?? [] {
                 guard let limitAmount = Quantity(resources["limits", entry.key]), let limit = Quantity(entry.value),

@@ -15,6 +15,7 @@ enum RestartValidation {
             return
         } else {
             issues.required(path["restartPolicy"], "must specify restartPolicy when restart rules are used")
+            // As in Kubernetes, the rules of an init container without a policy are not checked further.
             if isInit { return }
         }
         let rulesPath = path["restartPolicyRules"]

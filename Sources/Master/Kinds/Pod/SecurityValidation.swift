@@ -132,11 +132,13 @@ enum SecurityValidation {
 
 // Containers.
 extension SecurityValidation {
+    /// The fields of a security context in the order in which error messages print them.
     private static let containerContextFields = [
         "capabilities", "privileged", "seLinuxOptions", "windowsOptions", "runAsUser", "runAsGroup", "runAsNonRoot",
         "readOnlyRootFilesystem", "allowPrivilegeEscalation", "procMount", "seccompProfile", "appArmorProfile"
     ]
 
+    /// `usesHostUsers` is false if the pod has its own user namespace (`hostUsers: false`).
     static func validateContainerContext(
         _ context: JSON?, usesHostUsers: Bool, at path: FieldPath, _ issues: inout Issues
     ) {

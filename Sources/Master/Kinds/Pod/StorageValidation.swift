@@ -21,6 +21,7 @@ enum StorageValidation {
         switch source {
         case "gitRepo": issues.validateDescendingPath(path["directory"], value[text: "directory"])
         case "gcePersistentDisk", "awsElasticBlockStore":
+            // 0 means no partition and is valid, although Kubernetes' message says otherwise.
             if let partition = value["partition"]?.int, partition < 0 || partition > 255 {
                 issues.invalid(path["partition"], .int(partition), "must be between 1 and 255, inclusive")
             }

@@ -69,6 +69,7 @@ enum VolumeWarnings {
         return warnings
     }
 
+    /// The files in the `items` of a source. `name` becomes their `ProjectedFile.source`.
     private static func files(_ source: JSON, _ name: String) -> [ProjectedFile] {
         source[list: "items"].map { ProjectedFile(path: $0[text: "path"], source: name) }
     }

@@ -64,6 +64,7 @@ enum AutoscalerValidation {
         }
     }
 
+    /// With `needsGroup`, `apiVersion` must name an API group, unless the kind is ReplicationController.
     private static func validateObjectReference(
         _ reference: JSON, needsGroup: Bool, at path: FieldPath, _ issues: inout Issues
     ) {
@@ -122,6 +123,7 @@ enum AutoscalerValidation {
         if !types.contains(type) { issues.unsupported(path["type"], .string(type), types) }
         let setSources = sources.filter { metric.has($0.field) }
         if let (name, _) = setSources.first { validateMetricSource(metric[name] ?? [:], name, at: path[name], &issues) }
+        // As in Kubernetes, an unknown type is reported a second time here.
         guard let expectedField = sources.first(where: { $0.type == type })?.field else {
             return issues.unsupported(path["type"], .string(type), types)
         }
@@ -134,6 +136,7 @@ enum AutoscalerValidation {
         }
     }
 
+    /// `name` is the field that holds the source, such as `pods` or `containerResource`.
     private static func validateMetricSource(_ source: JSON, _ name: String, at path: FieldPath, _ issues: inout Issues)
     {
         switch name {
@@ -155,6 +158,7 @@ enum AutoscalerValidation {
         validateMetricTarget(source["target"] ?? [:], name, at: path["target"], &issues)
     }
 
+    /// `source` is the field that holds the metric's source, such as `pods`.
     private static func validateMetricTarget(
         _ target: JSON, _ source: String, at path: FieldPath, _ issues: inout Issues
     ) {

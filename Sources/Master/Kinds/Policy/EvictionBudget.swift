@@ -9,6 +9,7 @@ package struct EvictionBudget {
     private static let disruptedPodsMax = 2000
     private static let refusalMessage = "Cannot evict pod as it would violate the pod's disruption budget."
 
+    /// The PodDisruptionBudget.
     let budget: JSON
     private var status: JSON { budget["status"] ?? [:] }
     private func count(_ field: String) -> Int64 { status[field]?.int ?? 0 }
@@ -23,6 +24,7 @@ package struct EvictionBudget {
         if matching.count > 1 {
             let detail =
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+            // The empty string is the Status's `reason`, which Kubernetes leaves unset here.
             throw Status.failure("", detail, code: 500)
         }
         guard let budget = matching.first else { return nil }

@@ -67,6 +67,7 @@ struct EndpointSliceKind: StoredKind {
         validateHints(endpoint["hints"], "forNodes", Names.dnsSubdomain, at: path["hints"], &issues)
     }
 
+    /// Checks the address at index `i` of the list at `path`. `type` is the slice's `addressType`.
     private func validateAddress(_ text: String, _ type: String, at path: FieldPath, _ i: Int, _ issues: inout Issues) {
         guard type == "IPv4" || type == "IPv6" else {
             if type == "FQDN" { validateFQDN(text, at: path[i], &issues) }
@@ -98,6 +99,7 @@ struct EndpointSliceKind: StoredKind {
         issues.invalid(path, .string(invalidLabel), Names.label(invalidLabel).joined(separator: ","))
     }
 
+    /// Checks the field `list` of `hints`. `rule` returns the problems of an entry's name.
     private func validateHints(
         _ hints: JSON?, _ list: String, _ rule: (String) -> [String], at path: FieldPath, _ issues: inout Issues
     ) {

@@ -8,8 +8,11 @@ import Objects
 
 struct ServiceAllocation {
     let network: ServiceNetwork
+    /// The Service that is being written. `allocate` fills in its addresses and ports.
     var service: JSON
+    /// The stored Service; nil on a create.
     let old: JSON?
+    /// The store's raw keys and values. `reader` returns parsed objects instead.
     let view: KVView
     let reader: any ObjectReader
     /// The current time in seconds since 1970.
@@ -36,7 +39,7 @@ struct ServiceAllocation {
         Key("/registry/allocations/nodeport/\(port)/\(portProtocol)")
     }
 
-    /// The value of a record: the Service that owns it.
+    /// The value of an allocation record: `namespace/name` of the Service that owns it.
     private static func owner(_ service: JSON) -> [UInt8] { Array("\(service.namespace)/\(service.name)".utf8) }
 
     /// The keys of the allocation records that a Service holds. A record that another Service owns is left out, even if
@@ -99,6 +102,7 @@ struct ServiceAllocation {
 
     private func isFree(_ key: Key) -> Bool { !reservedKeys.contains(key) && view.get(key) == nil }
 
+    /// Adds an allocation record to the transaction, on condition that its key is still absent.
     private mutating func reserve(_ key: Key) {
         guard reservedKeys.insert(key).inserted else { return }
         guards.append(.absent(key))
@@ -123,6 +127,7 @@ struct ServiceAllocation {
 /// Addresses.
 extension ServiceAllocation {
     private static let addressKind = GroupVersionKind("networking.k8s.io", "v1", "IPAddress")
+    /// The key of the IPAddress object. `addressKey` is the key of the allocation record for the same address.
     private static func objectKey(_ address: String) -> Key {
         StoreKey.object(.ipAddresses, namespace: nil, name: address)
     }
@@ -202,6 +207,7 @@ extension ServiceAllocation {
         return result
     }
 
+    /// Adds the allocation record and the IPAddress object to the transaction. `entry` is the range of the address.
     private mutating func reserve(_ address: String, in entry: ServiceRanges.Entry) {
         reserve(Self.addressKey(address))
         guards.append(.absent(Self.objectKey(address)))

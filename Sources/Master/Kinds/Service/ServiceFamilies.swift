@@ -8,6 +8,7 @@ struct ServiceFamilies {
     private static let families = IPFamily.allCases.map(\.rawValue)
 
     let service: JSON
+    /// The stored Service; nil on a create.
     let old: JSON?
     /// The families that Services of this cluster can have, the primary one first.
     let clusterFamilies: [IPFamily]
@@ -46,6 +47,7 @@ extension ServiceFamilies {
             let defaultPolicy = original.isHeadlessWithoutSelector ? "RequireDualStack" : "SingleStack"
             result["spec", "ipFamilyPolicy"] = old?["spec", "ipFamilyPolicy"] ?? .string(defaultPolicy)
         }
+        // A change to `SingleStack` drops the second entry of each list that the client left unchanged.
         if let old, result["spec", "ipFamilyPolicy"] == "SingleStack" {
             for field in ["clusterIPs", "ipFamilies"] where old["spec", field] == result["spec", field] {
                 if let first = strings(result, field).first { result["spec", field] = [.string(first)] }

@@ -36,7 +36,7 @@ struct ServiceKind: StoredKind {
     static func hasNodePorts(_ service: JSON) -> Bool {
         ["NodePort", "LoadBalancer"].contains(service["spec", "type"]?.string ?? "")
     }
-    /// Whether node ports are allocated that the client did not name.
+    /// Whether the server allocates a node port for each port that has none.
     static func needsNodePort(_ service: JSON) -> Bool {
         hasNodePorts(service)
             && (service["spec", "type"] == "NodePort"
@@ -92,6 +92,7 @@ struct ServiceKind: StoredKind {
         if service["spec", "type"] != "LoadBalancer" { service["status", "loadBalancer"] = [:] }
     }
 
+    /// Whether the Service names a node port that the stored one does not have.
     private func hasNewNodePorts(_ service: JSON, _ old: JSON) -> Bool {
         func ports(_ service: JSON) -> Set<Int64> {
             Set((service["spec", "ports"]?.elements ?? []).compactMap { $0["nodePort"]?.int }.filter { $0 != 0 })

@@ -35,6 +35,7 @@ struct ServiceRanges {
 
     init(_ network: ServiceNetwork, _ reader: any ObjectReader, _ view: KVView) {
         let objects = reader.list(.serviceCIDRs, namespace: nil)
+        // The default ServiceCIDR, `kubernetes`, is visited before the others, so that its ranges are used first.
         let defaultCIDRs = objects.filter { $0.name == ServiceCIDRKind.defaultName }
         var entries: [Entry] = []
         let declaredRanges = objects.flatMap { $0["spec", "cidrs"]?.elements ?? [] }.map { CIDR($0.string ?? "") }
@@ -99,6 +100,7 @@ struct AddressSearch {
         return nil
     }
 
+    /// `taken` has the offsets of the taken addresses within the entry's range.
     private func firstFree(_ entry: ServiceRanges.Entry, _ taken: Set<UInt64>) -> String? {
         guard let last = entry.usableOffsets?.upperBound else { return nil }
         let low = entry.firstDynamicOffset

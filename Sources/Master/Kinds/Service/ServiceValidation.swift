@@ -100,6 +100,7 @@ struct ServiceValidation {
         }
     }
 
+    /// Checks the use and uniqueness of node ports, and that no two ports have the same number and protocol.
     private func validateNodePorts(_ issues: inout Issues) {
         let ports = (spec["ports"]?.elements ?? []).enumerated().map { (path: FieldPath("spec.ports")[$0], port: $1) }
         for (path, port) in ports where type == "ClusterIP" && (port["nodePort"]?.int ?? 0) != 0 {
@@ -116,6 +117,7 @@ struct ServiceValidation {
         for (path, port) in ports {
             let portProtocol = port["protocol"]?.string ?? ""
             if !seenPorts.insert("\(port["port"]?.int ?? 0)/\(portProtocol)").inserted {
+                // Kubernetes prints a Go struct in which only the protocol and the port are set.
                 let printedPort: JSON = [
                     "Name": "", "Protocol": .string(portProtocol), "AppProtocol": nil, "Port": port["port"] ?? 0,
                     "TargetPort": 0, "NodePort": 0

@@ -11,6 +11,7 @@ struct ServiceWarnings {
     private func strings(_ field: String) -> [String] { spec[field]?.elements.compactMap(\.string) ?? [] }
     private func text(_ field: String) -> String { spec[field]?.string ?? "" }
 
+    /// All warnings for the Service.
     var list: [String] {
         var list: [String] = []
         let legacyHints = "service.kubernetes.io/topology-aware-hints"

@@ -63,6 +63,7 @@ struct VolumeAttributesClassKind: StoredKind {
     }
 }
 
+/// Checks that StorageClasses and VolumeAttributesClasses share.
 enum ClassParameters {
     static let countMax = 512
     static let bytesMax = 256 * 1024
@@ -74,6 +75,7 @@ enum ClassParameters {
 
     static func check(_ parameters: JSON?, at path: FieldPath, _ issues: inout Issues) {
         let members = parameters?.object?.members ?? []
+        // As in Kubernetes, too many entries are reported as "too long", with the count in place of a size.
         if members.count > countMax { return issues.tooLong(path, bytesMax: countMax) }
         if members.contains(where: \.key.isEmpty) { issues.invalid(path, "", "field can not be empty.") }
         let bytes = members.reduce(0) { $0 + $1.key.utf8.count + ($1.value.string?.utf8.count ?? 0) }

@@ -97,6 +97,7 @@ struct CSINodeKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         check(new, &issues)
+        // Of a driver that stays in the list, only `allocatable` may change.
         for driver in old["spec"]?[list: "drivers"] ?? [] {
             for other in new["spec"]?[list: "drivers"] ?? [] where other["name"] == driver["name"] {
                 var (new, old) = (other, driver)

@@ -76,6 +76,7 @@ struct PersistentVolumeClaimKind: StoredKind {
     }
 
     /// The spec without the fields that this update may change.
+    /// `old` is the stored spec and `claim` the whole updated claim; they decide which fields those are.
     private static func withoutMutableFields(_ spec: JSON, _ old: JSON, _ claim: JSON) -> JSON {
         var immutablePart = spec
         if old[text: "volumeName"].isEmpty { immutablePart["volumeName"] = nil }
@@ -100,6 +101,7 @@ struct PersistentVolumeClaimKind: StoredKind {
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
+        // Of the warnings about deprecated annotations, only the one about the storage class applies to claims.
         ClaimWarnings.annotations(write.object).filter { $0.contains(ClaimWarnings.classAnnotation) }
             + VolumeWarnings.forFractionalStorage(write.object["spec", "resources"], at: "spec.resources")
     }

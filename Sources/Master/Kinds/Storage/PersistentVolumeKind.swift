@@ -71,6 +71,7 @@ package enum ClaimWarnings {
         ("volume.beta.kubernetes.io/mount-options", "deprecated since v1.31; use \"mountOptions\" attribute instead")
     ]
 
+    /// The warnings about the object's deprecated annotations.
     static func annotations(_ object: JSON) -> [String] {
         let annotations = object.annotations
         return deprecatedAnnotations.filter { annotations[$0.key] != nil }

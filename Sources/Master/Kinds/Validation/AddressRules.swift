@@ -11,6 +11,7 @@ enum AddressRules {
         return isMapped(text, address) ? ["must not be an IPv4-mapped IPv6 address"] : []
     }
 
+    /// Kubernetes' error messages for a CIDR; empty if it is valid.
     static func rangeProblems(_ text: String) -> [String] {
         if isMappedRange(text) { return ["must not have an IPv4-mapped IPv6 address"] }
         guard let range = CIDR(text), !hasZeroPrefixedLength(text) else {
@@ -19,6 +20,7 @@ enum AddressRules {
                     ? Names.cidrText : "must not have leading 0s in IP or prefix length"
             ]
         }
+        // `range.address` is the network address, with the host bits cleared.
         let hasHostBits = IPAddress(text.prefix { $0 != "/" }) != range.address
         return hasHostBits ? ["must not have bits set beyond the prefix length"] : []
     }
@@ -65,6 +67,7 @@ enum AddressRules {
     }
 
     /// Whether `text` is an IPv4-mapped address such as `::ffff:1.2.3.4`.
+    /// `IPAddress` parses such a text as IPv4, so only the colon shows it.
     private static func isMapped(_ text: String, _ address: IPAddress) -> Bool { address.isV4 && text.contains(":") }
 
     /// Whether `text` is an IPv4-mapped range such as `::ffff:1.2.3.0/120`.
@@ -74,6 +77,7 @@ enum AddressRules {
         return isMapped(text, address) && CIDR("::/\(parts[1])") != nil
     }
 
+    /// Whether the prefix length has a leading zero, as in `10.0.0.0/08`.
     private static func hasZeroPrefixedLength(_ text: String) -> Bool {
         let length = text.split(separator: "/").last ?? ""
         return length.utf8.count > 1 && length.hasPrefix("0")

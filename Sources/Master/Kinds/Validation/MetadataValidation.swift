@@ -53,6 +53,7 @@ package enum Metadata {
         validateFinalizers(finalizers, at: "metadata.finalizers", mustBeQualified: requiresQualifiedFinalizers, &issues)
     }
 
+    /// Validates the keys and values of a map of labels.
     package static func labels(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         for entry in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {
             issues.invalid(path, .string(entry.key), Names.qualifiedName(entry.key))
@@ -61,6 +62,7 @@ package enum Metadata {
         }
     }
 
+    /// Validates the keys and the total size of a map of annotations.
     package static func annotations(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         var bytes = 0
         for entry in (value?.object?.members ?? []).sorted(by: { $0.key < $1.key }) {

@@ -4,6 +4,7 @@ import API
 
 /// The rule of a kind for `metadata.name`.
 package enum NameRule: Sendable {
+    /// An RFC 1123 subdomain, an RFC 1123 label, an RFC 1035 label, or any name that can be one segment of a URL path.
     case subdomain, label, label1035, pathSegment
     /// The canonical text of an IP address.
     case address
@@ -24,6 +25,7 @@ package enum NameRule: Sendable {
 }
 
 extension Names {
+    /// The error messages for a malformed address and a malformed CIDR.
     static let addressText = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
     static let cidrText = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 
@@ -72,6 +74,7 @@ extension Names {
 }
 
 extension Base64 {
+    /// The number of bytes that padded base64 text decodes to, computed without decoding it.
     static func decodedCount(_ text: String) -> Int {
         let padding = text.utf8.suffix(2).filter { $0 == UInt8(ascii: "=") }.count
         return max(0, text.utf8.count / 4 * 3 - padding)

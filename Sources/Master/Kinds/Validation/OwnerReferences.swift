@@ -4,6 +4,7 @@ import Objects
 
 package enum OwnerReferences {
     /// The object without duplicate references; the warning names their uids.
+    /// `verb` is that of the request, and affects only the wording.
     package static func unique(_ object: JSON, verb: String) -> (object: JSON, warnings: [String]) {
         let all = object.ownerReferences
         guard all.count > 1 else { return (object, []) }

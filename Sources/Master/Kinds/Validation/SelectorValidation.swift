@@ -57,6 +57,7 @@ package enum Selectors {
         return true
     }
 
+    /// Whether `check` finds no error. True for an absent selector.
     static func isWellFormed(_ selector: JSON?) -> Bool {
         var issues = Issues()
         check(selector, at: .root, &issues)
@@ -79,6 +80,7 @@ package enum Selectors {
         return result
     }
 
+    /// Whether the selector has no requirements. True for an absent selector.
     static func isEmpty(_ selector: JSON?) -> Bool {
         (selector?["matchLabels"]?.object?.isEmpty ?? true) && (selector?["matchExpressions"]?.elements.isEmpty ?? true)
     }

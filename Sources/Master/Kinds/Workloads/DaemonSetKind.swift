@@ -66,6 +66,7 @@ struct DaemonSetKind: StoredKind {
         case "RollingUpdate": validateRollingUpdate(strategy["rollingUpdate"], &issues)
         case let other:
             let rolling = strategy["rollingUpdate"].map(WorkloadValidation.printed) ?? .null
+            // The error shows the strategy as Kubernetes prints its Go struct.
             let printedStrategy: JSON = ["Type": .string(other), "RollingUpdate": rolling]
             issues.unsupported("spec.updateStrategy", printedStrategy, ["RollingUpdate", "OnDelete"])
         }

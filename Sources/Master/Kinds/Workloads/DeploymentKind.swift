@@ -30,6 +30,7 @@ struct DeploymentKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
+            // No counter in `all` may be negative, and none in `bounded` may exceed `status.replicas`.
             let all = [
                 "observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas",
                 "unavailableReplicas", "terminatingReplicas", "collisionCount"
@@ -66,6 +67,7 @@ struct DeploymentKind: StoredKind {
             }
         case "RollingUpdate": validateRollingUpdate(rolling, &issues)
         case let other:
+            // The error shows the strategy as Kubernetes prints its Go struct.
             let printedStrategy: JSON = [
                 "Type": .string(other), "RollingUpdate": rolling.map(WorkloadValidation.printed) ?? .null
             ]

@@ -12,6 +12,7 @@ struct PodTemplateKind: StoredKind {
         PodSpecValidation.validateTemplate(object["template"], at: "template", &issues)
     }
 
+    /// Reports only errors that the stored template did not have.
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         PodSpecValidation.validateTemplate(new["template"], replacing: old["template"], at: "template", &issues)
     }

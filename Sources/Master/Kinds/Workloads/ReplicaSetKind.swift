@@ -6,9 +6,11 @@ struct ReplicaSetKind: StoredKind {
     init() {}
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
+    /// The status counters that must not be negative.
     static let counts = [
         "replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration"
     ]
+    /// The status counters that must not exceed `status.replicas`.
     static let bounded = ["fullyLabeledReplicas", "readyReplicas", "availableReplicas"]
 
     func prepareNewObject(_ write: inout WriteRequest) {

@@ -119,6 +119,7 @@ struct StatefulSetKind: StoredKind {
         } else {
             issues.required(path)
         }
+        // As in Kubernetes, this error has no detail.
         guard Selectors.isWellFormed(selector) else { return issues.invalid(path, Selectors.printed(selector), "") }
         let labels = spec["template", "metadata", "labels"]
         if !Selectors.isEmpty(selector), !MatchSelector(selector).matches(labels?.stringMap ?? [:]) {

@@ -20,6 +20,7 @@ enum WorkloadValidation {
             return issues.invalid(path, Selectors.printed(selector), "invalid label selector")
         }
         let labels = spec["template", "metadata", "labels"]
+        // An absent selector matches nothing, so it is reported here too.
         if !Selectors.isEmpty(selector) || selector == nil, !MatchSelector(selector).matches(labels?.stringMap ?? [:]) {
             issues.invalid(
                 "spec.template.metadata.labels", labels?.sorted, "`selector` does not match template `labels`")
@@ -68,6 +69,7 @@ enum WorkloadValidation {
         return Int(text.dropLast())
     }
 
+    /// Whether a number or percentage is zero. An absent or malformed value counts as zero.
     static func isZero(_ value: JSON?) -> Bool {
         if let text = value?.string { (percent(text) ?? Int(text) ?? 0) == 0 } else { (value?.int ?? 0) == 0 }
     }
