@@ -229,14 +229,19 @@ extension SchemaCheck {
             let path = path["x-kubernetes-validations"][index]
             func text(_ name: String) -> String { rule[name]?.string ?? "" }
             func isBlank(_ name: String) -> Bool { text(name).allSatisfy(\.isWhitespace) }
+            // A line break at the start or end does not count, because YAML's block scalars end with one.
+            func hasLineBreak(_ name: String) -> Bool {
+                text(name).drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).contains(
+                    where: \.isNewline)
+            }
             let message = text("message")
             if isBlank("rule") {
                 issues.required(path["rule"], "rule is not specified")
             } else if !message.isEmpty && isBlank("message") {
                 issues.invalid(path["message"], .string(message), "must be non-empty if specified")
-            } else if message.contains(where: \.isNewline) {
+            } else if hasLineBreak("message") {
                 issues.invalid(path["message"], .string(message), "must not contain line breaks")
-            } else if message.isEmpty, text("rule").contains(where: \.isNewline) {
+            } else if message.isEmpty, hasLineBreak("rule") {
                 issues.required(path["message"], "message must be specified if rule contains line breaks")
             }
             if let reason = rule["reason"]?.string, !Self.reasons.contains(reason) {

@@ -36,11 +36,10 @@ struct RuleEstimate {
             checkRules(json, path, cardinality, isRoot, uncorrelatablePath)
         }
         let properties = (json["properties"]?.object?.members ?? []).sorted { $0.key < $1.key }
-        let isAtomic = json["x-kubernetes-map-type"] == "atomic"
         for property in properties {
             visit(
                 property.value, "\(path).properties[\(property.key)]", cardinality: cardinality,
-                uncorrelatablePath: uncorrelatablePath ?? (isAtomic ? path : nil))
+                uncorrelatablePath: uncorrelatablePath)
         }
         if let additionalProperties = json["additionalProperties"], case .object = additionalProperties {
             let countMax = json["maxProperties"]?.int.flatMap { UInt64(exactly: $0) }
