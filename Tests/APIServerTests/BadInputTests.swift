@@ -129,6 +129,20 @@ private func nested(_ depth: Int) -> String {
         await server.stop()
     }
 
+    @Test func `a Service keeps its node port when the port's number changes`() async throws {
+        let server = try await TestServer()
+        let services = "/api/v1/namespaces/default/services"
+        func service(port: Int) -> String {
+            #"{"metadata":{"name":"web"},"spec":{"type":"NodePort","ports":[{"name":"http","port":\#(port)}]}}"#
+        }
+        var first = try JSON.parse(service(port: 80))
+        first["spec", "ports"] = [["name": "http", "port": 80, "nodePort": 30007]]
+        #expect(try server.curl("POST", services, body: first.text).status == 201)
+        let changed = try server.curl("PUT", services + "/web", body: service(port: 81))
+        #expect(try JSON.parse(changed.body)["spec", "ports"]?[0]?["nodePort"] == 30007, "\(changed.body)")
+        await server.stop()
+    }
+
     @Test func `the last of duplicate keys counts, in JSON and in YAML, and the client is warned`() async throws {
         let server = try await TestServer()
         let yaml = "metadata: {name: x}\ndata: {a: \"1\"}\ndata: {b: \"2\"}\n"

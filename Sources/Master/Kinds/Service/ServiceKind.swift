@@ -118,15 +118,13 @@ struct ServiceKind: StoredKind {
         }
     }
 
-    /// Gives each port without a `nodePort` the one that it had, unless another port now uses it.
+    /// Gives each port without a `nodePort` the one that the port of that name had, unless another port now uses it.
     private func keepNodePorts(_ service: inout JSON, _ old: JSON) {
         guard var ports = service["spec", "ports"]?.array else { return }
         let oldPorts = old["spec", "ports"]?.elements ?? []
         for i in ports.indices where (ports[i]["nodePort"]?.int ?? 0) == 0 {
             guard
-                let oldPort = oldPorts.first(where: {
-                    $0["port"] == ports[i]["port"] && $0["protocol"] == ports[i]["protocol"]
-                }),
+                let oldPort = oldPorts.first(where: { $0[text: "name"] == ports[i][text: "name"] }),
                 let number = oldPort["nodePort"],
                 !ports.contains(where: { $0["nodePort"] == number && $0["protocol"] == oldPort["protocol"] })
             else { continue }
