@@ -8,7 +8,6 @@ struct FlowSchemaKind: StoredKind {
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     var createsOnUpdate: Bool { true }
-    var allowsUnconditionalUpdate: Bool { false }
     static let precedenceMax: Int64 = 10_000
     private static let verbs = [
         "create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"
