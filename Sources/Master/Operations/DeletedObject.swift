@@ -36,7 +36,7 @@ package struct DeletedObject: Hashable, Sendable {
         if !finalizers.isEmpty { object["metadata", "finalizers"] = .array(finalizers.map { JSON.string($0) }) }
         switch resource.resource {
         case "namespaces": object["spec"] = nil
-        case "pods": object["spec", "nodeName"] = nil
+        case "pods": for member in ["nodeName", "ephemeralContainers"] { object["spec", member] = nil }
         case "secrets": Self.clearToken(&object)
         case "jobs": Self.clearJobSelector(&object)
         case "persistentvolumeclaims": Self.clearVolumeBinding(&object)
