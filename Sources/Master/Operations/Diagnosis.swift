@@ -205,9 +205,10 @@ package enum Diagnosis {
             guard Double(days) < authorityDaysMin else { return Finding(subject) }
             return Finding(subject, "it expires in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
         }
-        guard days < 0 else { return Finding(subject) }
+        guard end < now else { return Finding(subject) }
         return Finding(
-            subject, "it expired \(-days) days ago: this worker was off for too long",
+            subject,
+            "it expired \(days == 0 ? "less than a day" : "\(-days) days") ago: this worker was off for too long",
             remedy: "tern join ..., with a new command: 'tern token create --join worker' on a master prints it")
     }
 
