@@ -230,10 +230,7 @@ extension SchemaCheck {
             func text(_ name: String) -> String { rule[name]?.string ?? "" }
             func isBlank(_ name: String) -> Bool { text(name).allSatisfy(\.isWhitespace) }
             // A line break at the start or end does not count, because YAML's block scalars end with one.
-            func hasLineBreak(_ name: String) -> Bool {
-                text(name).drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).contains(
-                    where: \.isNewline)
-            }
+            func hasLineBreak(_ name: String) -> Bool { text(name).trimmedSpace.contains(where: \.isNewline) }
             let message = text("message")
             if isBlank("rule") {
                 issues.required(path["rule"], "rule is not specified")
