@@ -24,6 +24,7 @@ package final class Kubelet: Sendable {
     private let manifestURL: ManifestURL?
     private let server: HTTPServer?
     private let prober: ProbeExecutor
+    /// The runtime's event stream, not Kubernetes Events. An event triggers a poll of the runtime.
     private let events: RuntimeEvents
     private let volumes: LocalVolumeCleaner
     /// A separate executor for the Lease, so that a busy kubelet still renews it in time.

@@ -12,6 +12,7 @@ extension PodExecutor {
     // MARK: start
 
     /// Pulls the image, builds the configuration and starts the container. `attempt` is its restart count.
+    /// The last value of a `.containerFailed` outcome is the container, or nil if none was created or observed.
     func startContainer(
         _ name: String, _ attempt: UInt32, _ sandboxID: String, _ context: PodContext
     ) async -> PodOutcome {
@@ -22,6 +23,7 @@ extension PodExecutor {
         settings.groups = cgroupPaths(of: context.sandbox)
         var sandbox = SandboxSettings.sandbox(context.pod, attempt: context.sandbox?.metadata.attempt ?? 0, settings)
         sandbox.security.namespaces.users = users.range(of: context.spec.uid)
+        // The key under which this container's images are protected from garbage collection during the start.
         let imageHolder = "\(context.spec.uid)/\(name)"
         defer { images.release(imageHolder) }
         let image: Image
@@ -69,6 +71,7 @@ extension PodExecutor {
     ) async throws -> ContainerConfig {
         var facts = podFacts(context)
         for reference in Environment.references(spec.json, namespace: context.spec.namespace) {
+            // `.some` stores a missing object as a nil value, instead of removing the key.
             facts.objects[reference] = .some(try await objects.get(reference))
         }
         facts.services = try await services.variables(for: context.pod)
@@ -89,6 +92,7 @@ extension PodExecutor {
             .init(
                 attempt: attempt, image: image, imageName: spec.image, environment: environment, mounts: mounts,
                 targetID: targetID), node)
+        // Pin the container to its CPUs and NUMA nodes.
         topology.apply(to: &config.resources, context.spec.uid, spec.name)
         // Drop settings whose cgroup file does not exist, as without the memory controller. runc would fail on them.
         for file in [SwapSettings.file, ContainerSettings.oomGroupFile]
@@ -99,6 +103,7 @@ extension PodExecutor {
         guard usesHostUsers || sandbox.security.namespaces.users != nil else {
             throw ConfigurationError("the pod's user namespace is not known")
         }
+        // Run in the pod's user namespace, if it has one.
         config.use(sandbox.security.namespaces.users)
         config.devices += try VolumeMounts.devices(spec.json, volumes: volumesByName)
         config.add(try await devices.access(spec.name, of: context.spec.uid))
@@ -162,6 +167,7 @@ extension PodExecutor {
             }
             var imageSpec: JSON = ["image": source["reference"] ?? ""]
             if let policy = source["pullPolicy"] { imageSpec["imagePullPolicy"] = policy }
+            // The same key as in `startContainer`, which releases these images too.
             let holder = "\(context.spec.uid)/\(spec.name)"
             let image = try await images.ensure(imageSpec, context.pod, for: holder, sandbox: sandbox) {
                 self.recordEvent(context, spec.name, isWarning: $0, $1, $2)
@@ -232,6 +238,7 @@ extension PodExecutor {
         {
             return await stopAfterFailedPostStart(problem, spec, id, sandboxID, context)
         }
+        // A separate task is not cancelled with this one, so the started container is always reported.
         let seen = await Task { await self.observeContainer(id, sandboxID) }.value
         guard let seen else {
             return .containerFailed(
@@ -336,6 +343,7 @@ extension PodExecutor {
     }
 
     /// Runs the container's preStop hook, if it has one, for at most the grace period.
+    /// The outcome is the same whether the hook succeeds or fails.
     func runPreStopHook(_ name: String, _ id: String, _ graceSeconds: Int64, _ context: PodContext) async -> PodOutcome
     {
         guard graceSeconds > 0, let spec = context.spec.containers.first(where: { $0.name == name }),

@@ -98,12 +98,14 @@ extension PodExecutor {
         do {
             for id in try await sandboxIDs(uid) { try await runtime.removeSandbox(id) }
             try await removeCgroups(uid: uid)
+            // The kubelet's record of the pod is in the pod's directory, next to its volumes.
             try volumes.forget(uid: uid)
             return .cleaned
         } catch {
             logger.info(
                 "failed to remove the records of a dead pod",
                 metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+            // No process of the pod is left, so it may be deleted from the API. This step is retried.
             return .cleanedPartly(message: "\(error)")
         }
     }

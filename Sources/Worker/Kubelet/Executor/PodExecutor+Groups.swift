@@ -21,6 +21,7 @@ extension PodExecutor {
     func createCgroup(_ context: PodContext, _ paths: PodCgroupPaths) async throws {
         guard configuration.makesPodCgroups else { return }
         var limits = Resources.pod(context.pod, hugePages: node.hugePages)
+        // 0 sets no quota, which would throttle containers on their exclusive CPUs.
         if topology.cpus?.hasExclusiveCPUs(context.spec.uid) == true { limits.cpuQuota = 0 }
         limits.processesMax = configuration.podProcessesMax
         let group = paths.path(of: context.pod)
@@ -61,7 +62,7 @@ extension PodExecutor {
     }
 
     /// Sets the CPU weight of the Burstable class as a whole, so that Burstable and BestEffort pods share CPU according
-    /// to their requests.
+    /// to their requests. `milliCPU` is the sum of the Burstable pods' CPU requests.
     func updateCPUShares(burstable milliCPU: Int64) async {
         guard configuration.makesPodCgroups, let paths = cgroupDriver.known,
             !qosCgroups.areSharesApplied(burstable: milliCPU, paths)

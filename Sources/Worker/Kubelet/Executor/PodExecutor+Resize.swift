@@ -10,6 +10,7 @@ import Pods
 import System
 
 extension PodExecutor {
+    /// Applies the new resources. `context.pod` already has them; `before` in an update has the old ones, if known.
     func resize(_ updates: [ContainerResize], _ context: PodContext) async -> PodOutcome {
         let group = cgroup(of: context)
         do {
@@ -17,6 +18,7 @@ extension PodExecutor {
             try checkMemoryUsage(updates, group, limit: Resources.pod(context.pod).memoryLimitBytes)
             if !updates.isEmpty {
                 var unlimited = ContainerResources()
+                // -1 removes a limit, whereas 0 leaves it unchanged.
                 (unlimited.cpuQuota, unlimited.memoryLimitBytes) = (-1, -1)
                 try await setCgroupLimits(group, unlimited, context)
             }

@@ -21,6 +21,7 @@ package final class PodExecutor: Sendable {
     /// The registered CSI drivers. `driverVolumes` manages their volumes.
     package let drivers: DriverRegistry
     package let driverVolumes: DriverVolumes
+    /// One file for each pod of this kubelet, with its allocated resources, which is read after a restart.
     package let records: PodRecords
     let imageMounts: ImageMounts
     package let devices: DevicePlugins
@@ -28,6 +29,7 @@ package final class PodExecutor: Sendable {
     package let topology: NodeTopology
     /// Prepares and releases the devices of ResourceClaims.
     package let claims: PodClaims
+    /// The ConfigMaps and Secrets that pods use.
     let objects: ObjectCache
     let services: ServiceSource
     let tokens: TokenSource
@@ -42,6 +44,7 @@ package final class PodExecutor: Sendable {
     let probeCounts = ProbeCounts()
     let messages: TerminationMessages
     let events: EventRecorder
+    /// The timed steps of each pod's start, for `/steps/UID`.
     package let steps: StepLog
     let operationMetrics = OperationMetrics()
     let logger: Logger
@@ -160,7 +163,7 @@ package final class PodExecutor: Sendable {
         return node
     }
 
-    /// The node's resources for pods.
+    /// The node's resources and features, against which new pods are admitted.
     var room: NodeAdmissionInfo {
         var room = NodeAdmissionInfo()
         room.allowedSysctls = configuration.allowedSysctls
@@ -203,6 +206,7 @@ package final class PodExecutor: Sendable {
         case .event(let isWarning, let reason, let message, let container):
             recordEvent(context, container, isWarning: isWarning, reason, message)
             return .none
+        // `KubeletLoop` handles this action itself, by cancelling the task of the start.
         case .cancelStart: return .none
         }
     }
@@ -293,6 +297,7 @@ package final class PodExecutor: Sendable {
         }
     }
 
+    /// The pod's prepared volumes, by name. The property `volumes` is the component that prepares them.
     func volumes(of uid: String) -> [String: ReadyVolume] { readyVolumes.withLock { $0[uid] ?? [:] } }
 
     func dropCachedState(_ uid: String) {

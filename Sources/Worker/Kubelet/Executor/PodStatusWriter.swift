@@ -57,6 +57,7 @@ package struct PodStatusWriter: Sendable {
     package func finish(_ context: PodContext) async -> PodOutcome {
         let spec = context.spec
         do throws(StatusError) {
+            // With `known: .null`, no field of the stored status is removed.
             try await write(context.pod, known: .null, context.status)
             try await client.delete(
                 .pods, namespace: spec.namespace, name: spec.name, DeleteOptions(gracePeriodSeconds: 0, uid: spec.uid))

@@ -62,6 +62,7 @@ final class RuntimeObserver: Sendable {
         }
     }
 
+    /// Returns a listed container's status, fetching it only if its state has changed. Nil if the container is gone.
     private func cachedStatus(_ entry: ContainerEntry) async throws(RuntimeError) -> ObservedContainer? {
         if let cached = cache.withLock({ $0.containers[entry.id] }), cached.status.state == entry.state {
             return cached

@@ -15,6 +15,7 @@ package final class ExclusiveCPUs: Sendable {
     private let runtime: any ContainerRuntime
     private let nodeName: String
     private let logger: Logger
+    /// The bookkeeping of CPUs. Its `grants` are the exclusive CPUs by pod UID and container name.
     private let ledger: Mutex<CPULedger>
     /// The assignments that were last saved to disk and applied to the running containers.
     private let appliedGrants: Mutex<[String: CPULedger.Grants]>
@@ -55,6 +56,7 @@ package final class ExclusiveCPUs: Sendable {
     /// Assigns exclusive CPUs to a pod before it starts, and moves all other containers off them. Throws `CPUShortage`
     /// if the pod must be rejected. After any other error, such as an unresponsive runtime, the assignment stays, and
     /// the next call saves and applies it.
+    /// `nodes` has the preferred NUMA nodes, by container name.
     package func assign(_ spec: PodSpec, near nodes: [String: NUMAMask] = [:]) async throws {
         try await locks.withLock(path) { [self] in
             try ledger.withLock { ledger throws(CPUShortage) in try ledger.assign(spec, near: nodes) }

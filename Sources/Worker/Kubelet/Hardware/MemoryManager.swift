@@ -36,6 +36,7 @@ package final class MemoryManager: Sendable {
     }
 
     /// Assigns memory to the pod's containers. Existing assignments are left unchanged.
+    /// `hints` has the preferred NUMA nodes, by container name.
     package func assign(_ spec: PodSpec, near hints: [String: TopologyHint]) throws {
         try state.withLock { ledger in
             var next = ledger

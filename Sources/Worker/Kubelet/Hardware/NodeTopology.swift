@@ -16,7 +16,9 @@ package final class NodeTopology: Sendable {
     package let devices: DevicePlugins
     private let policy: TopologyPolicy?
     private let scope: TopologyScope
+    /// All of the machine's NUMA nodes.
     private let nodes: NUMAMask
+    /// Admits one pod at a time. Its only key is `pods`.
     private let locks = KeyedLock()
 
     package init(

@@ -153,6 +153,7 @@ package final class PodClaims: Sendable {
             guard let record = findRecord(pod.namespace, claim) else {
                 throw VolumeError("ResourceClaim \(claim) in namespace \(pod.namespace) is not prepared")
             }
+            // A container may name one request of the claim. A device that lists no requests belongs to all of them.
             let request = entry["request"]?.string ?? ""
             for device in record.drivers.flatMap({ record.devices[$0] ?? [] })
             where request.isEmpty || device.requests.isEmpty || device.requests.contains(request) {
@@ -210,6 +211,7 @@ package final class PodClaims: Sendable {
         }
     }
 
+    /// Removes `pods` from the claim with this UID, and unprepares the claim if no pod is left.
     private func release(_ uid: String, of pods: Set<String>) async throws {
         try await locks.withLock(uid) {
             guard var record = self.state.withLock({ $0.records[uid] }) else { return }

@@ -51,6 +51,7 @@ package final class CredentialPlugins: Sendable {
     private func query(_ plugin: CredentialPluginSettings, _ image: String) async throws -> JSON {
         let now = Clock.steady()
         let registry = String(image.prefix { $0 != "/" })
+        // The cache key for each `cacheKeyType` that a plugin may return.
         let keys = ["Image": image, "Registry": registry, "Global": "*"]
         let cached = cache.withLock { cache -> Entry? in
             for (kind, key) in keys {

@@ -41,6 +41,7 @@ package final class ImageSource: Sendable {
     private let nodeConfiguration: String?
     private let plugins: CredentialPlugins
     private let pulls: ImagePulls
+    /// The images that starting containers need, and those that are being removed.
     private let uses = Mutex(ImageUsageTracker())
 
     /// `pullsMax` limits the concurrent pulls; nil for no limit.
@@ -103,6 +104,7 @@ package final class ImageSource: Sendable {
     /// Ends the protection of the images of `holder`, once its container has been created or its start has failed.
     package func release(_ holder: String) { uses.withLock { $0.release(holder) } }
 
+    /// Returns the image if it is on the node, and nil otherwise.
     private func inspect(_ name: String, _ recordEvent: RecordEvent) async throws(ImageError) -> Image? {
         do throws(RuntimeError) {
             return try await runtime.image(name)
@@ -309,6 +311,7 @@ extension ImageSource {
         try await body { image throws(RuntimeError) in try await self.remove(image, unusedInScan: scan) }
     }
 
+    /// Removes the image and returns true, unless a starting container has needed it since `scan` began.
     private func remove(_ image: Image, unusedInScan scan: UInt64) async throws(RuntimeError) -> Bool {
         let names = (image.tags + image.digests).map(ImageName.reference)
         guard uses.withLock({ $0.beginRemoval(names, unusedInScan: scan) }) else { return false }

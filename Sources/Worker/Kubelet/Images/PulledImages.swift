@@ -21,6 +21,7 @@ package struct PulledImages: Sendable {
         directory + "/" + String(id.map { $0.isLetter || $0.isNumber ? $0 : "-" })
     }
 
+    /// Records that the image was pulled here. The default, `.open`, lets every pod use it.
     package func add(_ id: String, _ access: ImageAccess = .open) throws(FileError) {
         try Files.makeDirectory(directory, isDurable: true)
         // Write durably: a power failure could otherwise leave an empty file, which means that every pod may use the

@@ -23,8 +23,10 @@ package final class KubeletLoop: Sendable {
         case polled([String: ObservedPod], epochs: [String: UInt64])
         case pollFailed(String)
         case outcome(uid: String, PodAction, PodOutcome)
-        /// A status write has ended. The status is nil if the write failed.
+        /// A status write has ended. The status is nil if the write failed. `version` is the pod's new
+        /// resourceVersion, or 0 if nothing was written.
         case statusWritten(uid: String, JSON?, version: Int64)
+        /// The creation or deletion of a mirror pod has ended.
         case mirror(name: String, MirrorOutcome)
         /// The timer for the next decision has fired.
         case wake
@@ -34,6 +36,7 @@ package final class KubeletLoop: Sendable {
         case access(@Sendable (inout NodePods) -> Void)
         case evict(uid: String, PodLife.TerminationCause)
         case pressures([String])
+        /// Whether the machine is shutting down.
         case shutdown(Bool)
     }
 
@@ -111,6 +114,7 @@ package final class KubeletLoop: Sendable {
 
     /// The loop's own state between messages.
     private struct State {
+        /// The state machines of all pods. They decide on actions and do no I/O.
         var pods: NodePods
         /// The running container starts, by `uid/name`, so that they can be cancelled.
         var starts: [String: Task<Void, Never>] = [:]
@@ -120,12 +124,14 @@ package final class KubeletLoop: Sendable {
         /// Whether a poll of the runtime is in progress. `pollAgain` requests another poll right after it.
         var isPolling = false
         var pollAgain = false
+        /// When the last poll began. The loop's own `polledAt` is when the last successful one ended.
         var polledAt: Nanoseconds = 0
         /// The host ports that were last reported; nil before the first report.
         var hostPorts: [HostPort]?
         var networkedPods: [NetworkedPod]?
         /// Whether pods' labels or addresses may have changed since they were last reported.
         var networksMayHaveChanged = true
+        /// The Burstable pods' total CPU requests as last passed to the executor; nil forces an update.
         var burstableMilliCPU: Int64?
     }
 
@@ -220,6 +226,7 @@ package final class KubeletLoop: Sendable {
     ) {
         if case .startContainer(let name, _, _) = action { state.starts["\(uid)/\(name)"] = nil }
         let context = state.pods.context(uid, now: now)
+        // Applying the outcome returns the actions that record its events.
         for event in state.pods.finished(uid, outcome, now: now) {
             if let context { start(event, context, &state) }
         }

@@ -51,6 +51,7 @@ package struct ManifestFolder: Sendable {
         // Build the schema table only if a file is new or has changed.
         var schema: SchemaTable?
         let now = Clock.now()
+        // The tracker remembers earlier scans, and calls the closure only to parse new content.
         let outcome = cache.applyScan(files) { file, bytes in
             let table = schema ?? SchemaTable()
             schema = table
@@ -66,6 +67,7 @@ package struct ManifestFolder: Sendable {
         for (file, reason) in outcome.problems {
             logger.warning("skipping a manifest", metadata: ["file": "\(path)/\(file)", "reason": "\(reason)"])
         }
+        // `pods` is nil until a second scan has confirmed the files. A changed manifest gives its pod a new UID.
         guard let pods = outcome.pods, pods.map(\.uid) != reportedUIDs else { return reportedUIDs }
         report(pods)
         return pods.map(\.uid)

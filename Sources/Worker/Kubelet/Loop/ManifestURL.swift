@@ -57,6 +57,7 @@ package struct ManifestURL: Sendable {
 
     private func pods(_ bytes: [UInt8]) throws(ManifestError) -> [JSON] {
         let manifests = try ManifestText.pods(bytes)
+        // The API's built-in schemas, which are needed to turn a manifest into a pod.
         let schema = SchemaTable()
         let now = Clock.now()
         var pods: [String: JSON] = [:]

@@ -21,6 +21,7 @@ package struct PodSource: Sendable {
         client: any ObjectClient, nodeName: String, logger: Logger, report: @escaping @Sendable (PodUpdate) -> Void
     ) {
         let scope = InformerScope(.pods, fieldSelector: "spec.nodeName=\(nodeName)")
+        // A `Follower` lists and then watches. `item` filters only the lists, so watch events are filtered below.
         follower = Follower(client, scope, item: Self.runnablePod) { event in
             switch event {
             case .listed(let pods, _): report(.all(pods))

@@ -20,6 +20,7 @@ package final class NodeAgent: Sendable {
     private let client: any ObjectClient
     private let runtime: any ContainerRuntime
     private let cgroupDriver: CgroupDriverTracker
+    /// Returns the time of the last successful poll of the runtime; nil before the first.
     private let polledAt: @Sendable () -> Nanoseconds?
     private let pressures: @Sendable () -> [String]
     private let devices: @Sendable () -> [String: DeviceCount]
@@ -27,6 +28,7 @@ package final class NodeAgent: Sendable {
     private let events: EventRecorder
     private let logger: Logger
     private let isShuttingDown: @Sendable () -> Bool
+    /// Called with the Node each time it has been read.
     private let onNode: @Sendable (JSON) -> Void
     private let onPodCIDRs: @Sendable ([String]) -> Void
 
@@ -34,6 +36,7 @@ package final class NodeAgent: Sendable {
         var podCIDRs: [String] = []
         /// The time of the last status write. It starts far in the past, so that the first one is due.
         var reportedAt: Nanoseconds = -.seconds(86_400)
+        /// The readiness in the last status write; nil before the first.
         var wasReady: Bool?
         var nodeUID = ""
         /// Whether the one-time update at startup, which adds the configured labels, has been applied to the Node.
@@ -131,7 +134,7 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    /// Creates or updates the Node.
+    /// Creates or updates the Node. `problem` is why it is not ready. `.written` also means that no write was needed.
     private func updateStatus(
         _ problem: String?, _ pressures: [String], _ now: Nanoseconds
     ) async -> StatusRetryDelay.Outcome {
@@ -172,6 +175,7 @@ package final class NodeAgent: Sendable {
         state.withLock { now &- $0.startedAt < Self.startupGracePeriod && !$0.health.isKnown(polledAt: polledAt()) }
     }
 
+    /// Notes that the status was written, and records an event if the readiness has changed.
     private func reportReadiness(_ isReady: Bool, _ now: Nanoseconds) {
         let changed = state.withLock { state in
             state.reportedAt = now
@@ -208,6 +212,7 @@ package final class NodeAgent: Sendable {
         events.record(reference, warning: true, reason: "DuplicateNode", message: message, through: client)
     }
 
+    /// The Node as the subject of events. As in Kubernetes, its name also serves as the UID.
     private var reference: ObjectReference {
         ObjectReference(
             apiVersion: "", kind: "Node", namespace: "", name: configuration.nodeName, uid: configuration.nodeName,

@@ -103,6 +103,7 @@ package enum NodeObject {
             "nodeInfo": nodeInfo(report, configuration),
             "images": .array(images(report.images))
         ]
+        // If the runtime lists no handlers, report the default one: an empty name and no features.
         let handlers = report.abilities.handlers.isEmpty ? [HandlerCapabilities()] : report.abilities.handlers
         status["runtimeHandlers"] = .array(
             handlers.map { handler in

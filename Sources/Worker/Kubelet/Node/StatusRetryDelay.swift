@@ -4,6 +4,7 @@ import Pods
 
 package struct StatusRetryDelay: Sendable, Equatable {
     package enum Outcome: Sendable {
+        /// The status was written, or was already up to date.
         case written
         /// No answer, or a conflict with another writer.
         case missed

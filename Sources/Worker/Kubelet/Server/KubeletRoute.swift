@@ -10,10 +10,13 @@ package enum KubeletRoute: Sendable, Equatable {
     case resourceMetrics
     case probeMetrics
     case cadvisorMetrics
+    /// `/metrics/slis`: the results of the health checks.
     case healthMetrics
     case statsSummary
     case configz
+    /// `/logs/`: the node's own log files. `logs` below is a container's log.
     case files
+    /// Tern's own endpoint with the timed steps of a pod's start.
     case steps(uid: String)
     case logs(namespace: String, pod: String, container: String)
     case run(namespace: String, pod: String, container: String)
@@ -21,6 +24,7 @@ package enum KubeletRoute: Sendable, Equatable {
     case exec(namespace: String, pod: String, container: String)
     case attach(namespace: String, pod: String, container: String)
     case portForward(namespace: String, pod: String)
+    /// A master's tunnel to `target`, the `address:port` of a pod on this node.
     case connect(target: String)
 
     /// The route of a request; nil for an unknown path.

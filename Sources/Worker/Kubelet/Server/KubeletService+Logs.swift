@@ -13,6 +13,7 @@ extension KubeletService {
     func serveLogs(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ namespace: String, _ pod: String, _ container: String
     ) async {
+        // Tern's built-in components appear as pods but have no containers. Their logs are the worker's own.
         if let componentLogs = executor.configuration.ownLogs, let component = componentLogs.component(of: request.path)
         {
             return await componentLogs.serve(component, request, response)
@@ -36,6 +37,7 @@ extension KubeletService {
             return response.plain(400, "container \"\(container)\" in pod \"\(pod)\" is waiting to start: \(reason)")
         }
         let id = status.id
+        // The closure says whether this attempt still runs, which decides when following ends.
         let streamer = LogStreamer(path: status.logPath, of: id, options: options) { [loop] in
             await loop.query { pods in
                 pods.uids.contains { uid in
@@ -50,6 +52,7 @@ extension KubeletService {
 extension PodLife {
     /// Returns why a container has not started, as the error for a log request words it.
     func waitingReason(_ life: ContainerLife) -> String {
+        // The nil is the previously written status, which is not needed here.
         let waiting = containerStatus(life, nil)["state", "waiting"]
         guard let reason = waiting?["reason"]?.string else { return "ContainerCreating" }
         let isPullFailing = reason == "ErrImagePull" || reason == "ImagePullBackOff"

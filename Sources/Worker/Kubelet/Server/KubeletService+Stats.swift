@@ -11,6 +11,7 @@ import System
 
 extension KubeletService {
     func serveMetrics(_ response: HTTPResponseWriter) async {
+        // `life` returns the kubelet's state of a pod, whose `pod` is the API object.
         let podStates = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
         let pods = podStates.filter { $0.newestSandbox != nil }.map {
             ClaimMetrics.Pod($0.pod, executor.volumes(of: $0.spec.uid))
@@ -34,6 +35,7 @@ extension KubeletService {
 
     /// Serves `/metrics/slis`. It runs the health check first, so that the result is current.
     func serveHealthMetrics(_ response: HTTPResponseWriter) {
+        // The time since the last successful poll of the container runtime.
         let silence = loop.polledAt.map { Clock.steady() &- $0 } ?? 0
         health.record("syncloop", of: "healthz", isGood: silence <= RuntimeHealth.pollSilenceMax)
         response.text(200, health.registry.render(), contentType: MetricsRegistry.contentType)

@@ -42,6 +42,7 @@ package final class KubeletService: HTTPService {
 
     private func authorizeAndServe(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
         guard let route = KubeletRoute(request) else { return response.plain(404, "404 page not found\n") }
+        // A tunnel needs no review: `serveTunnel` accepts only the masters' client certificate.
         if case .connect(let target) = route { return await serveTunnel(request, response, target) }
         do throws(StatusError) {
             guard let caller = try await auth.authenticate(request) else { return response.plain(401, "Unauthorized") }
@@ -61,6 +62,7 @@ package final class KubeletService: HTTPService {
         await serve(route, request, response)
     }
 
+    /// Whether the caller may use `verb` on at least one of the subresources.
     private func isAllowed(
         _ caller: KubeletCaller, _ verb: String, _ subresources: [String]
     ) async throws(StatusError) -> Bool {
@@ -104,6 +106,7 @@ package final class KubeletService: HTTPService {
     // MARK: pods
 
     private func servePods(_ response: HTTPResponseWriter, runningOnly: Bool) async {
+        // `query` reads the state of the kubelet's loop. `objects` are the pods as API objects.
         let pods = await loop.query { $0.objects } ?? []
         let list = runningOnly ? pods.filter { $0["status", "phase"]?.string == "Running" } : pods
         response.json(200, ["kind": "PodList", "apiVersion": "v1", "metadata": [:], "items": .array(list)])
@@ -121,6 +124,7 @@ package final class KubeletService: HTTPService {
         }
         guard let containerState = life.containers.first(where: { $0.spec.name == container }),
             containerState.isRunning,
+            // `current` is the container's latest attempt.
             let id = containerState.current?.status.id
         else {
             response.plain(404, "container not found (\"\(container)\")")

@@ -65,6 +65,7 @@ package struct LogStreamer: Sendable {
         var bytesLeft: Int
         /// The start of an incomplete line from the previous block.
         var partialLine: [UInt8] = []
+        /// False after a record that the runtime marked as partial, so that its continuation gets no timestamp.
         var isAtLineStart = true
 
         mutating func rewind() { (offset, partialLine) = (0, []) }
@@ -82,6 +83,7 @@ package struct LogStreamer: Sendable {
             // lines are not missed.
             let shouldKeepFollowing = options.follow ? await isRunning() : false
             let next = try successor(of: file)
+            // The file was truncated, so start again at its beginning.
             if let size = file.status?.size, size < cursor.offset { cursor.rewind() }
             let didRead = try await readAll(file, &cursor, response, connection)
             if let next {

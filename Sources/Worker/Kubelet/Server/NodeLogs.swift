@@ -23,6 +23,7 @@ package struct NodeLogs: Sendable {
         }
         let path = parts.joined(separator: "/")
         do throws(FileError) {
+            // A `TenantDirectory` confines every path, including the targets of links, to the directory.
             let logs = try TenantDirectory(directory)
             let entry = try logs.open(path)
             guard entry.status?.isDirectory == true else { return await sendFile(try entry.openForReading(), response) }

@@ -84,6 +84,7 @@ package struct PodResources: GRPCService {
 
 // Encoding of the protobuf messages. The numbers are the field numbers in Kubernetes' `podresources/v1/api.proto`.
 extension PodResources {
+    /// Encodes a `PodResources` message. A ledger is a manager's record of its resources; a grant is one assignment.
     private func writePod(_ life: PodLife, _ writer: inout ProtobufWriter) {
         writer.string(1, life.spec.name)
         writer.string(2, life.spec.namespace)
@@ -112,6 +113,7 @@ extension PodResources {
     }
 
     /// Encodes one device and its NUMA nodes.
+    /// `field` is the number of the device list in the enclosing message.
     private func writeDevice(
         _ resource: String, _ id: String, _ ledger: DeviceLedger, field: UInt32, _ writer: inout ProtobufWriter
     ) {

@@ -8,6 +8,7 @@ import NetHTTP
 import Synchronization
 
 extension StreamingProxy {
+    /// Bridges a WebSocket client to the runtime's session at `url`. `chosen` is the client's subprotocol.
     func webSocketCommand(
         _ response: HTTPResponseWriter, url: String, _ options: StreamOptions, _ chosen: RemoteCommandProtocol
     ) async {
@@ -37,7 +38,9 @@ final class RemoteCommandBridge: Sendable {
     private static let statusBytesMax = 64 << 10
 
     private struct State {
+        /// The output and error channels whose streams have not ended yet.
         var openChannels: Set<UInt8>
+        /// The bytes of the error stream so far: the command's result as a Status in JSON.
         var status = ByteBuffer()
     }
 

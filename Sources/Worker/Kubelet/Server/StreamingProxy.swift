@@ -108,6 +108,7 @@ struct StreamingProxy: Sendable {
         _ response: HTTPResponseWriter, url: String, _ offered: [String], _ ports: [Int32]
     ) async {
         let supported: [RemoteCommandProtocol] = [.v4, .v4Text]
+        // Port-forwarding uses the same subprotocol names as remote commands.
         let chosen = offered.isEmpty ? .unnamed : supported.first { offered.contains($0.rawValue) }
         guard let chosen else {
             return response.plain(403, "unable to upgrade: no supported subprotocol among \(offered)")
@@ -131,6 +132,7 @@ struct StreamingProxy: Sendable {
         }
     }
 
+    /// Copies bytes in both directions without translation: the WebSocket messages carry the SPDY stream.
     private static func tunnel(_ socket: WebSocketConnection, _ runtime: RawConnection) {
         socket.onClose { _ in runtime.close() }
         runtime.onClose { socket.close() }

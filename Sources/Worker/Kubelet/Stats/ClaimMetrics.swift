@@ -46,6 +46,7 @@ final class ClaimMetrics: Sendable {
     }
     private struct State {
         var measuredAt: Nanoseconds?
+        /// The claims that currently have series in the registry.
         var published: Set<ClaimKey> = []
         /// The claims whose measurement has not returned yet, for example because their server does not answer.
         var pending: Set<ClaimKey> = []

@@ -66,6 +66,7 @@ package enum ContainerMetrics {
         return rows
     }
 
+    /// Builds a container's row. `podName` is the namespace and the name. `label` overrides the `container` label.
     private static func row(
         _ container: ContainerUsage, _ pod: PodUsage, _ podName: (String, String), label: String? = nil
     ) -> Row {

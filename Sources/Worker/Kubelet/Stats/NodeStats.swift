@@ -38,6 +38,7 @@ package struct ContainerUsage: Sendable {
     package var cgroupPath = ""
     package var image = ""
     package var startedAt: Nanoseconds = 0
+    /// The usage of the container's cgroup.
     package var group = CgroupUsage()
     /// The recent CPU usage in billionths of a core.
     package var cpuRate: Int64?
@@ -57,6 +58,7 @@ package struct VolumeUsage: Sendable, Equatable {
     package var name: String
     package var usedBytes: Int64
     package var usedInodes: Int64
+    /// Whether the volume is an emptyDir with `medium: Memory`.
     var isMemory: Bool
 
     package init(name: String, usedBytes: Int64, usedInodes: Int64, isMemory: Bool = false) {
@@ -114,6 +116,7 @@ package struct NodeStats: Sendable {
     package var cpuRate: Int64?
     package var memoryAvailableBytes: Int64 = 0
     package var swapFreeBytes: Int64 = 0
+    /// The usage of the root cgroup.
     package var group = CgroupUsage()
     package var interfaces: [InterfaceUsage] = []
     /// The usage of the QoS classes' cgroups, by path.

@@ -1,5 +1,5 @@
 // Collects the resource usage of this node's pods, from cgroups, network namespaces, the runtime (for writable layers)
-// and the disk. One collection serves all callers for a second. A slow user volume must never block a caller.
+// and the disk. One collection serves all callers for a second. Volumes are measured on separate threads.
 import API
 import CRI
 import Logging
@@ -24,7 +24,9 @@ package final class StatsCollector: Sendable {
         var last: (stats: NodeStats, at: Nanoseconds)?
         /// The last CPU sample of each cgroup, from which the next rate is computed.
         var samples: [String: Sample] = [:]
+        /// The last computed CPU rate of each cgroup in nanocores, by path.
         var rates: [String: Int64] = [:]
+        /// The usage of each pod's emptyDir volumes, by pod UID.
         var volumes: [String: (usage: [VolumeUsage], at: Nanoseconds)] = [:]
         /// The `/dev` name of each device number.
         var deviceNames: [String: String] = [:]
@@ -44,6 +46,7 @@ package final class StatsCollector: Sendable {
     package func collect() async throws(RuntimeError) -> NodeStats {
         let now = Clock.steady()
         if let last = state.withLock({ $0.last }), now &- last.at < Self.cacheTTL { return last.stats }
+        // The runtime's statistics by container ID, mainly for the size of the writable layers.
         let layers = Dictionary(
             try await executor.runtime.containerStats().map { ($0.id, $0) }, uniquingKeysWith: { $1 })
         let podStates = await loop.query { pods in pods.uids.compactMap { pods.life($0) } } ?? []
@@ -86,6 +89,7 @@ package final class StatsCollector: Sendable {
         stats.memoryAvailableBytes = MachineFacts.memory("MemAvailable:") ?? 0
         stats.swapFreeBytes = MachineFacts.memory("SwapFree:") ?? 0
         stats.interfaces = InterfaceUsage.parse(Self.readOrEmpty("/proc/net/dev"))
+        // `cgroupPaths(of: nil)` is the layout of the current cgroup driver, rather than that of a sandbox.
         for quality in [QualityOfService.guaranteed, .burstable, .bestEffort] {
             let path = executor.cgroupPaths(of: nil).path(of: quality)
             if let usage = executor.cgroups.usage(path) { stats.classes.append((path, withDeviceNames(usage))) }
@@ -225,6 +229,7 @@ package final class StatsCollector: Sendable {
         return result
     }
 
+    /// Measures the pod's emptyDir volumes. Returns none if that fails or times out.
     private func volumes(of life: PodLife, _ now: Nanoseconds) async -> [VolumeUsage] {
         let emptyDirs = (life.pod["spec", "volumes"]?.elements ?? []).filter { $0["emptyDir"] != nil }
         guard !emptyDirs.isEmpty else { return [] }

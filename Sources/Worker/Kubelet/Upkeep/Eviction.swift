@@ -153,6 +153,7 @@ package struct Eviction: Sendable {
 }
 
 extension PodUsage {
+    /// The inodes of the pod's writable layers and emptyDir volumes.
     var inodes: Int64 {
         containers.reduce(0) { $0 &+ ($1.writableLayerInodes ?? 0) } &+ volumes.reduce(0) { $0 &+ $1.usedInodes }
     }

@@ -122,6 +122,7 @@ package final class Housekeeping: Sendable {
             // leftover.
             let recorded = try executor.records.uids()
             // Keep static pods from starting meanwhile, because one can return with the same UID.
+            // `holdBack` returns the UIDs that belong to no current pod, or nil until all pods are known.
             guard let ended = await loop.mutate({ $0.holdBack(recorded) }) ?? nil else { return }
             await removeLeftovers(of: ended)
             _ = await loop.mutate { $0.endHoldBack(ended) }

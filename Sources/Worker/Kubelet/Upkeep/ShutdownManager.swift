@@ -14,6 +14,7 @@ package final class ShutdownManager: Sendable {
     /// The timeout for watching logind, which is meant never to expire.
     private static let watchSeconds: Int64 = 365 * 86_400
 
+    /// The groups of pods by priority, and the time that each group gets to stop.
     private let plan: ShutdownPlan
     private let logind: Logind
     private let executor: PodExecutor
@@ -45,6 +46,7 @@ package final class ShutdownManager: Sendable {
         }
     }
 
+    /// Holds logind's inhibitor lock, and terminates the pods when a shutdown begins. Runs until the watch ends.
     private func watch() async throws {
         let (logind, seconds) = (logind, plan.seconds)
         try await TimedFileOperation.run("call", logind.bus) { try logind.allowDelay(seconds: seconds) }

@@ -10,6 +10,7 @@ package struct BusError: Error, Sendable, Equatable, CustomStringConvertible {
 
 /// One complete type of a signature.
 package indirect enum BusType: Sendable, Equatable {
+    /// `int` and `uint` have 32 bits, and `long` is unsigned with 64. `path` is an object path, `file` a descriptor.
     case byte, bool, int, uint, long, string, path, signature, file, variant
     case array(BusType)
     case structure([BusType])

@@ -4,6 +4,7 @@ import API
 package struct EvictionThresholds: Sendable, Equatable {
     /// A threshold, as an absolute amount or as a percentage of the capacity.
     package enum Amount: Sendable, Equatable {
+        /// An absolute amount: bytes, or a count for inodes and processes.
         case bytes(Int64)
         case percent(Double)
 

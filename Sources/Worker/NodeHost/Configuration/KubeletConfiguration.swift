@@ -64,8 +64,10 @@ package struct KubeletConfiguration: Sendable {
     package var build: ProgramBuild?
     package var leaseSeconds: Int64 = 8
     package var leaseRenewEvery: Nanoseconds = .seconds(2)
+    /// How often the Node's status is computed. It is written if it has changed, or after `statusReportEvery`.
     package var statusUpdateEvery: Nanoseconds = .seconds(10)
     package var statusReportEvery: Nanoseconds = .seconds(300)
+    /// How often the runtime is polled for its sandboxes and containers.
     package var relistEvery: Nanoseconds = .seconds(1)
     package var housekeepingEvery: Nanoseconds = .seconds(10)
     /// The pool of user and group IDs for pods with their own user namespace.
@@ -93,6 +95,7 @@ package struct KubeletConfiguration: Sendable {
     package var serverTLS: ServerTLS?
     /// Receives a span for every step of a pod's start; nil disables tracing.
     package var tracer: Tracer?
+    /// Only shown in `/configz`; the kubelet does not close idle streams itself.
     var streamingIdleSeconds: Int64 = 4 * 3600
 
     package init(nodeName: String, nodeIPs: [String]) {

@@ -47,8 +47,10 @@ package final class CgroupDriverTracker: Sendable {
         update { $0.recordAnswer(answer, now: Clock.steady()) }
     }
 
+    /// Records that the runtime did not answer, so that the next `refresh` asks it again.
     package func recordUnreachable() { update { $0.recordUnreachable() } }
     package func recordSandboxSuccess() { update { $0.recordSandboxSuccess() } }
+    /// Records a sandbox's start error, which may show that the driver is wrong. `group` is the pod's cgroup.
     package func recordSandboxError(_ message: String, group: String) {
         update { $0.recordSandboxError(message, group: group, now: Clock.steady()) }
     }

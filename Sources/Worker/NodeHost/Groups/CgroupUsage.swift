@@ -17,6 +17,7 @@ package struct CgroupUsage: Sendable, Equatable {
     package var cpuNanoseconds: Int64 = 0
     package var userNanoseconds: Int64 = 0
     package var systemNanoseconds: Int64 = 0
+    /// The CFS quota periods in which the cgroup was runnable.
     package var periods: Int64 = 0
     package var throttledPeriods: Int64 = 0
     package var throttledNanoseconds: Int64 = 0
@@ -29,6 +30,7 @@ package struct CgroupUsage: Sendable, Equatable {
     package var kernelBytes: Int64 = 0
     package var activeFileBytes: Int64 = 0
     package var inactiveFileBytes: Int64 = 0
+    /// How often the memory limit was hit.
     package var memoryFailures: Int64 = 0
     package var outOfMemoryKills: Int64 = 0
     package var pageFaults: Int64 = 0

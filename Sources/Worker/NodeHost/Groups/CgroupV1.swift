@@ -29,6 +29,7 @@ struct CgroupV1: CgroupLayout {
         return values
     }
 
+    /// A value of 0 in `resources` leaves the limit unchanged; a CPU quota or memory limit of -1 removes it.
     func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
         var values: [(String, String)] = []
         let (cpu, memory) = ("\(mount)/cpu\(group)", "\(mount)/memory\(group)")

@@ -22,6 +22,7 @@ struct CgroupV2: CgroupLayout {
         }
     }
 
+    /// A value of 0 in `resources` leaves the limit unchanged; a negative CPU quota or memory limit removes it.
     func limitWrites(_ group: String, _ resources: ContainerResources) -> [(path: String, value: String)] {
         var values: [(String, String)] = []
         let path = mount + group

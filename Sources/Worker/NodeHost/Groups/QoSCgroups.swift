@@ -12,6 +12,7 @@ package final class QoSCgroups: Sendable {
         var groups: PodCgroupPaths
     }
     private let cgroups: Cgroups
+    /// The machine's CPU minus the reserved amount, which determines the weight of all pods together.
     private let milliCPU: Int64
     /// The memory limit of all pods together. It leaves the reserved memory to the machine's other programs.
     private let memoryBytesMax: Int64
@@ -35,6 +36,7 @@ package final class QoSCgroups: Sendable {
 
     /// Sets the CPU shares of the QoS cgroups. Returns the kernel's errors; throws if systemd does not create the
     /// cgroups.
+    /// `amount` is the sum of the Burstable pods' CPU requests, in millicores.
     package func applyShares(burstable amount: Int64, _ groups: PodCgroupPaths) throws -> [FileError] {
         try shares.withLock { current in
             let wanted = Shares(burstable: amount, groups: groups)
@@ -53,6 +55,7 @@ package final class QoSCgroups: Sendable {
     private func set(_ quality: QualityOfService, _ milliCPU: Int64, _ groups: PodCgroupPaths) throws -> [FileError] {
         var resources = ContainerResources()
         resources.cpuShares = Resources.shares(milliCPU: milliCPU)
+        // The Guaranteed class has no cgroup of its own. Its path is the parent cgroup of all pods.
         if quality == .guaranteed {
             resources.memoryLimitBytes = memoryBytesMax
             resources.processesMax = processesMax

@@ -32,6 +32,7 @@ package enum SliceProperties {
 
     /// Returns the properties for the limits in `resources`. A limit of 0 means unchanged and gets no property.
     package static func limits(_ resources: ContainerResources, isVersion2: Bool) -> [UnitProperty] {
+        // A negative value means no limit, which systemd writes as the largest number.
         func amount(_ value: Int64) -> BusValue { .long(value < 0 ? .max : UInt64(value)) }
         var properties: [UnitProperty] = []
         if resources.cpuShares > 0 {

@@ -41,6 +41,7 @@ package struct SystemdUnits: Sendable {
     /// Changes a unit's properties. The change lasts until the next reboot.
     func set(_ unit: String, _ properties: [UnitProperty]) throws {
         guard !properties.isEmpty else { return }
+        // `true` is the argument `runtime`: the change is not saved on disk.
         _ = try call(connect().connection, "SetUnitProperties", unit, [.bool(true), Self.argument(properties)])
     }
 

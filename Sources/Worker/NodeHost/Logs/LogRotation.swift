@@ -66,6 +66,7 @@ package struct LogRotation: Sendable {
         }
     }
 
+    /// Keeps the newest rotated files. `filesMax` includes the current log, and the names sort by time.
     private func removeOld(_ name: String, in folder: TenantDirectory) throws(FileError) {
         let rotatedNames = try folder.names().filter { $0.hasPrefix(name + ".") }
         for old in rotatedNames.dropLast(filesMax - 1) { try folder.remove(old) }

@@ -4,11 +4,13 @@ import Pods
 
 package struct ProgramRunner: Sendable {
     package struct Call: Sendable, Equatable {
+        /// The program, followed by its arguments.
         package var arguments: [String]
         /// The program's standard input.
         package var input: [UInt8]
         /// Variables in addition to the worker's own.
         package var environment: [String: String]
+        /// The timeout.
         package var seconds: Int
 
         package init(
@@ -22,6 +24,7 @@ package struct ProgramRunner: Sendable {
     }
 
     package struct Outcome: Sendable, Equatable {
+        /// The exit status. `output` and `errors` are the standard output and the standard error.
         package var status: Int32
         package var output: [UInt8]
         package var errors: String
