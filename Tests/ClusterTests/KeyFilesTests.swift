@@ -114,7 +114,7 @@ struct KeyFilesTests {
             var others = files.contents
             others["encryption.yaml"] = nil
             for sent in [files, KeyFiles(others)] {
-                try service.take(sent)
+                try service.install(sent)
                 #expect(try PrivateFile.read("\(directory)/encryption.yaml") == "newer")
             }
         }

@@ -132,7 +132,7 @@ private func pieces() -> [[UInt8]] {
             // Also with a correct checksum: otherwise the decoder never reads the bytes that it covers.
             let body = Array(bytes.dropLast(8))
             var sum = ByteWriter()
-            checksum.put(fixed: StateStore.checksum([body]))
+            sum.put(fixed: StateStore.checksum([body]))
             for bytes in [bytes, body + sum.bytes] {
                 guard let copy = MembersCopy(decoding: bytes) else { continue }
                 #expect(MembersCopy(decoding: copy.encode()) == copy)

@@ -61,7 +61,7 @@ import Testing
     @Test func `long names of pod and entry are cut in proportion`() {
         let namePrefix = DeviceClaimPlan.namePrefix(
             String(repeating: "p", count: 60), String(repeating: "e", count: 20))
-        #expect(base == String(repeating: "p", count: 41) + "-" + String(repeating: "e", count: 13))
+        #expect(namePrefix == String(repeating: "p", count: 41) + "-" + String(repeating: "e", count: 13))
     }
 
     @Test func `a pod that came to its node without the scheduler reserves its claim`() {
