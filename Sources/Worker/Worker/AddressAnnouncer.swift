@@ -1,6 +1,7 @@
-// Announces load balancer addresses on the node's networks, with ARP and neighbour discovery, and exchanges beacons
-// with the other workers. A dedicated thread owns the sockets and the election state, so that beacons stay on time
-// while the worker is busy.
+// Announces load balancer addresses on the node's networks, with ARP and neighbour discovery. The workers elect one of
+// them to answer for each address, by exchanging beacons: periodic Ethernet frames that list the addresses that the
+// sender can serve. A dedicated thread owns the sockets and the election state, so that beacons stay on time while the
+// worker is busy.
 import API
 import Glibc
 import Logging
@@ -110,6 +111,7 @@ private final class Mailbox: Sendable {
 private final class AnnouncerLoop {
     /// How often the node's devices are listed again, because one may have been recreated with a different address.
     static let deviceRefreshMilliseconds: Int64 = 5_000
+    /// The limit on the entries of `conflicts`.
     static let conflictsMax = 100
     /// A conflict is reported only after this long, because a worker's announcement may arrive before its first beacon.
     static let conflictGraceMilliseconds: Int64 = 1_000
@@ -127,7 +129,9 @@ private final class AnnouncerLoop {
     private let logger: Logger
     private var networks: [NetworkDevice: Network] = [:]
     private var currentAddresses = AnnouncedAddresses()
+    /// In milliseconds of the monotonic clock, like all times in this class.
     private var nextDeviceRefresh: Int64 = 0
+    /// The last error that was logged, so that it is not logged again; empty after a success.
     private var lastError = ""
     /// The addresses that another machine also uses, each with the time at which that was first seen, or nil once it
     /// has been reported.
@@ -157,6 +161,7 @@ private final class AnnouncerLoop {
     private func waitForEvent() {
         let ports = networks.values.flatMap { $0.port.descriptors }
         var pollDescriptors = ([mailbox.reader] + ports).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        // `group.due` is the time at which an election next has work; nil if it has none.
         let deadlines =
             networks.values.compactMap(\.group.due) + (currentAddresses.known.isEmpty ? [] : [nextDeviceRefresh])
         // A timeout of -1 makes `poll` wait indefinitely.
@@ -176,6 +181,7 @@ private final class AnnouncerLoop {
                 networks[device] = nil
             }
             for (device, addresses) in addressesByDevice {
+                // `device.link` is the device's MAC address.
                 if networks[device] == nil {
                     networks[device] = Network(
                         port: try LinkPort(device), group: AddressGroup(link: device.link, now: now))
@@ -198,6 +204,7 @@ private final class AnnouncerLoop {
             if let beacon = Beacon(frame: frame), let source = LinkAddress(frame[6..<12]) {
                 network.group.hear(beacon, from: source, now: Self.nowMilliseconds())
             } else if let packet = NeighbourPacket(frame: frame) {
+                // The packet is an ARP or neighbour discovery message.
                 if let answer = network.group.answer(to: packet) { network.port.send(answer) }
                 if network.group.isConflict(packet) { recordConflict(packet) }
             }
@@ -205,6 +212,7 @@ private final class AnnouncerLoop {
         let actions = network.group.advance(now: Self.nowMilliseconds())
         networks[device] = network
         Self.send(actions.beacons, network)
+        // Tell the network's machines, unasked, that these addresses are at this device (gratuitous ARP for IPv4).
         for address in actions.announced {
             for frame in NeighbourPacket.announcement(address, at: device.link) { network.port.send(frame) }
         }

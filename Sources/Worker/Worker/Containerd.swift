@@ -1,13 +1,14 @@
-// Configures, starts and supervises the worker's own containerd. It runs in its own session and is adopted by pid 1, so
-// it and all containers survive a restart of the worker. It has its own root, state directory and socket, separate from
-// any other containerd on the machine.
+// Configures, starts and supervises the worker's own containerd. It runs in its own session, so it and all containers
+// survive a restart of the worker. It is a child of the worker that started it; a later worker finds it through its
+// socket. It has its own root, state directory and socket, separate from any other containerd on the machine.
 import Glibc
 import Logging
 
 package struct Containerd: Sendable {
     /// The path of the CRI socket.
     package static let socket = "/run/tern/containerd.sock"
-    /// Seconds to wait for the socket after a start.
+    /// Seconds to wait for the socket to open after a start, or to close after SIGTERM. It is also the pause after a
+    /// failed attempt to launch containerd.
     static let startSecondsMax = 20
     private static let checkIntervalNanoseconds: UInt64 = 500_000_000
 
@@ -76,6 +77,8 @@ package struct Containerd: Sendable {
     /// because their shims are separate processes. A containerd that is only slow is never killed. `started` is the
     /// result of `ensureRunning`.
     package func keepRunning(_ started: pid_t?, logger: Logger) async {
+        // `child` is the containerd that this process started. One that an earlier worker started is watched only
+        // through its socket. `retryAt` is in monotonic milliseconds; 0 allows a start at once.
         var child = started
         var retryAt = 0
         while !Task.isCancelled {

@@ -30,6 +30,7 @@ package struct ExternalNetworking: Sendable {
         if configuration.overlay == .foreign {
             try Overlay.remove()
             try CNIConfigurationFile(in: directory, logger: logger).remove()
+            // These tables masquerade pod traffic, filter VXLAN packets, and drop forged source addresses of pods.
             tables += ["tern-network", "tern-tunnel", NodeTable.antiSpoofingName]
             if configuration.proxiesServices || configuration.enforcesPolicies { enableBridgeNetfilter() }
         }

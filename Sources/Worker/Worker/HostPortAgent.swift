@@ -1,5 +1,5 @@
-// Keeps the kernel's host port table in sync with the kubelet's list. A refused update is logged and retried. The table
-// stays when the worker stops, so that host ports work during a restart.
+// Keeps the kernel's nftables table for the pods' `hostPort`s in sync with the kubelet's list. A refused update is
+// logged and retried. The table stays when the worker stops, so that host ports work during a restart.
 import API
 import Logging
 import Network
@@ -68,6 +68,7 @@ final class HostPortAgent: Sendable {
                 rules, family: $0, reserved: Array(reserved.addresses), ownPorts: Array(reserved.nodePorts))
         }
         try NFTables().run(scripts.joined())
+        // `isOnLoopback` means that the host port is reachable at 127.0.0.1.
         for rule in rules where rule.isOnLoopback { try allowLoopbackRouting(to: rule.podAddress) }
         for family in families {
             var stale = StaleFlows()
@@ -77,7 +78,7 @@ final class HostPortAgent: Sendable {
     }
 
     /// Enables `route_localnet` on the pod's link, without which the kernel does not forward packets from 127.0.0.1.
-    /// This is safe because `NodeTable` drops loopback packets that arrive from outside.
+    /// This is safe because the node's own table (`NodeTable`) drops loopback packets that arrive from outside.
     private func allowLoopbackRouting(to pod: IPAddress) throws {
         guard let device = try LocalAddresses.device(towards: pod) else { return }
         try KernelSetting("net/ipv4/conf/\(device)/route_localnet").set(1)

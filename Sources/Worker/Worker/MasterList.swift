@@ -18,6 +18,7 @@ package struct MasterList: Sendable {
     /// The file in which the fetched addresses are saved, one per line.
     let file: String
     let client: RESTClient
+    /// The worker's local load balancer for the API, whose backends are the masters.
     let balancer: Balancer
     let logger: Logger
     /// Called with all the settings that a master returned.

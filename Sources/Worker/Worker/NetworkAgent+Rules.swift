@@ -12,6 +12,7 @@ extension NetworkAgent {
         _ peers: Set<IPAddress>, _ family: IPFamily, others: [CIDR] = [],
         number: UInt32 = OverlayPeer.defaultTunnelNumber
     ) -> String {
+        // `keyword` is `ip` or `ip6`. The script creates the table before deleting it, so that deleting cannot fail.
         let (ip, table) = (family.keyword, "\(family.keyword) tern-tunnel")
         let elements = peers.filter { $0.family == family }.sorted().map(\.description).joined(separator: ", ")
         let accepted = others.filter { $0.family == family }.map {

@@ -14,15 +14,17 @@ package final class NetworkAgent: Sendable {
 
     private let configuration: WorkerConfiguration
     private let client: any ObjectClient
+    /// Watches all Nodes, including this one. An `OverlayPeer` holds a Node's pod CIDRs, addresses and `tunnelNumber`,
+    /// which is its VXLAN network identifier (VNI).
     private let nodes: Informer<OverlayPeer>
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
     private let wakeUpSignal: AsyncStream<Void>.Continuation
-    /// The node's pod ranges: at most one per family, the primary family first.
+    /// The node's pod CIDRs as the kubelet reported them: at most one per family, the primary family first.
     private let podRanges = Mutex<[CIDR]>([])
     /// The current filter for incoming VXLAN packets; nil until the peers are known.
     private let tunnelFilter = Mutex<TunnelFilter?>(nil)
-    /// The devices through which pods of other nodes are reached.
+    /// The interface indexes of the devices through which pods of other nodes are reached.
     private let devices = Mutex<Set<UInt32>>([])
     /// Whether one of `devices` has lost a route or address, or has gone down.
     private let isDamaged = Mutex(false)
@@ -155,6 +157,7 @@ package final class NetworkAgent: Sendable {
         guard wasDamaged, let overlay else { return true }
         do {
             let state = try overlay.restore()
+            // `.whole` means that nothing was missing, and `.gone` that the device was deleted or replaced.
             if state != .whole { logger.notice("restoring overlay routes that another program removed") }
             return state != .gone
         } catch {
@@ -198,6 +201,7 @@ package final class NetworkAgent: Sendable {
 
     /// Updates the nftables table that restricts which addresses may send VXLAN packets to this node.
     private func updateTunnelFilter(_ overlay: Overlay) throws {
+        // Both are nil if the overlay does not use VXLAN.
         guard let peers = overlay.tunnelPeers, let number = overlay.tunnelNumber else { return }
         let wanted = TunnelFilter(peers: peers, number: number)
         guard wanted != tunnelFilter.withLock({ $0 }) else { return }
@@ -205,6 +209,7 @@ package final class NetworkAgent: Sendable {
         tunnelFilter.withLock { $0 = wanted }
     }
 
+    /// The nftables script for `filter`; empty if there is no filter yet.
     private func tunnelScript(_ filter: TunnelFilter?) -> String {
         guard let filter, let outerFamily = configuration.network.tunnelAddresses.first?.family else { return "" }
         return Self.tunnelScript(filter.peers, outerFamily, others: configuration.tunnelSources, number: filter.number)
@@ -218,6 +223,7 @@ package final class NetworkAgent: Sendable {
         }
         let overlay = try Overlay(me: me, backend: configuration.overlay, number: configuration.tunnelNumber)
         devices.withLock { $0 = Set(overlay.devices.values) }
+        // `rival` is the name of another program's VXLAN device that uses the default VNI.
         if let rival = overlay.rival, let number = overlay.tunnelNumber {
             logger.warning(
                 """

@@ -23,6 +23,7 @@ package struct NodeNetwork: Hashable, Sendable {
         guard podNetworks.firstOfEachFamily == podNetworks else {
             throw WorkerError("--cluster-cidr has two ranges of one family: \(clusterCIDR)")
         }
+        // Special addresses are the unspecified, loopback, link-local, multicast and reserved ones.
         guard !nodeAddresses.contains(where: \.isSpecial) else {
             throw WorkerError("--node-ip: other machines cannot reach \(nodeIP)")
         }
@@ -36,6 +37,7 @@ package struct NodeNetwork: Hashable, Sendable {
         return parsed
     }
 
+    /// Parses a comma-separated list. `flag` and `noun`, the name of one element, appear only in the error.
     private static func parseList<Value>(
         _ flag: String, _ text: String, _ noun: String, _ parse: (Substring) -> Value?
     ) throws(WorkerError) -> [Value] {

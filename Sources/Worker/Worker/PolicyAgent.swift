@@ -10,10 +10,13 @@ import Synchronization
 package final class PolicyAgent: Sendable {
     static let retryDelay: Duration = .seconds(1)
 
+    /// Watches the one ConfigMap in which the masters publish the allowed connections of this node's pods.
     private let compiledRules: Informer<PodFirewall>
-    /// Watches the NetworkPolicies. Masters of earlier releases do not let nodes read them; in that case only the pods
-    /// that are listed in the compiled rules (`compiledRules`) are restricted.
+    /// Watches which pods each NetworkPolicy isolates, so that a new pod is blocked until its compiled rules arrive.
+    /// Masters of earlier releases do not let nodes read NetworkPolicies; in that case only the pods that are listed in
+    /// `compiledRules` are restricted.
     private let networkPolicies: Informer<PodIsolation>
+    /// This node's pods and their current addresses.
     private let localPods = Mutex(NodeFirewall())
     private let isRepairRequested = Mutex(false)
     private let table: PolicyTable
@@ -22,7 +25,7 @@ package final class PolicyAgent: Sendable {
     private let wakeUpSignal: AsyncStream<Void>.Continuation
     private let logger: Logger
 
-    /// `load` runs an nftables script.
+    /// `services` are those that the node answers itself: the API and DNS. `load` runs an nftables script.
     package init(
         node: String, families: [IPFamily], services: [LocalService], client: any ObjectClient, logger: Logger,
         load: @escaping @Sendable (String) throws -> Void = { try NFTables().run($0) }
@@ -105,6 +108,8 @@ private actor PolicyTable {
     /// Forgets the applied table, because another program may have changed it.
     func invalidate() { applied = nil }
 
+    /// Loads the rules unless they are already applied. They are passed as a closure so that they are computed inside
+    /// the actor, and cannot become outdated while the call waits.
     func apply(_ currentRules: @Sendable () -> PodFirewall) throws {
         let desiredRules = currentRules()
         if desiredRules == applied { return }

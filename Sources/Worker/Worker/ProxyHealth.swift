@@ -43,6 +43,7 @@ struct ProxyHealth: Sendable {
     func httpResponse(_ path: String, at now: Int64, started: Int64? = nil) -> (status: Int, body: String)? {
         guard ["/healthz", "/livez", "/readyz"].contains(path) else { return nil }
         let isHealthy = isHealthy(at: now)
+        // `/livez` ignores eligibility, so a node that is being deleted loses traffic but still counts as alive.
         let isOK = isHealthy && (path == "/livez" || isNodeEligible)
         // A healthy proxy reports the current time, because it is up to date even if nothing has changed.
         let updated = Timestamp.microseconds(isOK ? now : (lastUpdated ?? 0))
@@ -63,11 +64,13 @@ struct ProxyHealth: Sendable {
 /// The HTTP servers for `healthCheckNodePort`, one per Service. Only one task at a time may call `sync`.
 final class HealthCheckPorts: Sendable {
     private struct Port {
+        /// The Service's name, its `healthCheckNodePort` and the number of its ready endpoints on this node.
         var health: ServiceHealth
         var server: HTTPServer
     }
     /// The open ports, by the Service's `namespace/name`.
     private let ports = Mutex<[String: Port]>([:])
+    /// Whether the proxy as a whole is healthy, as opposed to one Service.
     private let isHealthy: @Sendable () -> Bool
     private let group: any EventLoopGroup
     private let host: String

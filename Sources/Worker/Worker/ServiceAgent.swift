@@ -67,7 +67,7 @@ final class ServiceAgent: Sendable {
     private let states: Mutex<[IPFamily: ServiceState]>
     /// The DNS zone, shared with the DNS server. It is unrelated to the node's topology zone.
     private let dnsZone: SharedZone
-    /// The proxy's settings, one per IP family.
+    /// The proxy's settings, one per IP family; empty if another program proxies Services, so that only DNS is updated.
     private let places: [ProxySettings]
     private let wakeUps: AsyncStream<Void>
     /// Wakes `run`, which iterates over `wakeUps`. Signals that arrive while it is busy are merged into one.
@@ -114,12 +114,14 @@ final class ServiceAgent: Sendable {
 
     /// Runs until the task is cancelled; the rules stay in the kernel, so that services work while the worker restarts.
     func run(_ checks: HealthCheckPorts) async throws {
+        // Each `RuleKeeper` maintains the nftables table of one IP family.
         let keepers = try places.map { try RuleKeeper(place: $0, logger: logger) }
         services.start()
         slices.start()
         node.start()
         await services.waitForSync()
         await slices.waitForSync()
+        // The DNS server holds queries back until the zone is complete.
         dnsZone.markComplete()
         await node.waitForSync()
         wakeUpSignal.yield()
@@ -151,6 +153,7 @@ final class ServiceAgent: Sendable {
     /// Passes the load balancer addresses to the announcer. Call it only after their rules have been applied.
     private func announce() {
         guard let announcer else { return }
+        // Pairs of an address and whether this node can serve it.
         let addresses = states.withLock { states in
             places.flatMap { states[$0.family]?.announcedAddresses(except: $0.reserved).map { ($0, $1) } ?? [] }
         }
@@ -180,6 +183,7 @@ final class ServiceAgent: Sendable {
             metrics.recordApplied(oldestChangeTime)
             healthState.withLock { $0.recordUpdate(at: wallMilliseconds()) }
         }
+        // `hasWork` is true while a table is not installed, or while unused chains await their delayed deletion.
         if !allSucceeded || keepers.contains(where: \.hasWork) { scheduleRetry() }
         return allSucceeded
     }
@@ -242,6 +246,7 @@ final class ServiceAgent: Sendable {
 
     private func updateSlice(old: WatchedSlice?, new: WatchedSlice?) {
         states.withLock { states in
+            // Slices are stored by Service, so remove one that was deleted or now belongs to another Service.
             if let removed = old?.proxy, removed.service != new?.proxy?.service {
                 states[removed.family]?.remove(removed)
             }
@@ -275,6 +280,7 @@ final class ServiceAgent: Sendable {
 
 /// Deletes the conntrack entries of UDP flows whose endpoints no longer serve.
 enum ConntrackCleaner {
+    /// `stale` lists the addresses and ports to check, each with the endpoints that still serve there.
     static func run(_ stale: StaleFlows, _ family: IPFamily, _ logger: Logger) {
         guard !stale.isEmpty else { return }
         do {

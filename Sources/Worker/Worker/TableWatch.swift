@@ -13,7 +13,8 @@ struct TableWatch {
     /// `families` are those in which the node has a table.
     init(_ families: [IPFamily], _ logger: Logger) { (self.families, self.logger) = (families, logger) }
 
-    /// Runs until the task is cancelled; calls `repair` when the node's table is gone.
+    /// Runs until the task is cancelled; calls `repair` when `NodeTable`, which redirects the API and DNS Services, is
+    /// gone. That table stands for all of the worker's tables, because they are normally removed together.
     func run(_ repair: @Sendable () throws -> Void) async {
         while !Task.isCancelled {
             do { try await Task.sleep(for: Self.checkInterval) } catch { return }

@@ -68,6 +68,7 @@ extension WorkerConfiguration {
         (limits.containerLogBytesMax, limits.containerLogFilesMax) = (size.value, filesMax)
     }
 
+    /// Sets the disk usage at which the removal of unused images starts, and the usage down to which it continues.
     package mutating func setImageLimits(highPercent: Int, lowPercent: Int) throws(WorkerError) {
         guard (0...100).contains(highPercent), (0..<max(1, highPercent)).contains(lowPercent) else {
             throw WorkerError(

@@ -16,8 +16,10 @@ import Tracing
 package struct WorkerConfiguration: Sendable {
     /// The name of the Node.
     package var name: String
+    /// The node's addresses, the cluster's pod CIDRs, and the addresses of the API and DNS Services.
     package var network: NodeNetwork
     package var dataDirectory: String
+    /// The hosts and ports of the masters from the flags. Those learned later are in `mastersFile`.
     package var masters: [Backend]
     /// The cluster's CA, and the node's certificates and keys.
     package var files: NodeFiles
@@ -102,6 +104,7 @@ package struct WorkerConfiguration: Sendable {
     package var podProcessesMax: Int64 = 0
     /// The plan for stopping pods when the machine shuts down; nil if they are not stopped gracefully.
     package private(set) var shutdown: ShutdownPlan?
+    /// The image credential providers. Their executables are in `credentialPluginDirectory`.
     package private(set) var credentialPlugins: [CredentialPluginSettings] = []
     package private(set) var credentialPluginDirectory = ""
     /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
@@ -152,6 +155,7 @@ package struct WorkerConfiguration: Sendable {
     /// Enables graceful node shutdown. Both arguments are Go durations such as `1m30s`, and `critical` is the final
     /// part of `period`. Returns false if they are invalid.
     package mutating func setShutdown(period: String, forCriticalPods critical: String) -> Bool {
+        // `CredentialPluginSettings.duration` is a general parser of Go durations, and returns nanoseconds.
         guard let total = CredentialPluginSettings.duration(period), total > 0,
             let criticalPart = CredentialPluginSettings.duration(critical),
             let plan = ShutdownPlan(seconds: total / .second, criticalSeconds: criticalPart / .second)
@@ -186,6 +190,7 @@ package struct WorkerConfiguration: Sendable {
     package mutating func setTopology(policy: String, scope: String) -> Bool {
         guard let scope = TopologyScope(rawValue: scope) else { return false }
         topology.scope = scope
+        // `topology.policy` stays nil for `none`. Below, `mask.count` is the number of the machine's NUMA nodes.
         if policy == "none" { return true }
         topology.policy = TopologyPolicy(rawValue: policy)
         return topology.policy != nil

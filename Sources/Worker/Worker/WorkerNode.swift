@@ -24,17 +24,20 @@ package final class WorkerNode: Sendable {
     private let configuration: WorkerConfiguration
     private let group: any EventLoopGroup
     private let logger: Logger
-    /// Runs the balancer and the node's lease, which must not wait for other work.
+    /// A thread with raised priority for the balancer and the node's Lease, which must not wait for other work.
     private let urgentLoop = UrgentLoop()
+    /// The local TCP load balancer through which this worker and its pods reach a healthy master.
     private let balancer: Balancer
     private let client: RESTClient
     /// A separate client on `urgentLoop`, used only to renew the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
     private let servingTLS: ServerTLS
+    /// Keeps the Service proxy's rules and the DNS zone up to date.
     private let services: ServiceAgent
     /// Answers ARP and neighbour discovery for load balancer addresses; nil if that is disabled.
     private let announcer: AddressAnnouncer?
+    /// Sets up the pod network.
     private let network: NetworkAgent
     private let dns: DNSService
     private let hostPorts: HostPortAgent
@@ -82,6 +85,7 @@ package final class WorkerNode: Sendable {
             ? PolicyAgent(
                 node: configuration.name, families: network.families, services: configuration.localServices,
                 client: client, logger: logger) : nil
+        // `nameServerWatch` supplies the upstream servers in `run`.
         dns = DNSService(
             configuration: DNSConfiguration(
                 hosts: dnsAddresses, port: configuration.dnsPort, domain: configuration.clusterDomain,
@@ -269,10 +273,12 @@ package final class WorkerNode: Sendable {
         leaseClient.count(in: metrics)
         let runtimeMetrics = RuntimeMetrics(metrics)
         let runtime = RuntimeClient.connect(endpoint: endpoint, group: group).client.reportingCalls {
+            // The arguments are the CRI method's name, the call's duration and whether it succeeded.
             runtimeMetrics.record($0, seconds: $1 / .seconds(1), isGood: $2)
         }
         let (network, hostPorts, policies) = (network, hostPorts, policies)
         let external = configuration.overlay == .foreign ? externalNetworking : nil
+        // The reason why the node's network is not ready, or nil. With an external network, `network` is not asked.
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
         return try Kubelet(
             configuration: settings, client: client, runtime: runtime, group: group, logger: logger,

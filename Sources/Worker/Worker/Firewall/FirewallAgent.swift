@@ -12,6 +12,7 @@ struct FirewallAgent {
     /// because the contents of sets can change without any rule changing.
     private static let checksPerProbe = 10
 
+    /// One check for each IP family of the cluster.
     var checks: [FirewallCheck]
     var opensFirewall: Bool
     var logger: Logger
@@ -33,6 +34,7 @@ struct FirewallAgent {
             for (i, check) in checks.enumerated() {
                 let state = states[i]
                 do {
+                    // The check blocks, so it runs on its own thread with a timeout. The two texts name it in errors.
                     states[i] = try await TimedFileOperation.run("look at", "the firewall") {
                         try runCheck(check, state)
                     }

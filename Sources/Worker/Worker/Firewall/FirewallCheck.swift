@@ -7,6 +7,7 @@ import Proxy
 package struct FirewallCheck: Sendable {
     /// The cluster's range of pod addresses.
     package var range: CIDR
+    /// The Services that the node answers itself: the API and DNS.
     package var services: [LocalService]
 
     package init(_ range: CIDR, services: [LocalService]) { (self.range, self.services) = (range, services) }
@@ -55,6 +56,7 @@ package struct FirewallCheck: Sendable {
         var hasher = Hasher()
         hasher.combine(state.legacyRules)
         hasher.combine(state.baseChains)
+        // Each element is `[family, table name]`. `rules` returns the rules' handles, which change with every rewrite.
         let tables = Set(state.baseChains.map { [$0.place.family, $0.place.table] })
         for table in tables.sorted(by: { $0.joined(separator: " ") < $1.joined(separator: " ") }) {
             hasher.combine(try NetfilterSocket().rules(table[0], table[1]))
@@ -78,6 +80,7 @@ package struct FirewallCheck: Sendable {
         }
         if commands.contains(where: { $0[0] == "ufw" }) {
             let added = try Subprocess.run(["ufw", "show", "added"])
+            // Leave out commands that would overwrite one of the administrator's blocking ufw rules.
             commands.removeAll { FirewallRemedy.replaces($0, added: added) }
         }
         return Blockage(drops: drops, commands: commands)
@@ -110,7 +113,9 @@ private struct RuleState {
     var baseChains: [NetfilterSocket.BaseChain]
     /// Whether legacy iptables has a `filter` table. Only `legacyProgram` can list its rules.
     var hasLegacyRules = false
+    /// The name of the legacy iptables program for this family.
     var legacyProgram: String
+    /// The output of `legacyProgram -S`; empty if there is no such table or the program is not installed.
     var legacyRules = ""
 
     var hasFirewall: Bool { !baseChains.isEmpty || hasLegacyRules }

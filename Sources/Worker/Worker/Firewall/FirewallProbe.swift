@@ -52,6 +52,7 @@ struct FirewallProbe {
     /// Sends the probes and returns the directions that the firewall blocks. Throws if the kernel produces no trace,
     /// because that must not count as a pass.
     func run(_ baseChains: [NetfilterSocket.BaseChain], hasLegacyRules: Bool) throws -> [FirewallDrop] {
+        // A temporary veth pair, whose two ends stand for a pod's link and for the link to other machines.
         let link = try ProbeLink(pod: pod, world: world, local: local)
         let result = Result { () throws -> [FirewallDrop] in
             try enableForwarding()
@@ -81,6 +82,7 @@ struct FirewallProbe {
     /// The temporary table. It turns on tracing for the probes before any other chain, forwards the probe from `world`
     /// to the pod, and drops all probes after every other chain.
     private var script: String {
+        // `ip` or `ip6`, as nft names the family.
         let ip = family.keyword
         return """
             table \(ip) \(Self.table) {}
@@ -144,9 +146,11 @@ struct FirewallProbe {
     ) throws(WorkerError) -> FirewallDrop? {
         guard !steps.isEmpty else { throw WorkerError("the kernel does not tell the way of packets") }
         guard let last = steps.last, last.isDrop else {
+            // The trace ends without a drop. Legacy iptables does not appear in it, so that is the likely cause.
             if hasLegacyRules { return FirewallDrop(direction, nil) }
             throw WorkerError("a packet was lost, and no rule dropped it")
         }
+        // The probe's own table drops last, so every firewall has accepted the packet.
         if last.place.table == table { return nil }
         // Find the last base chain in the trace, because the dropping rule may be in a chain that it jumps to.
         guard !last.place.table.hasPrefix("tern-"),

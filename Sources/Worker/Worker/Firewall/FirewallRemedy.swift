@@ -15,6 +15,7 @@ package struct FirewallRemedy: Hashable, Sendable {
     package var chains: [ChainID]
     /// The output of `iptables-legacy -S`; empty if there is no such table.
     package var legacyRules: String
+    /// The name of the legacy iptables program for the IP family.
     var legacyProgram: String
     /// Whether the machine has the program `nft`.
     package var hasNft: Bool
@@ -37,6 +38,7 @@ package struct FirewallRemedy: Hashable, Sendable {
         // firewalld uses either its own table or chains in the iptables tables.
         if place.table == "firewalld" || names.contains("INPUT_ZONES") { return .firewalld }
         if names.contains(where: { $0.hasPrefix("ufw") }) { return .ufw }
+        // Prefer `nft`. Without it, only the tables that `iptables-nft` creates can be changed, with that program.
         let isIptablesTable = place.family != "inet" && place.table == "filter"
         return hasNft || !isIptablesTable ? .nft : .iptables
     }

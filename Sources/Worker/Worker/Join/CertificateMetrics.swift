@@ -13,6 +13,7 @@ struct CertificateMetrics: Sendable {
             help: "Failed renewals of the node's client certificate.")
         servingFailures = registry.counter(
             "kubelet_server_expiration_renew_errors", help: "Failed renewals of the kubelet's serving certificate.")
+        // Adding 0 makes the counters appear before the first failure.
         for family in [clientFailures, servingFailures] { family.add(0) }
         let client = registry.gauge(
             "kubelet_certificate_manager_client_ttl_seconds",
@@ -22,6 +23,7 @@ struct CertificateMetrics: Sendable {
             help: "Seconds until the kubelet's serving certificate ends.")
         registry.onCollect {
             Self.setRemainingSeconds(files.certificate, client)
+            // A dual-purpose certificate is a client certificate that the kubelet also serves with.
             let servingPath = files.hasDualPurposeCertificate ? files.certificate : files.servingCertificate
             Self.setRemainingSeconds(servingPath, serving)
         }

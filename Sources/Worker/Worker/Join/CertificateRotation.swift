@@ -58,6 +58,7 @@ package struct CertificateRotation: Sendable {
     private static let signingWait: Duration = .seconds(10)
 
     private let node: String
+    /// The node's IP addresses, which the serving certificate must list.
     private let addresses: [String]
     private let files: NodeFiles
     private let client: any ObjectClient
@@ -85,7 +86,8 @@ package struct CertificateRotation: Sendable {
     /// Runs until the task is cancelled.
     func run() async {
         let jitter = Double.random(in: 0..<1)
-        // Handle the serving certificate first, because a dual-purpose certificate is replaced by two separate ones.
+        // Handle the serving certificate first, because a dual-purpose certificate (one for both client and server) is
+        // replaced by two separate ones.
         var renewals = [Renewal(.serving), Renewal(.client)]
         while !Task.isCancelled {
             for i in renewals.indices {
@@ -113,6 +115,7 @@ package struct CertificateRotation: Sendable {
         }
     }
 
+    /// Posts a CertificateSigningRequest unless one is pending, and acts on its outcome.
     private func renew(_ renewal: inout Renewal, _ now: Renewal.Time, _ signingWait: Duration) async throws {
         let isServing = renewal.purpose == .serving
         let request = SigningRequest(node: node, addresses: isServing ? addresses : [], purpose: renewal.purpose)
@@ -126,6 +129,7 @@ package struct CertificateRotation: Sendable {
                 renewal.posted = nil
                 throw error
             }
+            // If the kubelet also serves with the old client certificate, copy it before it is overwritten.
             if !isServing { try files.saveDualPurposeAsServing() }
             try files.write(issued, isServing: isServing)
             renewal.reset(from: now)
@@ -161,6 +165,7 @@ package struct CertificateRotation: Sendable {
         let name = renewal.purpose == .serving ? "serving" : "client"
         let message = "The kubelet's \(name) certificate is not renewed: \(problem)"
         logger.warning("\(message)")
+        // As in Kubernetes' kubelet, an event about a Node has the node's name as its UID.
         let reference = ObjectReference(
             apiVersion: "", kind: "Node", namespace: "", name: node, uid: node, resourceVersion: "")
         events.record(reference, warning: true, reason: "CertificateNotRenewed", message: message, through: client)

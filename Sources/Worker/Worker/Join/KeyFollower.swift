@@ -14,10 +14,11 @@ package final class KeyFollower: Sendable {
     static let checkInterval: Duration = .seconds(600)
 
     private struct State {
-        /// When a token that was signed with an old key was last dropped.
+        /// When a token that was signed with an old key was last dropped; initially the worker's start.
         var droppedAt: Time
         /// The keys that were last reported in the Node's annotation.
         var reported: NodeKeys?
+        /// When the annotation was last checked or written.
         var reportedAt: Time?
     }
     private let node: String
@@ -44,10 +45,11 @@ package final class KeyFollower: Sendable {
     /// Adopts the keys in `settings`, which come from a master. `dropTokens` drops the tokens that the given key did
     /// not sign, and returns whether there were any.
     package func follow(_ settings: JSON, now: Time, dropTokens: (_ key: String) -> Bool) async {
-        // Masters of the first release do not publish their CAs.
+        // The cluster's CA certificates as PEM. Masters of the first release do not publish them.
         guard let authorities = settings[NodeKeys.authorities]?.string else { return }
         do {
             try installAuthorities(authorities)
+            // The ID of the key with which the masters now sign service account tokens.
             let key = settings[NodeKeys.tokenKey]?.string ?? ""
             if dropTokens(key) { state.withLock { $0.droppedAt = now } }
             let areTokensRefreshed = state.withLock { now - $0.droppedAt >= Self.tokenRefreshTime }
@@ -89,6 +91,7 @@ package final class KeyFollower: Sendable {
     /// signed all pod tokens, and is empty while some may still be from an older key.
     private func keysInUse(tokens: String) throws(PKIError) -> NodeKeys {
         let authorities = try Self.authorities(try PrivateFile.read(files.authority))
+        // A dual-purpose certificate is a client certificate that the kubelet also serves with.
         let serving = files.hasDualPurposeCertificate ? files.certificate : files.servingCertificate
         var issuers: Set<String> = []
         for path in [files.certificate, serving] {

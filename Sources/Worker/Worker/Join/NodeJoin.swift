@@ -23,6 +23,7 @@ package struct NodeJoin: Sendable {
     package var node: String
     /// The node's address, or a comma-separated IPv4 and IPv6 address.
     package var address: String
+    /// The hosts and ports of the masters.
     package var servers: [Backend]
     package var token: String
     /// `sha256:` and the hexadecimal hash of the CA's certificate (its DER bytes).
@@ -59,6 +60,7 @@ package struct NodeJoin: Sendable {
             if let withPort = Backend(address) { return withPort }
             let isName = !address.isEmpty && address.utf8.allSatisfy { isHostNameByte($0) }
             if isName || IPAddress(address) != nil { return Backend(host: address, port: defaultPort) }
+            // The remaining valid form is an IPv6 address in brackets without a port.
             return address.hasSuffix("]") ? Backend("\(address):\(defaultPort)") : nil
         }
         return parsed.isEmpty || parsed.contains(nil) ? nil : parsed.compactMap(\.self)
@@ -92,6 +94,7 @@ package struct NodeJoin: Sendable {
     package func clockSkewError(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {
+        // `trouble` describes the difference between the clocks; it is nil if that is small enough.
         guard "\(error)".contains("CERTIFICATE_VERIFY_FAILED"),
             let trouble = await MasterClock.difference(servers, group: group, logger: logger)?.trouble
         else { return nil }
@@ -111,6 +114,7 @@ package struct NodeJoin: Sendable {
                 "\(files.authority) does not have the hash that was given; remove it to join another cluster")
         }
         if !Files.exists(files.certificate) {
+            // The API client reads the token from this file.
             try Files.write(token, to: files.token, mode: 0o600)
             let client = try makeClient(authority, identity: nil, group, logger)
             let issued: IssuedCertificate

@@ -10,12 +10,14 @@ struct SigningDenial: Error, Sendable, Hashable, CustomStringConvertible {
 
 package struct SigningRequest: Sendable {
     static let pollInterval: Duration = .milliseconds(200)
+    /// The slower interval for a request that is still pending after the time given to `run`.
     private static let overduePollInterval: Duration = .seconds(2)
     package static let waitSecondsMax = 120
 
     package enum Purpose: Sendable { case client, serving }
 
     package var node: String
+    /// The IP addresses for a serving certificate; ignored for a client certificate.
     package var addresses: [String]
     package var purpose: Purpose
 
@@ -68,6 +70,7 @@ package struct SigningRequest: Sendable {
         let generated = try CertificateRequest.make(spec)
         var object = Self.object(generated.requestPEM, purpose)
         let posted = PostedRequest(name: "csr-" + Self.randomSuffix(), keyPEM: generated.keyPEM)
+        // Replace the object's `generateName` with the chosen name.
         object["metadata"] = ["name": .string(posted.name)]
         try save(posted)
         do throws(StatusError) {

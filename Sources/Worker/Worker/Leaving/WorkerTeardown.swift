@@ -45,9 +45,11 @@ package struct WorkerTeardown {
         }
         // Delete the directory only if all went well, so that no files are removed through a remaining mount.
         if leftovers.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
+        // Kill the process that keeps the worker's listening sockets open between two runs.
         SocketKeeper(dataDirectory: dataDirectory, logger: Logger(label: "tern.worker")).release()
         for step in [removeOverlay, removeAddresses, removeTables, removeConfiguration] { attempt(step) }
         for folder in Self.cgroups { Self.removeCgroup(folder) }
+        // With the systemd cgroup driver, the pods' parent cgroup has another name than `kubepods`.
         attempt { try Cgroups().removeIfUnused(PodCgroupPaths(driver: .systemd).top) }
         return leftovers
     }
@@ -81,6 +83,7 @@ package struct WorkerTeardown {
 
     private func removeOverlay() throws {
         try Overlay.remove()
+        // An interrupted firewall check may have left its veth pair behind.
         try ProbeLink.remove()
     }
 

@@ -9,6 +9,7 @@ package struct CNIPlugins: Sendable {
     package static let distributionFolders = ["/usr/lib/cni", "/usr/libexec/cni"]
 
     private let folder: String
+    /// The distribution's directories, whose plugins are linked into `folder`.
     private let sources: [String]
 
     package init(folder: String = Self.folder, sources: [String] = Self.distributionFolders) {

@@ -34,6 +34,7 @@ package enum ProcessMemory {
         guard case .success(let text) = Result(catching: { try Files.text("/proc/self/statm") }),
             let residentPages = text.split(separator: " ").dropFirst().first.flatMap({ Int($0) })
         else { return true }
+        // Resident memory also includes code and stacks, so allow twice the heap's limit.
         return residentPages * Int(getpagesize()) <= 2 * trimmedHeapBytesMax
     }
 

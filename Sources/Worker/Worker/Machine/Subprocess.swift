@@ -221,11 +221,12 @@ package enum Subprocess {
         return child
     }
 
-    /// Reads until end of file. Returns nil if the deadline, in monotonic milliseconds, passes first.
+    /// Like `readBytes`, but decodes the result as UTF-8.
     private static func readAll(_ descriptor: Int32, until deadline: Int) -> String? {
         readBytes(descriptor, until: deadline).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// Reads until end of file. Returns nil if the deadline, in monotonic milliseconds, passes first.
     private static func readBytes(_ descriptor: Int32, until deadline: Int) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65536)

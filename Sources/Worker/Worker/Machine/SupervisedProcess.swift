@@ -26,6 +26,8 @@ package struct SupervisedProcess: Sendable {
             logger.notice("the \(name) that runs is another program or has other flags: it is replaced")
             await stop()
         }
+        // `child` is set only if this process started the helper, and must therefore reap it. `process.pid` also finds
+        // a helper that an earlier supervisor started.
         var child: pid_t?
         while !Task.isCancelled {
             if let pid = child, Subprocess.hasEnded(pid) {

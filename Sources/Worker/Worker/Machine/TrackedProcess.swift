@@ -25,6 +25,7 @@ package struct TrackedProcess: Sendable {
         guard let pid, let path = command.first, let expectedBinary = Files.status(path),
             let runningBinary = Files.status("/proc/\(pid)/exe")
         else { return false }
+        // Each argument ends with a NUL, so the last element is empty and is dropped below.
         let arguments = Self.text("/proc/\(pid)/cmdline").split(separator: "\0", omittingEmptySubsequences: false)
         return (runningBinary.device, runningBinary.inode) == (expectedBinary.device, expectedBinary.inode)
             && arguments.dropLast().map(String.init) == command

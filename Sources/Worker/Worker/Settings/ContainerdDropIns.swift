@@ -37,6 +37,7 @@ package struct ContainerdDropIns: Sendable {
 
     private func read(_ path: String) throws -> TOMLTables {
         var tables = try TOMLTables(try Files.text(path, limit: Self.bytesMax))
+        // `$0` is a value's path, so `$0[0]` is its top-level table or key.
         tables.filter { !Self.protectedKeys.contains($0[0]) }
         tables.rename(Self.criTable.current, to: Self.criTable.older)
         return tables

@@ -33,6 +33,8 @@ package struct KubeletFile: Sendable {
     private mutating func read(_ json: JSON, below path: String) throws(WorkerError) {
         for member in json.object?.members ?? [] where path != "" || !["kind", "apiVersion"].contains(member.key) {
             let field = path + member.key
+            // `KubeletFields.all` has the known fields by dotted path, such as `authorization.mode`. An object that
+            // only groups known fields is not listed itself, and is read recursively.
             if let known = KubeletFields.all[field] {
                 try translate(field, member.value, known)
             } else if member.value.object != nil, KubeletFields.all.keys.contains(where: { $0.hasPrefix(field + ".") })
@@ -50,6 +52,7 @@ package struct KubeletFile: Sendable {
         guard known.type.accepts(value) else { throw WorkerError("\(field) must be \(known.type.rawValue)") }
         switch known.handling {
         case .unsupported: if !KubeletFields.isUnset(value) { ignoredFields.append(field) }
+        // The field cannot be configured in Tern; `values` are those that match its behaviour.
         case .fixed(let values):
             // An explicit `false` counts as set, because it may try to turn off something that is always on.
             let isSet = !KubeletFields.isUnset(value) || value == false
@@ -64,6 +67,7 @@ package struct KubeletFile: Sendable {
     private mutating func addFlag(_ field: String, _ name: String, _ value: JSON) {
         func set(_ text: String?) { settings.append(Setting(field: field, flag: name, value: text)) }
         switch (field, value) {
+        // Serial pulls become `--max-parallel-image-pulls=1`.
         case ("serializeImagePulls", let value): if value == true { set("1") }
         case (_, .bool(let isOn)): settings.append(Setting(field: field, flag: isOn ? name : "no-" + name))
         case ("evictionHard", .object(let signals)):
