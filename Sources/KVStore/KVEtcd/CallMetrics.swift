@@ -11,6 +11,7 @@ private final class MethodCounters: Sendable {
     let started = Atomic<UInt64>(0)
     /// The finished calls, indexed by gRPC status code.
     private let handledByCode: [Counter]
+    /// The histogram that all methods share; nil if durations are not measured.
     let durations: MetricFamily?
     /// Counts a call's outcome. The closure is created once, so that calls allocate nothing.
     let recordOutcome: @Sendable (GRPCCode) -> Void
@@ -42,6 +43,7 @@ final class CallMetrics: Sendable {
     ]
     private static let bucketSeconds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
     private static let labels = ["grpc_method", "grpc_service", "grpc_type"]
+    /// The counted calls, grouped by service and `grpc_type` label. `methods` has names separated by spaces.
     private static let methods: [(service: String, type: String, methods: String)] = [
         ("etcdserverpb.KV", "unary", "Range Put DeleteRange Txn Compact"),
         ("etcdserverpb.KV", "server_stream", "RangeStream"),

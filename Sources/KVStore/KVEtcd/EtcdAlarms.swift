@@ -34,6 +34,7 @@ struct EtcdAlarm: Hashable, Sendable {
 
     /// All alarms that this member knows.
     static func raised(_ status: ReplicaStatus) -> [EtcdAlarm] {
+        // `wrong` has the members with a wrong state. `isUndecided` means that no majority agrees on a state.
         let troubles = status.stateTroubles
         return (status.refusesGrowth ? [EtcdAlarm(member: status.id.rawValue, kind: .noSpace)] : [])
             + (troubles.isUndecided ? [EtcdAlarm(member: 0, kind: .corrupt)] : [])

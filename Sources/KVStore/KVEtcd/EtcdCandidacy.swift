@@ -21,6 +21,7 @@ struct EtcdCandidacy: Sendable {
 
     static func prefix(_ name: [UInt8]) -> Key { Key(name + Array("/".utf8)) }
 
+    /// A candidate's key: the prefix, followed by the ID of its lease in hexadecimal.
     static func key(_ prefix: Key, _ lease: LeaseID) -> Key {
         Key(prefix.bytes + Array(String(lease.rawValue, radix: 16).utf8))
     }
@@ -109,6 +110,7 @@ extension EtcdService {
     }
 
     /// Creates the candidate's key, or finds its existing one, which is then returned as `existing`.
+    /// `registration` is the result of the transaction that did so. A lease ID of 0 asks for a new lease.
     func registerCandidate(
         _ name: [UInt8], lease requestedID: Int64, value: [UInt8]
     ) async throws(GRPCStatus) -> (
@@ -120,6 +122,7 @@ extension EtcdService {
             prefix: prefix, key: EtcdCandidacy.key(prefix, lease), revision: .zero, lease: lease)
         let result = try await transact(
             Txn(
+                // With the revision still zero, the comparison holds only if the key does not exist.
                 compares: [candidacy.hasSameCreateRevision], success: [.put(candidacy.key, value, lease: lease)],
                 failure: [.range(RangeRequest(KeyRange(candidacy.key)))]))
         candidacy.revision = result.revision
@@ -144,6 +147,7 @@ extension EtcdService {
                     return
                 } catch {
                     switch error {
+                    // A change of users or roles is retried at once; timeouts and the like after a pause.
                     case .refused(.authChanged): continue
                     case .stopped, .refused: return
                     default: break

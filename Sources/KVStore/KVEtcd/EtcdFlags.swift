@@ -24,7 +24,7 @@ package struct EtcdFlags: Hashable, Sendable {
         }
     }
 
-    /// Accepts one dash or two, and the value behind `=` or as the next argument.
+    /// Accepts one dash or two, and the value behind `=` or as the next argument, which is then taken from `rest`.
     private mutating func parse(_ argument: String, _ rest: inout ArraySlice<String>) throws(EtcdFlagError) {
         guard argument.hasPrefix("-"), argument != "-", argument != "--" else { return arguments.append(argument) }
         let text = argument.dropFirst(argument.hasPrefix("--") ? 2 : 1)
@@ -61,6 +61,7 @@ package struct EtcdFlags: Hashable, Sendable {
 
     /// Passes one of etcd's flags on, ignores it with a warning, or refuses it.
     private mutating func apply(_ name: String, _ kind: Kind, _ value: String) throws(EtcdFlagError) {
+        // A flag that takes a value counts as on if the value is not empty.
         let isOn = kind.isSwitch ? try Self.boolean(name, value) : !value.isEmpty
         switch kind.effect {
         case .forwarded:

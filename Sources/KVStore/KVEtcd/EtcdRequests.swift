@@ -10,6 +10,7 @@ struct EtcdRange {
     var key: [UInt8] = []
     var end: [UInt8] = []
 
+    /// The selected keys. A single zero byte as the key stands for the first possible key.
     func range() throws(GRPCStatus) -> KeyRange {
         guard !key.isEmpty else { throw EtcdStatus.emptyKey }
         if end.isEmpty { return KeyRange(Key(key)) }
@@ -74,6 +75,7 @@ package enum EtcdRequests {
         return low <= effectiveHigh ? low...effectiveHigh : -1 ... -1
     }
 
+    /// Decodes a `PutRequest`. `keepsValue` and `keepsLease` are etcd's `ignore_value` and `ignore_lease`.
     package static func put(_ reader: ProtobufReader) throws(GRPCStatus) -> PutRequest {
         var reader = reader
         var request = PutRequest(key: Key([]), value: [])

@@ -129,6 +129,7 @@ extension TxnResult {
 }
 
 extension OpResult {
+    /// Whether the operation itself changed a key. A nested transaction does not: its operations count one by one.
     fileprivate var isChange: Bool {
         switch self {
         case .put: true

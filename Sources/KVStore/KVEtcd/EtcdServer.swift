@@ -56,6 +56,7 @@ package final class EtcdServer: Sendable {
         let web = EtcdWeb(replica, version: configuration.version, metrics: registry)
         let service = EtcdService(replica, configuration, metrics: registry)
         let monitorService = HTTPClosureService { request, response in web.answer(PlainRequest(request, response)) }
+        // Serves a request that is not gRPC. `token` is its `Authorization` header, if any.
         let serveClientRequest: @Sendable (PlainRequest, String?) -> Void = { request, token in
             let grpcService: any GRPCService = token.map { AuthorizedService(service: service, token: $0) } ?? service
             if configuration.gateway?.answer(request, by: grpcService) != true { web.answer(request) }

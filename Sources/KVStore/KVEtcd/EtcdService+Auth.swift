@@ -22,7 +22,8 @@ extension EtcdService {
         }
     }
 
-    /// Serves the Auth calls on a master, whose store has no users: reads get an empty answer and changes are refused.
+    /// Serves the Auth calls of a store without users, such as the one built into a Tern master (control-plane node).
+    /// The status, the lists and `AuthDisable` get an empty answer; all other calls are refused.
     private func handleWithoutUsers(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "AuthStatus", "AuthDisable", "UserList", "RoleList": serveUnary(call, replyEmpty)
@@ -48,6 +49,7 @@ extension EtcdService {
                 writer.uint64(3, table.revision)
             }
         case "UserGet":
+            // Users may also read their own entry and, in the next case, their own roles.
             try requireRoot(call, table, users) { $0 == name }
             guard let user = table.users[name] else { throw EtcdStatus.userNotFound }
             return nameListResponse(user.roles)
@@ -132,7 +134,8 @@ extension EtcdService {
         }
     }
 
-    /// Replicates a change of the table, and returns the changed table.
+    /// Replicates a change of the table, and returns the changed table. If another change came first, `edit` runs
+    /// again on the newer table.
     @discardableResult
     private func updateAuthTable(
         _ users: EtcdUsers, _ edit: (inout AuthTable) throws(GRPCStatus) -> Void

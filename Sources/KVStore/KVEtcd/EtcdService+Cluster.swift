@@ -10,6 +10,7 @@ import Raft
 
 extension EtcdService {
     /// Tern's own field, which etcd does not have: marks a member that is a witness, and a request to add one.
+    /// A witness votes but stores no keys.
     package static let witnessField: UInt32 = 1001
     /// The name that an added witness gets, because a witness cannot write its own name into the member list.
     static let addedWitnessName = "witness"
@@ -28,6 +29,7 @@ extension EtcdService {
         }
     }
 
+    /// Writes the fields of etcd's `Member`: 1 ID, 2 name, 3 peer URLs, 4 client URLs, 5 whether it is a learner.
     private func write(_ member: ReplicaMember, _ writer: inout ProtobufWriter) {
         writer.uint64(1, member.id.rawValue)
         writer.string(2, member.name)
@@ -59,6 +61,7 @@ extension EtcdService {
         members.filter { $0.role == .voter && !$0.isWitness }
     }
 
+    /// Adds a member under a random ID. Request fields: 1 peer URLs, 2 whether it stays a learner.
     func memberAdd(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let address = try peerAddress(EtcdRequests.strings(1, message))
         let isLearner = try (EtcdRequests.integerFields(message)[2] ?? 0) != 0
@@ -84,6 +87,7 @@ extension EtcdService {
         }
     }
 
+    /// Changes a member's peer address. Request fields: 1 ID, 2 peer URLs.
     func memberUpdate(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let address = try peerAddress(EtcdRequests.strings(2, message))
         replyAsync(call) { [self] () async throws(GRPCStatus) in
@@ -129,6 +133,7 @@ extension EtcdService {
         }
     }
 
+    /// Makes a learner a voter, and waits up to two seconds for that.
     func memberPromote(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let member = try requestedMember(message)
         guard member.role == .learner else { throw EtcdStatus.notLearner }

@@ -18,15 +18,18 @@ extension EtcdService {
         }
     }
 
-    /// Joins the election, and answers with a `LeaderKey` once the caller leads.
+    /// Joins the election, and answers with a `LeaderKey` once the caller leads. Request fields: 1 name, 2 lease,
+    /// 3 value.
     private func campaign(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let name = try EtcdRequests.bytes(1, message)
         let value = try EtcdRequests.bytes(3, message)
         let lease = try EtcdRequests.integerFields(message)[2] ?? 0
         let waiter = ChangeWaiter(replica, call)
+        // The call may wait for long, so its request must not keep using the client's flow-control window.
         call.releaseInput()
         replyToLockOrElection(call) { [self] () async throws(GRPCStatus) in
             let (candidacy, registration, existing) = try await registerCandidate(name, lease: lease, value: value)
+            // A repeated campaign with the same lease keeps its place and only updates its value.
             if let existing, existing.value != value {
                 do throws(GRPCStatus) { _ = try await proclaim(candidacy, value) } catch {
                     withdraw(candidacy)
@@ -59,6 +62,7 @@ extension EtcdService {
         }
     }
 
+    /// Writes the value to the candidate's key. Throws if that key was deleted or created anew.
     private func proclaim(_ candidacy: EtcdCandidacy, _ value: [UInt8]) async throws(GRPCStatus) -> TxnResult {
         let result = try await transact(
             Txn(
@@ -94,6 +98,7 @@ extension EtcdService {
 // MARK: Observers
 
 extension EtcdService {
+    /// Serves the `Leader` call: answers with the current leader's key and value.
     private func electedLeader(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let prefix = EtcdCandidacy.prefix(try EtcdRequests.bytes(1, message))
         replyToLockOrElection(call) { [self] () async throws(GRPCStatus) in
@@ -122,7 +127,7 @@ extension EtcdService {
     }
 
     /// Sends the proclamations of the current leader until its leadership ends, or waits for a leader. Returns false
-    /// if the call is closed.
+    /// if the call is closed, and true if the caller must call again to look up the leader anew.
     private func streamProclamations(_ prefix: Key, _ call: GRPCServerCall, _ waiter: ChangeWaiter) async -> Bool {
         let view = replica.view()
         guard mayObserve(prefix, call) else { return false }

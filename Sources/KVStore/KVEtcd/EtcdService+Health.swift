@@ -6,6 +6,7 @@ import Protobuf
 import Synchronization
 
 extension EtcdService {
+    /// The prefix of the names of etcd's gRPC services.
     private static let knownPrefix = "etcdserverpb."
 
     /// Whether the request names one of etcd's services, or, with an empty name, the whole server.

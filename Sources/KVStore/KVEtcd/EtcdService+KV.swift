@@ -11,6 +11,8 @@ extension EtcdService {
     /// The approximate size of one `RangeStream` message.
     static let chunkBytes = 512 << 10
 
+    /// Serves `Range`. A linearizable read first waits for a read barrier, which completes when this member has applied
+    /// every change that was committed before the call.
     func range(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let (request, isSerializable) = try EtcdRequests.range(ProtobufReader(message))
         if isSerializable { return replyToRange(call, request) }
@@ -29,6 +31,7 @@ extension EtcdService {
             let respond: @Sendable (RangeResult) -> Void = { [self] result in
                 call.reply(ProtobufWriter.response(header(revision)) { $0.range(result) })
             }
+            // An upper bound on the records to visit. `ReadPool.run` runs small work at once, and the rest on a thread.
             let visits = view.visits(request)
             guard visits <= ReadPool.inlineRecordsMax else {
                 return ReadPool.run(call, visiting: visits) { respond(view.range(request)) }
@@ -94,7 +97,7 @@ extension EtcdService {
     }
 
     /// Streams with backpressure: the next chunk is built when the previous one has been sent. Only the first chunk
-    /// may be refused because the read pool is full.
+    /// may be refused because the read pool is full. `pieces` is a cursor over the part of the range that is not sent.
     private func stream(_ call: GRPCServerCall, _ pieces: RangePieces, _ header: EtcdHeader, isFirst: Bool = false) {
         guard !call.isClosed else { return }
         guard call.isWritable else { return call.onWritable { [self] in stream(call, pieces, header) } }
@@ -171,6 +174,8 @@ extension EtcdService {
     private func propose(_ call: GRPCServerCall, _ txn: Txn, _ body: @escaping ResponseEncoder) throws(GRPCStatus) {
         try checkReadOnlyPrefix(txn)
         guard users == nil || enforcedAuthVersion == nil else { return proposeIfPermitted(call, txn, body) }
+        // Without a fence, the write is not tied to one leader's term. It is refused with `authChanged` if
+        // authentication was enabled meanwhile.
         replica.propose(txn, fence: nil) { [self] result in
             switch result {
             case .success(let result): reply(call, result, body)
@@ -186,6 +191,7 @@ extension EtcdService {
         }
     }
 
+    /// Replies to a write. It has already been applied, so the reply is sent even if the read pool is full.
     private func reply(_ call: GRPCServerCall, _ result: TxnResult, _ body: @escaping ResponseEncoder) {
         ReadPool.run(call, visiting: result.weight, mustRun: true) { [self] in
             call.reply(ProtobufWriter.response(header(result.revision)) { body(&$0, result) })

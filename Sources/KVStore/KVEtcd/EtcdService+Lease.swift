@@ -11,6 +11,7 @@ extension EtcdService {
     static let ttlSecondsMin: Int64 = 2
     static let ttlSecondsMax: Int64 = 9_000_000_000
 
+    /// Grants a lease. Request fields: 1 TTL in seconds, 2 ID (0 lets the store choose).
     func grant(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
         let integers = try EtcdRequests.integerFields(message)
         let requestedSeconds = integers[1] ?? 0
@@ -85,6 +86,7 @@ extension EtcdService {
         let wantsKeys = (integers[2] ?? 0) != 0
         replyAsync(call) { [self] () async throws(GRPCStatus) in
             try await readBarrier()
+            // `now` and the lease's deadline are log time in milliseconds.
             let (lease, now) = try await mappingErrors { () async throws(ProposeError) in try await replica.lease(id) }
             return ProtobufWriter.response(header()) { writer in
                 writer.int64(2, id.rawValue)

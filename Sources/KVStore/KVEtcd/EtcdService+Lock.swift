@@ -16,9 +16,11 @@ extension EtcdService {
 
     /// Waits until the caller holds the lock, and answers with the key that `unlock` takes.
     private func lock(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {
+        // Request fields: 1 name, 2 lease (0 asks for a new one).
         let name = try EtcdRequests.bytes(1, message)
         let lease = try EtcdRequests.integerFields(message)[2] ?? 0
         let waiter = ChangeWaiter(replica, call)
+        // The call may wait for long, so its request must not keep using the client's flow-control window.
         call.releaseInput()
         replyToLockOrElection(call) { [self] () async throws(GRPCStatus) in
             let (candidacy, registration, _) = try await registerCandidate(name, lease: lease, value: [])

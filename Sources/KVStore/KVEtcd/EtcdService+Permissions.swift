@@ -12,7 +12,8 @@ extension EtcdService {
     static let authAttemptsMax = 16
 
     /// The reason why this version of users and roles refuses the call; nil if it permits the call. With
-    /// `ignoresAge`, a token is accepted however long it was not used.
+    /// `ignoresAge`, a token is accepted however long it was not used. `record` holds the replicated users and roles;
+    /// it is nil if the store never had any.
     func permissionError(
         _ call: GRPCServerCall, _ requirement: AuthRequirement, _ record: AuthRecord?, ignoresAge: Bool = false
     ) -> GRPCStatus? {
@@ -149,6 +150,7 @@ enum RequiredRights {
         return requirement
     }
 
+    /// Asking for the keys of a lease needs the right to read them. Request fields: 1 lease ID, 2 whether to list keys.
     static func timeToLive(_ message: [UInt8]) throws(GRPCStatus) -> AuthRequirement {
         let integers = try EtcdRequests.integerFields(message)
         var requirement = AuthRequirement()

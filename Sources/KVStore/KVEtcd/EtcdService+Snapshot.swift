@@ -50,12 +50,14 @@ extension EtcdService {
             throw EtcdStatus.tooManySnapshots
         }
         Task { [self] in
+            // An export is a consistent copy of the keys, leases and members, with access to the history.
             guard let export = await replica.export() else { return call.finish(EtcdStatus.stopped) }
             // The state may have been replaced since the call was permitted.
             if let refused = permissionError(call, .root, export.snapshot.view.auth) { return call.finish(refused) }
             NIOThreadPool.singleton.submit { [self] state in
                 guard case .active = state else { return call.finish(EtcdStatus.stopped) }
                 do {
+                    // The closure tells the writer whether the snapshot is still wanted. `plan` computes the size.
                     var writer = SnapshotWriter(export) { !call.isClosed }
                     let plan = try writer.plan()
                     let stream = SnapshotStream(self, call, slot, totalBytes: plan.bytes)
@@ -127,6 +129,7 @@ private final class SnapshotStream: @unchecked Sendable {
     private let slot: SnapshotSlot
     private let totalBytes: Int
     private let state = Mutex(State())
+    /// Wakes the waiting thread when the client can take more.
     private let writable = DispatchSemaphore(value: 0)
     private let digest = SnapshotDigest()
     // The milliseconds that the thread has waited for the client so far. Only the thread uses this.
@@ -238,6 +241,7 @@ private final class SnapshotDigest: @unchecked Sendable {
     /// Used by the queue only.
     private var hash = SHA256()
 
+    /// Queues `bytes[part]` for hashing. Blocks while `waitingMax` pieces wait.
     func add(_ bytes: [UInt8], _ part: Range<Int>) {
         freeSlots.wait()
         queue.async { [self] in

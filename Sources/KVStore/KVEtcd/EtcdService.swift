@@ -32,7 +32,7 @@ package struct EtcdConfiguration: Sendable {
     /// The directory for parts of a snapshot that a slow client has not taken yet; nil selects the data directory.
     package var snapshotDirectory: String?
     /// The limit on a transaction's comparisons and on the operations of each branch. A nested transaction has a lower
-    /// limit: the limit of its parent, minus the size of its parent.
+    /// limit: the limit of its parent, minus the length of the longest of the parent's three lists.
     package var operationsMax = EtcdConfiguration.operationsMax
     package static let operationsMax = 128
     /// Larger requests that write are refused.
@@ -58,7 +58,9 @@ package struct EtcdConfiguration: Sendable {
 package final class EtcdService: GRPCService {
     let replica: Replica
     let configuration: EtcdConfiguration
+    /// Identifies callers; nil if this store has no users and roles.
     let users: EtcdUsers?
+    /// Refuses or ends the calls that require a leader (`hasleader`) while there is none.
     let leaderWatch: LeaderWatch
     let snapshotSlots = SnapshotSlots()
     let encodedEvents = EncodedEventCache()
@@ -132,6 +134,8 @@ package final class EtcdService: GRPCService {
         }
     }
 
+    /// `serveAuthorized` and `serveRootOnly` check the caller's rights before they run the handler. They first wait for
+    /// a read barrier, unless `catchesUp` is false. Handlers passed to `serveUnary` do any checks themselves.
     private func handleLease(_ call: GRPCServerCall, _ method: Substring) {
         switch method {
         case "LeaseGrant": serveAuthorized(call, catchesUp: false, grant, needs: RequiredRights.anyUser)

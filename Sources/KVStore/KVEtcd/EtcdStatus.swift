@@ -152,6 +152,7 @@ enum EtcdStatus {
         case .tooManyOperations, .nestedTooDeep: tooManyOperations
         case .tooManyLeases, .tooManySessions, .tooManyMembers: tooManyRequests
         case .authChanged: authChanged
+        // These concern Tern's own log entries and sessions, and have no counterpart in etcd.
         case .malformed, .unsupportedVersion, .sessionExpired, .serialTooOld: timeout
         }
     }

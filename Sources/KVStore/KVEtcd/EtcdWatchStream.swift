@@ -78,6 +78,7 @@ final class EtcdWatchStream: Sendable {
 
         func isOpen(_ handle: WatchHandle) -> Bool { watches[handle.id]?.serial == handle.serial }
     }
+    /// The reason why a watch cannot be added, as the client gets it in `cancel_reason`.
     private struct Refusal: Error { var reason: String }
     private let service: EtcdService
     private let call: GRPCServerCall
@@ -245,6 +246,7 @@ extension EtcdWatchStream {
 // MARK: Deliveries
 
 extension EtcdWatchStream {
+    /// Handles one notification of the replica for one watch. Runs on the replica's thread.
     private func deliver(_ delivery: WatchDelivery, _ handle: WatchHandle, _ request: EtcdWatchRequest.Create) {
         switch delivery {
         case .events(let revision, let all):
@@ -261,7 +263,9 @@ extension EtcdWatchStream {
             }
             whileOpen(handle) { call.send(message) }
         case .compacted(let revision): endWatch(handle, EtcdStatus.compacted.message, compacted: revision)
+        // The member as a whole has reached its limit of watches.
         case .tooMany: endWatch(handle, EtcdStatus.fullMember)
+        // A snapshot has replaced the member's state.
         case .reset: call.finish(EtcdStatus.stateReplaced)
         case .ended(.overloaded): endWatch(handle, EtcdStatus.tooManyRequests.message)
         case .ended(.stopped): call.finish(EtcdStatus.stopped)
@@ -327,6 +331,7 @@ extension EtcdWatchStream {
             service.header(revision)
         }
         guard request.wantsFragments, bytes.count > fragmentBytesMax else {
+            // Sends the shared bytes without a copy, followed by the ID of this watch as one more field.
             return whileOpen(handle) { call.send(bytes, field: Int(ResponseField.watchID), handle.id) }
         }
         let header = service.header(revision)

@@ -97,6 +97,7 @@ struct EtcdWeb: Sendable {
     /// Checks whether a read would succeed, and calls `completion` with nil or the reason why not. A witness serves no
     /// reads, so it reports whether it has a leader.
     private func checkRead(isLocal: Bool, _ completion: @escaping @Sendable (String?) -> Void) {
+        // The local check only tests that the replica's thread responds.
         guard !isLocal else { return replica.ping { error in completion(error.map { EtcdStatus.status($0).message }) } }
         let status = replica.status
         guard !status.isWitness else { return completion(status.leader == nil ? EtcdStatus.noLeader.message : nil) }

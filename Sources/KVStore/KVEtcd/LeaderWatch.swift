@@ -33,6 +33,7 @@ final class LeaderWatch: Sendable {
         return true
     }
 
+    /// Whether there has been no leader for at least the grace period.
     private var isLeaderless: Bool {
         guard let since = replica.leaderlessSince else { return false }
         return ContinuousClock.now - since >= Self.gracePeriod

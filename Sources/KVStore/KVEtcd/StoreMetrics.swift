@@ -9,6 +9,7 @@ import Synchronization
 /// Metrics of one replica.
 package struct StoreMetrics {
     private let registry: MetricsRegistry
+    /// Takes one metric's value from the replica's status.
     private typealias Read = @Sendable (ReplicaStatus) -> Double
 
     package init(_ registry: MetricsRegistry) { self.registry = registry }

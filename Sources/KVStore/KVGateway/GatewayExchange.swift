@@ -27,6 +27,7 @@ final class GatewayExchange {
 
     /// Starts the in-process gRPC call with the request's messages, which are already protobuf.
     func begin(_ request: PlainRequest, _ messages: [[UInt8]], _ service: any GRPCService) {
+        // The closure is called when the call has a response or its final status ready.
         let call = GRPCLocalCall(
             path: route.call, clientCertificate: request.clientCertificate, eventLoop: response.eventLoop
         ) { self.forwardResponses() }
@@ -75,6 +76,7 @@ final class GatewayExchange {
         }
     }
 
+    /// Sends a translated message of a stream as one line of JSON, or keeps a unary response until `end`.
     private func deliver(_ translated: Result<[UInt8], ProtobufError>) {
         switch translated {
         case .success(let text) where route.isStream:

@@ -29,6 +29,7 @@ package struct GatewayRoute: Sendable {
         return all
     }()
 
+    /// The gRPC methods whose routes have `isStream`.
     private static let streams: Set<String> = ["Watch", "LeaseKeepAlive", "Snapshot", "Observe"]
 
     /// One line per call: the gRPC method, the name of its messages without `Request` or `Response`, and its URL paths

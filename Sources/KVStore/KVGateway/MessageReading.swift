@@ -1,6 +1,6 @@
-// Converts JSON to protobuf, using the message table. It accepts everything that protobuf's JSON mapping allows: both
-// spellings of field names, numbers as strings, and both base64 alphabets. Unknown fields are ignored, as in etcd. No
-// I/O.
+// Converts JSON to protobuf. A `MessageTable` has a `MessageDescriptor` for each of etcd's protobuf messages, with the
+// names, numbers and types of its fields. As protobuf's JSON mapping allows, it accepts both spellings of field names,
+// numbers as strings, and both base64 alphabets. Unknown fields are ignored, as in etcd. No I/O.
 import API
 import Protobuf
 
@@ -32,6 +32,7 @@ extension MessageTable {
     private func write(
         _ json: JSON, _ field: MessageDescriptor.Field, _ writer: inout ProtobufWriter
     ) throws(GatewayRefusal) {
+        // Protobuf omits default values, except where presence matters: in a `oneof` and in a list.
         let keepsDefault = field.isOneof || field.isRepeated
         switch field.kind {
         case .bytes:
@@ -42,6 +43,7 @@ extension MessageTable {
         case .string:
             guard case .string(let text) = json else { throw invalidValue(field, "expected a JSON string") }
             if keepsDefault || !text.isEmpty { writer.field(field.number, string: text) }
+        // `index` is the position of the nested message's descriptor in this table.
         case .message(let index): writer.field(field.number, bytes: try bytes(json, messages[index]))
         case .bool, .int64, .uint64, .uint32, .enumeration:
             let value = try number(json, field)
@@ -68,6 +70,7 @@ extension MessageTable {
                     field, "expected a whole number from 0 to \(maximum), in quotes above 9007199254740992")
             }
             return value
+        // Only `.int64` arrives here; the other kinds complete the switch.
         case .int64, .bytes, .string, .message:
             guard let value = Self.integer(json, as: Int64.self) else {
                 throw invalidValue(field, "expected a whole number of 64 bits")

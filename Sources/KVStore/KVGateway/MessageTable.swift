@@ -71,7 +71,7 @@ package struct MessageTable: Sendable {
         text.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
     }
 
-    /// Parses a field description such as `name=3:KeyValue*`.
+    /// Parses a field description such as `name=3:KeyValue*`. A final `*` marks a repeated field, and `?` a `oneof`.
     private static func field(
         _ word: String, _ messageIndexes: [String: Int], _ enums: [String: [String]]
     ) -> MessageDescriptor.Field {

@@ -1,6 +1,7 @@
 // Converts protobuf to JSON in one pass, without building a tree, because a response can have a hundred thousand keys.
 // Bytes become base64, and 64-bit numbers become strings. It relies on `EtcdService` writing the values of a repeated
 // field consecutively, and omits default values. No I/O.
+// A `MessageTable` has a `MessageDescriptor` for each of etcd's messages: the names, numbers and types of its fields.
 import API
 import Protobuf
 
@@ -27,6 +28,7 @@ extension MessageTable {
             if openArrayField != 0, !continuesArray { out.append(UInt8(ascii: "]")) }
             if !isFirst { out.append(UInt8(ascii: ",")) }
             if !continuesArray {
+                // The label is the text `"name":`.
                 out += field.label
                 if field.isRepeated { out.append(UInt8(ascii: "[")) }
                 openArrayField = field.isRepeated ? field.number : 0

@@ -40,6 +40,7 @@ struct DNSReader {
         var cursor = position
         // The position after the first pointer, where reading continues after the name.
         var afterPointer: Int?
+        // The name's uncompressed size, including the final zero byte.
         var length = 1
         var jumps = 0
         while true {
@@ -99,6 +100,7 @@ struct RawRecord: Hashable, Sendable {
     /// The record's class. An EDNS record has its UDP payload size here, and flags in `ttl` (RFC 6891 §6.1.3).
     var `class`: UInt16
     var ttl: UInt32
+    /// The offsets in the message at which the record and its TTL begin, and the range of its data.
     var start: Int
     var ttlOffset: Int
     var data: Range<Int>

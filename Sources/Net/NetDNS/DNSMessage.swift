@@ -5,6 +5,7 @@
 /// Why bytes are not a DNS message.
 package enum DNSError: Error, Sendable, Hashable {
     case truncated
+    /// An invalid name; also a query without exactly one question, or with two EDNS records.
     case badName
     case badPointer
 }
@@ -93,7 +94,7 @@ package enum DNSData: Hashable, Sendable {
     case srv(priority: UInt16, weight: UInt16, port: UInt16, target: DNSName)
     case txt(String)
     case ns(DNSName)
-    /// Any other record type, with its data as received. The data must not contain compressed names.
+    /// Any other record type, by its number, with its data as received. The data must not contain compressed names.
     case other(UInt16, [UInt8])
     case soa(primary: DNSName, mailbox: DNSName, serial: UInt32, minimumSeconds: UInt32)
 

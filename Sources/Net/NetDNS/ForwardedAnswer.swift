@@ -19,6 +19,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
     private static let typeAndClassBytes = 4
     private static let estimatedBytesPerRecord = 100
 
+    /// The response code (`DNSCode`), including its upper bits from the EDNS record.
     package let code: UInt8
     /// The server's answer did not fit into a UDP packet.
     package let isTruncated: Bool
@@ -129,7 +130,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
         kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound
     }
 
-    /// The answer records of the types that are valid on their own: A, AAAA, CNAME and TXT.
+    /// The answer records of the types A, AAAA, CNAME and TXT, decoded so that they can be put into another message.
     package var answers: [DNSRecord] {
         records.filter { $0.section == Section.answer }.compactMap { _, record in
             let content = Array(bytes[record.data])
@@ -137,6 +138,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
             switch record.type {
             case DNSType.a: data = .a(content)
             case DNSType.aaaa: data = .aaaa(content)
+            // Kept as raw data, because `.txt` holds only one string and a record may have several.
             case DNSType.txt: data = .other(record.type, content)
             case DNSType.cname:
                 var reader = DNSReader(bytes).positioned(record.data.lowerBound)

@@ -22,6 +22,7 @@ package struct AllowedNames: Hashable, Sendable {
 
     private static func list(_ text: String?) -> [String] { (text ?? "").split(separator: ",").map(String.init) }
 
+    /// Whether no name is listed, so that every certificate is accepted.
     package var isEmpty: Bool { commonNames.isEmpty && hosts.isEmpty }
 
     /// Whether the certificate has an allowed name. An empty list allows all.

@@ -7,7 +7,7 @@ import System
 import X509
 import _CryptoExtras
 
-/// Certificate and key, both PEM; the key is PKCS#8 unless something else was asked for.
+/// Certificate and key, both PEM; the key is PKCS#8, or PKCS#1 if it comes from `issueRSA`.
 package struct IssuedCertificate: Sendable {
     package var certificatePEM: String
     package var keyPEM: String
@@ -164,6 +164,7 @@ package struct CertificateAuthority: Sendable {
 }
 
 /// Builds and signs a certificate. `authorityKey` identifies the issuer's key, and is nil for a self-signed one.
+/// `validity` is the current time in seconds since 1970, and the lifetime from then on.
 private func makeCertificate(
     subject: DistinguishedName, issuer: DistinguishedName, publicKey: Certificate.PublicKey,
     signer: Certificate.PrivateKey,

@@ -69,7 +69,8 @@ package struct TrustBundle: Sendable {
     }
 
     /// Extracts the certificate with this fingerprint and its signers from untrusted PEM text. Only certificates that
-    /// actually signed the chain are included. nil if the certificate is not in the text.
+    /// actually signed the chain are included. nil if the certificate is not in the text. The result is PEM, and
+    /// `fingerprint` is the SHA-256 of the certificate's DER bytes in lowercase hexadecimal.
     package static func chain(from fingerprint: String, in pem: String) throws(PKIError) -> String? {
         var rest: [(certificate: Certificate, der: [UInt8])] = []
         for der in try pemCertificates(pem) { rest.append((try readCertificate(der: der), der)) }

@@ -16,6 +16,7 @@ package struct ClientCertificate: Sendable, Equatable {
     package var uris: [String]
     package var usages: Set<CertificateUsage>
     package var isAuthority: Bool
+    /// In lowercase hexadecimal.
     package var serialNumber: String
     package var issuerCommonName: String
     package var notBefore: Int64

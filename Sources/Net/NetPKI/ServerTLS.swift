@@ -69,6 +69,7 @@ package final class ServerTLS: Sendable {
         var trust: TrustBundle?
     }
 
+    /// The CAs of authenticating proxies (Kubernetes' `--requestheader-client-ca-file`); nil if there are none.
     private let frontProxy: TrustBundle?
     private let frontProxyCAPEM: String?
 
@@ -78,7 +79,8 @@ package final class ServerTLS: Sendable {
     private let current: Mutex<Current>
 
     /// `alpn` is the list offered, best first: `["h2", "http/1.1"]`, `["h2"]`, or empty. `frontProxyCAPEM` has the CAs
-    /// of proxies that name users in headers.
+    /// of proxies that name users in headers. Without a `policy`, it is `.optional` if there is a client CA, and
+    /// otherwise `.none`.
     package init(
         identity: TLSIdentity, clientCAPEM: String? = nil, frontProxyCAPEM: String? = nil,
         policy: ClientCertificatePolicy? = nil, alpn: [String] = ["h2", "http/1.1"], rules: TLSRules = TLSRules()

@@ -13,7 +13,7 @@ package struct ServiceAccountPublicKey: Sendable, Hashable {
 
     private let key: VerificationKey
     package let algorithm: SignatureAlgorithm
-    /// base64url of the SHA-256 of the SubjectPublicKeyInfo, as upstream derives it.
+    /// base64url of the SHA-256 of the SubjectPublicKeyInfo, as Kubernetes derives it.
     package let keyID: String
     /// The SubjectPublicKeyInfo in PEM.
     package let pem: String

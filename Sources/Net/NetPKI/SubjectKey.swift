@@ -13,6 +13,7 @@ package struct SubjectKey: Sendable, Equatable {
         case other
     }
     package let kind: Kind
+    /// The raw key, without the identifier of its algorithm.
     private let bytes: [UInt8]
     private let key: Certificate.PublicKey
 

@@ -52,6 +52,7 @@ package struct TLSRules: Hashable, Sendable {
         }
         self.minimum = version
         let names = (suites ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
+        // The two tables have no name in common, so the closure never has to choose.
         let supportedSuites = Self.modernSuites.merging(Self.legacySuites) { $1 }
         for name in names where supportedSuites[name] == nil && !Self.tls13Suites.contains(name) {
             let all = (Array(supportedSuites.keys) + Self.tls13Suites).sorted().joined(separator: ", ")

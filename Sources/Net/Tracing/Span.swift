@@ -17,6 +17,7 @@ package struct Span: Sendable {
     /// Longer strings are truncated, since clients choose some of them.
     static let textBytesMax = 256
 
+    /// The IDs of the trace and of this span.
     package var context: TraceContext
     /// The ID of the parent span; 0 if there is none.
     package var parent: UInt64
@@ -43,7 +44,7 @@ package struct Span: Sendable {
         self.failure = failure
     }
 
-    /// The body of one request to a collector (`ExportTraceServiceRequest`).
+    /// The body of one request to a collector (`ExportTraceServiceRequest`). `resource` describes the sending process.
     package static func report(_ spans: [Span], from resource: [(name: String, value: SpanValue)]) -> [UInt8] {
         // The nesting: `ResourceSpans` {1 resource, 2 `ScopeSpans` {1 scope, 2 spans}}.
         var report = ProtobufWriter(capacity: spans.count * 256)

@@ -52,6 +52,7 @@ package final class Tracer: Sendable {
     }
 
     private let settings: TracerSettings
+    /// The attributes that identify this process in every report (OTLP's `Resource`).
     private let resource: [(name: String, value: SpanValue)]
     private let http: HTTPClient
     private let logger: Logger
@@ -104,12 +105,15 @@ package final class Tracer: Sendable {
     }
 
     /// The context of the span that created the pod. All later spans about the pod are its descendants.
+    /// `annotation` is the pod's `traceparent` annotation. Without one, the trace is derived from the UID and sampled
+    /// here.
     package func context(ofPod uid: String, annotation: String?) -> TraceContext? {
         var context = TraceContext(uid: uid, annotation: annotation)
         if let trace = context?.trace, annotation == nil { context?.isSampled = isSampled(trace) }
         return context
     }
 
+    /// Queues a finished span, unless its trace is not sampled. Drops it if the queue is full.
     package func record(_ span: Span) {
         guard span.context.isSampled else { return }
         queue.withLock { queue in

@@ -28,6 +28,7 @@ extension AuthTable {
 
     package var isEmpty: Bool { !isEnabled && users.isEmpty && roles.isEmpty }
 
+    /// Writes the three buckets. They are present but empty if there are no users and roles.
     func write(to file: BoltWriter) throws {
         try file.bucket("auth") { file in
             guard !isEmpty else { return }

@@ -11,11 +11,13 @@ package struct BoltPlan: Hashable, Sendable {
 
 /// One file being counted or written. Buckets come one after the other.
 package final class BoltWriter {
+    /// The entry of one record in the table of a leaf page.
     private struct Element {
         var flags: UInt32
         var keyBytes: UInt32
         var valueBytes: UInt32
     }
+    /// A finished page, as its parent branch page will list it.
     private struct Child {
         /// The first key of the child page; empty in the counting pass.
         var key: [UInt8]
@@ -40,7 +42,9 @@ package final class BoltWriter {
     private var leafBytes = BoltFormat.pageHeaderBytes
     /// The finished pages of the current tree that have no parent yet.
     private var children: [Child] = []
+    /// The previous key of the current bucket, to check the order.
     private var lastKey: [UInt8]?
+    /// The finished buckets, each with the value that the root bucket stores for it.
     private var buckets: [(name: [UInt8], value: [UInt8])] = []
 
     /// A writer that only counts and produces no bytes.
@@ -212,6 +216,7 @@ extension BoltWriter {
     private func writeBranch(_ below: ArraySlice<Child>, _ bytes: Int) throws -> UInt64 {
         try allocate(bytes) { page, overflow, out in
             out.header(page: page, flags: BoltFormat.branchFlag, count: below.count, overflow: overflow)
+            // Each element has its key's distance from the element, the key's size, and the child's page.
             var position = below.count * BoltFormat.elementBytes
             for (i, child) in below.enumerated() {
                 out.put(UInt32(clamping: position - i * BoltFormat.elementBytes))

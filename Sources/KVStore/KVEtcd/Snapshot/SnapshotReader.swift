@@ -15,6 +15,7 @@ package struct SnapshotContents: Sendable {
     package var compactRevision = Revision.zero
     /// The revision at which `records` were read.
     package var target = Revision(1)
+    /// The keys with their values as of `target`.
     package var records = OrderedTree()
     package var leases: [Lease] = []
     /// The users and roles when the snapshot was saved, whatever the revision of the keys.
@@ -23,7 +24,7 @@ package struct SnapshotContents: Sendable {
     package var members: [String] = []
     /// The times of revisions; etcd's own files have none.
     package var times: [RevisionTime] = []
-    /// SHA-256 of the file.
+    /// SHA-256 of the database, which is the file without its trailing digest.
     package var digest: [UInt8] = []
     /// The number of key versions and deletions in the file.
     package var versionCount = 0
@@ -69,7 +70,7 @@ extension SnapshotContents {
         }
     }
 
-    /// Verifies the file's digest, and returns the size of the database without it.
+    /// Verifies the file's digest, and returns the size of the database without it. Sets `digest` to the computed one.
     private static func verify(_ path: String, isChecked: Bool, _ digest: inout [UInt8]) throws -> Int {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw BoltError("\(path): \(String(cString: strerror(errno)))") }
@@ -101,6 +102,8 @@ extension SnapshotContents {
         return Array(buffer[..<bytesRead])
     }
 
+    /// Reads the compaction revision and, from Tern's own bucket, the store's revision. A `SnapshotKey` is etcd's
+    /// encoding of a position in history; its `main` is the revision.
     private mutating func readMeta(_ file: BoltReader) throws {
         try file.forEach("meta") { key, value in
             if ["finishedCompactRev", "scheduledCompactRev"].contains(where: { key.elementsEqual($0.utf8) }) {
@@ -143,6 +146,7 @@ extension SnapshotContents {
                 throw BoltError(
                     times.isEmpty ? "the file has no times of its revisions" : "the file begins after that time")
             }
+            // Each entry is the first revision of one second, so the target is the revision before the next entry.
             guard reached + 1 < times.count else { return Revision(Int64.max) }
             return Revision(times[reached + 1].revision.rawValue &- 1)
         }

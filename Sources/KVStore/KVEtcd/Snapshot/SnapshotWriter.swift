@@ -20,6 +20,7 @@ package struct SnapshotWriter {
     private var base: Revision
     /// The records at `base`, in the order of their revisions.
     private var baseRecords: [KeyValue] = []
+    /// The wall-clock times of revisions after `base`, for restoring to a point in time.
     private var times: [RevisionTime] = []
     private let isWanted: () -> Bool
 
@@ -99,6 +100,7 @@ package struct SnapshotWriter {
     /// Raises `base` to where this member's history begins. A member that caught up from a snapshot lacks older
     /// history.
     private mutating func findBase() throws {
+        // Changes up to this revision are only on disk; later ones are in memory.
         let floor = export.snapshot.windowFloor
         guard base < floor else { return }
         let first = try export.history(after: base, through: floor).first?.revision
@@ -136,6 +138,7 @@ package struct SnapshotWriter {
             return true
         }
         try forEachChange { _, _, event in
+            // A key that changed after `base` has its record at `base` as the previous value of its first change.
             if let previous = event.previous, previous.modRevision <= base { baseRecords.append(previous.record) }
         }
         return baseRecords.sorted { ($0.modRevision, $0.key) < ($1.modRevision, $1.key) }
@@ -160,6 +163,7 @@ extension SnapshotWriter {
         }
     }
 
+    /// Writes one change. As in etcd, a deletion is a `KeyValue` with only its key, under a marked `SnapshotKey`.
     @inline(__always)
     private static func write(_ event: EventView, _ key: SnapshotKey, to file: BoltWriter) throws {
         guard event.kind == .delete else { return try write(event.current, key, to: file) }
@@ -193,6 +197,7 @@ extension SnapshotWriter {
             + RecordWriter.fieldSize(record.value) + RecordWriter.fieldSize(record.lease.rawValue)
     }
 
+    /// Encodes etcd's `Lease` message: 1 ID, 2 TTL in seconds.
     private func encode(_ lease: Lease) -> [UInt8] {
         var writer = ProtobufWriter()
         writer.int64(1, lease.id.rawValue)

@@ -16,6 +16,7 @@ package struct AuthPermission: Hashable, Sendable {
     package let key: [UInt8]
     /// etcd's range end: empty for one key, a single zero byte for all keys from `key`.
     package let end: [UInt8]
+    /// The keys that `key` and `end` select.
     let range: KeyRange
 
     package init(_ kind: Kind, key: [UInt8], end: [UInt8]) {
@@ -47,7 +48,8 @@ package struct AuthRequirement: Sendable {
     package var isRoot = false
     package var reads: [KeyRange] = []
     package var writes: [KeyRange] = []
-    /// Leases whose keys the user must be allowed to read, and to write. The caller adds these keys to the ranges.
+    /// Leases whose keys the user must be allowed to read, and to write. `AuthTable.permits` ignores them: the
+    /// service looks up their keys and checks those separately.
     var readLeases: Set<LeaseID> = []
     var writtenLeases: Set<LeaseID> = []
 
