@@ -197,12 +197,13 @@ final class ServiceAgent: Sendable {
             let changed = states[family]?.takeChanges() ?? []
             return (states[family] ?? ServiceState(), changed)
         }
-        if needsRepair, try keeper.repair(state) { logger.notice("proxy: the table was missing and is restored") }
         if !changed.isEmpty || keeper.hasWork {
             let startedAt = ContinuousClock.now
             try keeper.apply(state, changed: changed)
             metrics.recordSync(family.rawValue, since: startedAt)
         }
+        // The changes come first: they are no longer pending, and would be lost if the repair threw.
+        if needsRepair, try keeper.repair(state) { logger.notice("proxy: the table was missing and is restored") }
         var stale = StaleFlows()
         for key in isFirstSync ? state.keys : changed {
             if let service = state.service(key) { stale.add(service, state) }
