@@ -234,7 +234,9 @@ package enum Subprocess {
             var poller = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             let remaining = deadline - monotonicMilliseconds()
             guard remaining > 0 else { return nil }
-            guard poll(&poller, 1, Int32(clamping: remaining)) != 0 else { return nil }
+            let readyCount = poll(&poller, 1, Int32(clamping: remaining))
+            if readyCount < 0 && errno == EINTR { continue }
+            guard readyCount > 0 else { return nil }
             let count = read(descriptor, &chunk, chunk.count)
             if count < 0 && errno == EINTR { continue }
             if count <= 0 { return bytes }
