@@ -12,6 +12,7 @@ struct DashboardProxy: HTTPService {
         "retry-after"
     ]
 
+    /// Decides from a request's method, path, host and access key whether it is forwarded.
     let gate: DashboardGate
     let cluster: UserCluster
 

@@ -19,6 +19,7 @@ final class ExecCredentialPlugin: Sendable {
         var expiresAt = Double.infinity
     }
 
+    /// The kubeconfig's `exec` entry: command, arguments and environment variables.
     private let program: UserContext.Program
     private let credentials: Mutex<Credentials>
 

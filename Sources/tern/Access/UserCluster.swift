@@ -60,6 +60,7 @@ struct UserClusterArguments: ParsableArguments {
 /// A connection to the API as the user.
 struct UserCluster: Sendable {
     let http: HTTPClient
+    /// The default namespace of the kubeconfig's context.
     let namespace: String
     private let endpoint: HTTPEndpoint
     /// The prefix of every path, if the API is behind a gateway.
@@ -72,6 +73,7 @@ struct UserCluster: Sendable {
         self.endpoint = endpoint
         prefix = path.hasSuffix("/") ? String(path.dropLast()) : path
         namespace = context.namespace
+        // `program` is the kubeconfig's `exec` credential plugin, and `authority` below is its CA certificate.
         let plugin = try context.program.map { try ExecCredentialPlugin($0) }
         var identity = try plugin?.identity
         if let certificate = context.certificate, let key = context.key {
@@ -100,6 +102,7 @@ struct UserCluster: Sendable {
         }
     }
 
+    /// A GET request for `target`, which is an API path with its query.
     func request(_ target: String, headers: [(String, String)] = []) -> HTTPClientRequest {
         HTTPClientRequest(
             method: "GET", endpoint: endpoint, target: prefix + target, headers: headers, timeout: .seconds(30))

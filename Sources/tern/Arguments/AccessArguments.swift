@@ -74,6 +74,7 @@ struct AccessArguments: ParsableArguments {
         if settings.authentication.anonymous != nil && anonymousAuth != nil {
             throw ValidationError("--anonymous-auth cannot be set when --authentication-config says it")
         }
+        // The cases name the paths on which requests without credentials are accepted.
         settings.anonymous = settings.authentication.anonymous ?? (anonymousAuth == false ? .nowhere : .everywhere)
         try authorization.apply(to: &settings)
         settings.frontProxy = frontProxy
@@ -90,6 +91,8 @@ struct AccessArguments: ParsableArguments {
         text.split(separator: ",").map { String($0.filter { $0 != " " }) }.filter { !$0.isEmpty }
     }
 
+    /// Reads `--authentication-config`, or else the `--oidc-...` flags. An external issuer must not have the name of
+    /// one of the cluster's own `issuers`.
     private func authentication(ownIssuers issuers: [String]) throws -> AuthenticationSettings {
         if let path = authenticationConfig { return try Self.readAuthentication(path, ownIssuers: issuers) }
         guard let oidcIssuerUrl, let oidcClientId else { return AuthenticationSettings() }

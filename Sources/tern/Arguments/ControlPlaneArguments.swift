@@ -14,6 +14,7 @@ struct ControlPlaneArguments: ParsableArguments {
     var tlsSan: [String] = []
 
     func validate() throws {
+        // Applies the flags to empty names, only to check their syntax.
         do { _ = try applied(to: ControlPlaneNames()) } catch { throw ValidationError("\(error)") }
     }
 

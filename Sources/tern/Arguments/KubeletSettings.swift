@@ -11,6 +11,7 @@ struct KubeletSettings {
     /// Flags of `tern worker`, those of the file first.
     private(set) var arguments: [String]
     /// Names of the flags that come from the file, without dashes.
+    /// It includes those that the command line overrides.
     private(set) var flagNamesFromFile: Set<String> = []
     /// Warnings about the file's fields that have no effect or are overridden by flags.
     private(set) var warnings: [String] = []

@@ -44,6 +44,7 @@ struct ServiceAccountArguments: ParsableArguments {
     func ownIssuers(domain: String) -> [String] {
         var settings = ServiceAccountSettings()
         settings.issuers = issuers
+        // The added name is the issuer of legacy tokens, which are stored in Secrets.
         return settings.acceptedIssuers(domain: domain) + ["kubernetes/serviceaccount"]
     }
 

@@ -39,6 +39,7 @@ struct TopologyArguments: ParsableArguments {
                 "--topology-manager-policy is none, best-effort, restricted or single-numa-node, on a machine with at "
                     + "most 8 NUMA nodes; --topology-manager-scope is container or pod")
         }
+        // `setReservedMemory` applies the values, and returns false if they are invalid.
         switch (memoryManagerPolicy, reservedMemory.isEmpty) {
         case ("None", true): break
         case ("Static", false) where configuration.setReservedMemory(reservedMemory): break

@@ -19,6 +19,7 @@ struct WebhookServer {
     init(kubeconfig path: String) throws {
         let folder = Files.parent(of: path)
         let context = try UserContext(files: [(folder: folder, content: try ConfigurationFile.read(path))])
+        // `unread` names the kubeconfig's fields that Tern does not support; `program` is its `exec` plugin.
         let unsupportedFields = context.unread + (context.program == nil ? [] : ["exec"])
         guard unsupportedFields.isEmpty else {
             throw CommandFailure(
@@ -27,6 +28,7 @@ struct WebhookServer {
         guard let (endpoint, target) = HTTPEndpoint.parse(url: context.server) else {
             throw CommandFailure("the server is no URL: \(context.server)")
         }
+        // Uses the HTTP proxy from the master's environment variables, if one applies to this server.
         self.endpoint = OutboundProxy.fromEnvironment.route(endpoint)
         self.target = target
         tls = endpoint.isSecure ? try Self.tls(context) : nil

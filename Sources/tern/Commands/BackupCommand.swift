@@ -25,6 +25,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // The flags of this machine's master service; nil if none is installed, as for a master started by hand.
         let settings = try machine.settings(.master)
         // The identity is the directory with the cluster's CAs and keys.
         let identity = "\(machine.dataDir)/pki"
@@ -50,6 +51,7 @@ struct BackupCommand: AsyncParsableCommand {
         if let keep { try prune(keep) }
     }
 
+    /// Copies the same identity files that a joining master receives; `SealedIdentity` lists their names.
     private func copyIdentity(_ identity: String, to target: String) throws {
         guard mkdir(target, 0o700) == 0 else { throw FileError("mkdir", target) }
         let optionalFiles = SealedIdentity.optionalFiles.filter { Files.exists("\(identity)/\($0)") }

@@ -33,6 +33,7 @@ struct DoctorCommand: AsyncParsableCommand {
         let master = try machine.settings(.master), worker = try machine.settings(.worker)
         let hasNoInstallation = master == nil && worker == nil && pkiDir == nil
         let layout = hasNoInstallation && geteuid() == 0 ? Self.developmentCluster() : nil
+        // `enterNetwork` starts this command again inside the development cluster's network namespace.
         if let layout, HostHealth.isRunning(layout) { try layout.enterNetwork() }
         var isHealthy = true
         // A finding is the result of one check. A passed check is printed unless `--quiet` is set.
@@ -68,6 +69,7 @@ struct DoctorCommand: AsyncParsableCommand {
         if !isHealthy { throw ExitCode(1) }
     }
 
+    /// The lines for one finding. The trouble "missing" marks an absent prerequisite, which gets a shorter form.
     private static func format(_ finding: Finding) -> String {
         guard let trouble = finding.trouble else { return "ok      \(finding.subject)" }
         let remedy = finding.remedy ?? ""
@@ -77,6 +79,7 @@ struct DoctorCommand: AsyncParsableCommand {
 
     // MARK: - The development cluster
 
+    /// The names and paths of the current directory's development cluster; nil if `tern up` has not created one.
     private static func developmentCluster() -> Layout? {
         do {
             let layout = try Layout.current()

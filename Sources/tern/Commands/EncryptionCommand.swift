@@ -33,6 +33,7 @@ struct EncryptionCommand: ParsableCommand {
             return developmentDirectory
         }
 
+        /// The path of the EncryptionConfiguration: from the master's flags, else in the identity directory.
         func configurationPath() throws -> String {
             let configuredPath = pkiDir == nil ? try machine.settings(.master)?["--encryption-provider-config"] : nil
             return try configuredPath ?? KeyFile.path(identityDirectory())
@@ -94,7 +95,9 @@ struct EncryptionCommand: ParsableCommand {
             var counts: [[String]: Int] = [:]
             var staleCount = 0
             try await options.snapshot().records.forEach(.prefix(Key("/registry/"))) { record in
+                // A stale value is not stored as a new write would store it, for example because it has an old key.
                 if keys.isStale(record) { staleCount += 1 }
+                // Skips unencrypted values that are meant to stay so: their resource has no key for writing.
                 guard record.isEncrypted || keys.writer(for: record.key) != nil else { return true }
                 let resource = Self.resourceName(of: record.key)
                 let key = record.isEncrypted ? KeyRing.name(of: record.value).filter { $0 != "\"" } : "not encrypted"

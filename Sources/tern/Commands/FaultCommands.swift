@@ -3,7 +3,7 @@ import ArgumentParser
 import Glibc
 import Worker
 
-/// A host named on the command line.
+/// A host named on the command line. A host is a set of Linux namespaces that acts as one machine of the cluster.
 struct HostArgument: ParsableArguments {
     @Argument(help: "A host: m1, m2, m3, w1, w2.")
     var name: String
@@ -29,6 +29,7 @@ struct KillCommand: ParsableCommand {
     func run() throws {
         let process = try host.process()
         guard process.pid != nil else { throw CommandFailure("\(process.host.name) does not run") }
+        // `Switch` is the bridge that connects the hosts. This sets the host's link to it down.
         if power { try Switch(layout: process.layout).setPort(process.host, up: false) }
         process.kill()
     }

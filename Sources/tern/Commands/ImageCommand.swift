@@ -27,6 +27,7 @@ struct ImageCommand: ParsableCommand {
 
         func run() throws {
             try requireRoot("to reach the workers' container runtime")
+            // The development cluster's hosts and paths; nil if there is only this machine's own worker.
             let layout = try Layout.current(unlessInstalled: .worker)
             for file in files {
                 let path = file.hasPrefix("/") ? file : "\(currentDirectory())/\(file)"
@@ -106,7 +107,8 @@ enum LocalWorkerImages {
     }
 }
 
-/// The images of one worker host.
+/// The images of one host of the development cluster. `ctr` runs in the mount namespace of the host's pid 1
+/// (`initPid`), where the socket of its containerd is.
 struct HostImages {
     var layout: Layout
     var host: Host

@@ -41,6 +41,7 @@ struct InitCommand: AsyncParsableCommand {
         if worker { try machine.requireWorkerPrerequisites() }
         let otherMasters = try (masters ?? "").split(separator: ",").map { try MachineAddress.resolve(String($0)) }
         var settings: ServiceFlags
+        // Whether systemd runs the service. If not, the operator must start the master by hand.
         var isRunning = false
         var waitSeconds = Self.readyTimeoutSeconds
         if let existing = try machine.settings(.master) {
@@ -65,6 +66,7 @@ struct InitCommand: AsyncParsableCommand {
         }
         let port = settings["--secure-port"] ?? "6443"
         let address = "\((settings["--advertise-address"] ?? "127.0.0.1").bracketed):\(port)"
+        // Not nil if the cluster still knows this master by an earlier address.
         let addressChange = try MasterAddressChange(settings, identity: identity)
         if waitSeconds > 0, let addressChange {
             // Updates the cluster's member list last. Until then, a repeated command still detects the change and

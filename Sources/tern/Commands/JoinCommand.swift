@@ -78,6 +78,7 @@ struct JoinCommand: AsyncParsableCommand {
         return (secrets.token ?? "", secrets.identityKey)
     }
 
+    /// The masters in `servers`, each as host and port.
     func backends() throws -> [Backend] {
         guard let parsed = NodeJoin.servers(servers) else {
             throw ValidationError("the masters are malformed: '\(servers)' is not like 10.0.0.1:6443,10.0.0.2:6443")
@@ -150,6 +151,7 @@ struct JoinCommand: AsyncParsableCommand {
     /// Issues the certificate of a worker on a master from the local CA. The masters refuse a join token for a master's
     /// name.
     private func issueCertificateLocally(_ join: NodeJoin, _ directory: String, _ identity: String) async throws {
+        // `pinnedChain` is nil if no certificate in the file has the hash `--ca-hash`.
         guard try NodeJoin.pinnedChain(try PrivateFile.read("\(identity)/ca.crt"), caHash) != nil else {
             throw CommandFailure("this machine is a master of another cluster")
         }

@@ -35,8 +35,9 @@ extension KVCommand {
             dataDirectory: directory, id: ownPeer.id, name: name, clusterID: ids.cluster, initialPeers: ids.peers,
             listenHost: peer.host == "localhost" ? "127.0.0.1" : peer.host, listenPort: peer.port,
             tls: try peerTLS(isSecure: peer.isSecure), logger: logger)
+        // Asks for the log entry format that has users and roles. It is used once all members support it.
         configuration.versionWanted = EntryFormat.auth
-        // A joining member gets the IDs of the cluster and its members from the running members.
+        // A joining member presents this ID when it asks the running members for the actual cluster and member IDs.
         configuration.configuredClusterID = fnv64(initialClusterToken)
         configuration.joins = initialClusterState == "existing"
         configuration.witness = ids.witness
@@ -113,6 +114,7 @@ extension KVCommand {
                 configuration.initialPeers = remote.members.map {
                     PeerAddress(id: $0.id, name: $0.name, host: $0.host, port: $0.port)
                 }
+                // This setting is only for founding a cluster. A joining member learns the witness from the leader.
                 configuration.witness = nil
                 return
             } catch { reasons.append("\(peer.name): \(error)") }

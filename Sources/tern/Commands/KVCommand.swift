@@ -111,6 +111,7 @@ struct KVCommand: AsyncParsableCommand {
         let logger = try log.logger("tern.kv")
         let clients = try listeners(listenClientUrls, "--listen-client-urls", allowsRemoteHTTP: insecureClients)
         warnAboutPlaintextListeners(clients, logger)
+        // The listeners that serve only probes and metrics.
         let monitors = try listenMetricsUrls.map { try listeners($0, "--listen-metrics-urls", allowsRemoteHTTP: true) }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let replica = try Replica(try await replicaConfiguration(logger, group))
@@ -194,6 +195,7 @@ struct KVCommand: AsyncParsableCommand {
         guard authTokenTtl > 0 else { throw ValidationError("--auth-token-ttl is at least 1") }
         var users = EtcdUserSettings()
         users.tokenSeconds = Int64(authTokenTtl)
+        // As in etcd, the common name of a client certificate then counts as the user's name.
         users.trustsCommonNames = clientCertAuth
         return users
     }

@@ -42,6 +42,8 @@ struct KeysCommand: AsyncParsableCommand {
 
         func run() async throws {
             let rollout = try KeyRollout(cluster)
+            // For each key, the facts are the fingerprints of the signing and the trusted keys. Those in this machine's
+            // files are the state that all masters and nodes must adopt.
             let files = try KeyFiles(directory: rollout.directory), facts = try files.facts()
             var keysByMaster: [String: [ClusterKey: KeyFacts]] = [:]
             for master in try await rollout.masters() {
@@ -102,6 +104,7 @@ struct KeysCommand: AsyncParsableCommand {
                 let plan = KeyPlan(key, wanted: try files.facts(key))
                 try await rollout.updateMasters(plan)
                 try await rollout.waitForNodes(plan, seconds: timeout.seconds)
+                // The stages: `settled` has one key; in `prepared` a new key is trusted too; in `signing` it signs.
                 switch plan.wanted.stage {
                 case .settled:
                     printLine("1 of 3: a new key is trusted by")

@@ -36,6 +36,7 @@ struct KubeconfigCommand: AsyncParsableCommand {
         let requestedServer = server.map { $0.contains("://") ? $0 : "https://\($0)" }
         let serverToQuery = master?.server ?? requestedServer ?? "https://127.0.0.1:6443"
         let identity = try ClusterIdentity(existing: directory)
+        // A master is needed to learn the cluster's endpoint, or to ensure the binding of the default group.
         let needsMaster = requestedServer == nil || group == Administrators.group
         let endpoint = needsMaster ? await queryMaster(directory, serverToQuery)?.endpoint : nil
         let server = requestedServer ?? endpoint.map { "https://\($0)" } ?? serverToQuery

@@ -196,6 +196,9 @@ struct MasterCommand: AsyncParsableCommand {
         return (members, own)
     }
 
+    /// Runs the master until a signal arrives. `MasterNode.enter` first joins the existing cluster if the store is
+    /// empty, and calls its closure when an attempt fails. systemd is then told that the service is ready, so that
+    /// waiting for other masters does not block the boot.
     func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()

@@ -23,6 +23,7 @@ struct MasterJoin {
     private static let peerPort = 2380
     var name: String
     var address: String
+    /// The API addresses of the existing masters.
     var servers: [Backend]
     var token: String
     var caHash: String
@@ -40,6 +41,7 @@ struct MasterJoin {
 
     func run(group: MultiThreadedEventLoopGroup, logger: Logger) async throws {
         let previousSettings = try machine.settings(.master)
+        // The stage that an earlier run of this same command reached; nil before its first change.
         let progress = JoinProgress(machine.dataDir, token: token)
         if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) {
             return try await start(previousSettings)
@@ -137,6 +139,7 @@ struct MasterJoin {
             files: NodeFiles(dataDirectory: machine.dataDir))
         let tls = try ClientTLS(trustRootsPEM: try await join.fetchAuthority(group, logger))
         let http = HTTPClient(configuration: HTTPClientConfiguration(tls: tls), group: group, logger: logger)
+        // A master has stored the encrypted identity in a Secret (the "ticket") that this token may read.
         let tokenID = String(token.prefix(6))
         let path = GroupVersionResource.secrets.path(namespace: "kube-system", name: MasterTicket.secretName(tokenID))
         var lastError = "no master was named"
@@ -172,6 +175,7 @@ struct MasterJoin {
         if Files.exists(authority), try Files.text(authority) != identityFiles["ca.crt"] {
             throw CommandFailure("\(identity) has the identity of another cluster: repeat with --replace")
         }
+        // The key file is the EncryptionConfiguration, which only clusters with encryption at rest have.
         if let keys = identityFiles[SealedIdentity.keyFile] { try PrivateFile.write(keys, to: KeyFile.path(identity)) }
         try KeyFiles(identityFiles).write(identity)
     }
@@ -192,6 +196,7 @@ struct MasterJoin {
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
             try await addMember(members.map(\.host))
         }
+        // A member without a name was added but has not started yet.
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
         let initialCluster =
             others.map { "\($0.name)=https://\($0.host.bracketed):\($0.port)" } + [

@@ -68,6 +68,7 @@ extension MemberCommand {
             guard !stopped.isWitness else {
                 throw CommandFailure("\(dataDir) belongs to a witness, which has no keys; recover another member")
             }
+            // The state machine with the whole log applied. `stopped.configuration` is Raft's set of members.
             let state = stopped.machine
             guard let me = member(of: stopped) else {
                 let names = state.sortedMembers.map(\.name).joined(separator: ", ")

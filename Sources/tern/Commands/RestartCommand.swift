@@ -55,6 +55,8 @@ struct RestartCommand: AsyncParsableCommand {
 
     private func logPath(_ process: HostProcess) -> String { process.layout.log(process.host.name) }
 
+    /// A master is ready when `/readyz` succeeds. A worker must have reported Ready since `processStartedAt`, and
+    /// renewed its Lease since `restartedAt`, so that reports of the old process do not count.
     private func isReady(
         _ host: Host, _ client: RESTClient, since restartedAt: WallTime, processStartedAt: WallTime
     ) async throws -> Bool {

@@ -75,6 +75,7 @@ struct RestoreCommand: AsyncParsableCommand {
             try Files.rename(restored, to: path)
         }
         try machine.write(settings)
+        // `target` is the revision that `--at` or `--revision` selected, or else the newest one.
         printLine("restored \(contents.records.count) keys of revision \(contents.target)")
     }
 

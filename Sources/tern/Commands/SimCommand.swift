@@ -28,6 +28,7 @@ struct SimCommand: ParsableCommand {
             if trace { printTrace(of: report.failingSeed ?? seed) }
             throw ExitCode.failure
         }
+        // The kinds of faults and outcomes that occurred too seldom for the run to have tested them.
         let rareEvents = report.quiet(below: Report.rareMin)
         guard isFullRun, !rareEvents.isEmpty else { return }
         let eventList = rareEvents.joined(separator: ", ")

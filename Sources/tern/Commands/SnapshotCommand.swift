@@ -60,8 +60,11 @@ struct SnapshotCommand: AsyncParsableCommand {
 
         func run() async throws {
             var contents = try SnapshotContents(path: file, target: try target(), isChecked: !skipHashCheck)
+            // The users whose password hash is etcd's, and who therefore need a new password.
             let lockedUsers = try contents.adoptUsers(rootPassword: try rootPassword())
+            // `contents.target` is the revision that `--at` or `--revision` selected, or else the newest one.
             let cluster = try newCluster.cluster(of: contents.digest, contents.target)
+            // The new cluster's initial data, with the revision raised by `--bump-revision`.
             let store = contents.begin(after: newCluster.bumpRevision)
             try store.write(
                 to: dataDir, members: cluster.members, me: cluster.me, cluster: cluster.id,
@@ -76,6 +79,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                     "warning: tern cannot verify etcd's password hashes; these users cannot log in with a password "
                         + "until 'etcdctl user passwd' sets a new one: \(userNames)")
             }
+            // Detects the data of kube-apiserver, which Tern's masters cannot read.
             if ForeignStore.isForeign(count: { contents.records.count($0) }) {
                 printLine("note: \(ForeignStore.explanation)")
             }

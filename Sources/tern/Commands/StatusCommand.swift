@@ -80,6 +80,7 @@ struct MasterClients: Sendable {
         let tls = try ClientTLS(
             trustRootsPEM: connection.authorityPEM,
             identity: try TLSIdentity(try identity.administratorCertificate(name: "tern-admin")))
+        // A member without a name was added but has not started yet.
         let masters = members.filter { !$0.name.isEmpty }.map {
             Host(name: $0.name, role: .master, addresses: [$0.host])
         }
@@ -136,6 +137,7 @@ struct StatusCommand: AsyncParsableCommand {
     var output = Format.text
 
     func run() async throws {
+        // The development cluster's hosts and paths; nil if there is only this machine's own master.
         let layout = try Layout.current(unlessInstalled: .master)
         let report = try await MastersReport.current()
         var isRunningByHost: [String: Bool] = [:]

@@ -41,6 +41,7 @@ struct StopCommand: ParsableCommand {
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
             return printLine("the containers go on in \(runtime): stop them there")
         }
+        // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(

@@ -28,6 +28,7 @@ struct TraceCommand: AsyncParsableCommand {
         func run() async throws {
             let connection = try cluster.open()
             let podPath = [namespace ?? connection.namespace, name].map { percentEncode($0) }.joined(separator: "/")
+            // For a development cluster, replaces the systemd command that the master suggests as a remedy.
             let trace = PodTrace.adapted(
                 try await connection.read("/dashboard/pods/\(podPath)"), to: try cluster.clusterKind())
             await connection.http.shutdown()

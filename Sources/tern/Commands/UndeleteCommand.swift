@@ -47,6 +47,7 @@ struct UndeleteCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // The built-in API resources, with their names and kinds.
         let schema = SchemaTable()
         let selection = try Selection(objects, namespace: namespace, schema: schema)
         let (connection, identity) = try open()
@@ -116,6 +117,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         return Self.objects(contents, selection, schema, try SnapshotKeys(keyFiles))
     }
 
+    /// Decrypts and decodes the snapshot's selected objects. Resources that cannot be created are skipped.
     private static func objects(
         _ contents: SnapshotContents, _ selection: Selection, _ schema: SchemaTable, _ keys: SnapshotKeys
     ) -> [DeletedObject] {
@@ -145,7 +147,7 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     // MARK: - Recreating them
 
-    /// Returns the UIDs of the objects that exist now, by `DeletedObject.key`, for the resources and namespaces of `past`.
+    /// The UIDs of the objects that exist now, by `DeletedObject.key`, for the resources and namespaces of `past`.
     private func existingUIDs(_ client: RESTClient, _ past: [DeletedObject]) async throws -> [String: String] {
         var found: [String: String] = [:]
         let scopes = Set(past.map { ListScope(resource: $0.resource, namespace: $0.tree.namespace) })
@@ -170,6 +172,7 @@ struct UndeleteCommand: AsyncParsableCommand {
 
     private func printPlan(_ plan: UndeletePlan) {
         if output == .yaml {
+            // No object has a new UID yet, so only references to owners that exist now (`present`) are printed.
             for step in plan.steps { printLine("---\n" + YAML.text(step.object([:], present: plan.present))) }
             return
         }

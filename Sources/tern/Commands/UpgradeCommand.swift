@@ -51,6 +51,7 @@ struct UpgradeCommand: ParsableCommand {
             // format above 2.
             let format = Int(status["entryVersion"]?.int ?? 1)
             let newestBackupTime = BackupName.newest(Files.names(in: cluster.backups))
+            // `formats` is the log entry format in use now, and the newest one that this program would write.
             var plan = UpgradePlan(
                 target: target, members: members, home: cluster.home,
                 formats: (format, max(format, Int(EntryFormat.compressedValues))),
@@ -106,9 +107,12 @@ struct UpgradeCommand: ParsableCommand {
         }
 
         private struct Cluster {
+            /// Whether the members run as systemd services or in the development cluster; it selects the commands.
             var home: UpgradePlan.Home
+            /// The directory with the cluster's CAs and keys.
             var identity: String
             var connection: ClusterAccess.Connection
+            /// The directory with the backups.
             var backups: String
             var backupCommand: String
         }

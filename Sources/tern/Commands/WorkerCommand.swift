@@ -226,6 +226,7 @@ struct WorkerCommand: AsyncParsableCommand {
         }
         configuration.tunnelSources = sources.compactMap(\.self)
         configuration.announcesAddresses = announceLoadBalancers
+        // The development cluster sets these: the HTTP proxy for image pulls, and the targets that bypass it.
         configuration.egressProxy = getenv("TERN_EGRESS_PROXY").map { String(cString: $0) }
         configuration.egressProxyBypass = getenv("TERN_EGRESS_DIRECT").map { String(cString: $0) }
         configuration.opensFirewall = openFirewall
@@ -262,12 +263,13 @@ struct WorkerCommand: AsyncParsableCommand {
         }
     }
 
-    /// Applies the flags for CPUs, image pulls and the machine's shutdown.
+    /// Applies the flags for NUMA, the Node, cgroups, pod limits, CPUs, image pulls and the machine's shutdown.
     private func applyLimitFlags(to configuration: inout WorkerConfiguration) throws {
         try topology.apply(to: &configuration)
         try node.apply(to: &configuration, isAddressChosen: nodeIp != nil)
         try cgroups.apply(to: &configuration)
         configuration.hasSeccompDefault = podLimits.seccompDefault
+        // The flag says "unlimited" with -1, the configuration with 0.
         configuration.podProcessesMax = max(0, podLimits.podMaxPids)
         guard configuration.setCPUManager(policy: cpuManagerPolicy, reserved: reservedCpus) else {
             throw ValidationError(

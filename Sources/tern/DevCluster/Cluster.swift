@@ -7,6 +7,7 @@ import NetPKI
 import Worker
 
 struct Cluster {
+    /// The cluster's hosts, addresses and file paths.
     var layout: Layout
     /// The program that the hosts and the gateway run.
     var binary = executablePath()
@@ -33,6 +34,7 @@ struct Cluster {
         }
         // Enables the seccomp default and the PID limit, but only for a new cluster on a kernel with seccomp. An
         // existing cluster keeps its settings.
+        // The port file exists once the cluster has been created.
         if !Files.exists(layout.portFile), Files.exists("/proc/sys/kernel/seccomp") {
             try Files.write("", to: layout.podLimitsFile)
         }

@@ -143,6 +143,7 @@ struct GatewayServer {
                 configuration: DNSConfiguration(host: layout.gatewayAddress, upstreams: []),
                 zone: SharedZone(zone, isComplete: true), group: switchGroup,
                 forwardGroup: machineGroup, logger: logger)
+            // Fills in the upstream servers from the file, now and whenever it changes.
             let watch = NameServerWatch(file: "/etc/resolv.conf", own: [], dns: dns, logger: logger)
             watch.reload(ifChangedFrom: nil)
             try await dns.start()

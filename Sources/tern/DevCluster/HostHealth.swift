@@ -10,6 +10,7 @@ struct HostHealth {
     static func isRunning(_ layout: Layout) -> Bool { Files.exists(layout.namespacePath(layout.switchNamespace)) }
 
     func findings() throws -> [Finding] {
+        // `binary` is needed only to start the gateway.
         let isGatewayRunning = Gateway(layout: layout, binary: "").runningPort != nil
         return try [isGatewayRunning ? Finding("gateway") : Finding("gateway", "it does not run", remedy: "tern up")]
             + layout.hosts.map(finding)
@@ -20,6 +21,7 @@ struct HostHealth {
         let process = HostProcess(layout: layout, host: host)
         guard process.pid != nil else { return Finding(subject, "it does not run", remedy: "tern start \(host.name)") }
         if process.isFrozen { return Finding(subject, "it is frozen", remedy: "tern resume \(host.name)") }
+        // The host's port on the bridge has the host's name.
         let linkInfo = try Subprocess.run(["ip", "link", "show", host.name])
         // Extracts the link's flags, which stand between angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.
         let flags = linkInfo.split(whereSeparator: { "<>".contains($0) }).dropFirst().first ?? ""

@@ -26,6 +26,7 @@ enum ClusterImages {
         ]
     }
 
+    /// Adds the directories, Busybox with its links, and the users. `hiddenApplet` is left out; empty means none.
     private static func addBaseFiles(_ image: inout ImageArchive, _ busybox: [UInt8], without hiddenApplet: String = "")
     {
         for folder in ["bin", "etc", "root", "tmp", "www", "var", "usr", "usr/bin"] {

@@ -5,6 +5,7 @@ import Worker
 
 extension Administrator {
     /// Reissues this machine's files, after the cluster's CA has changed.
+    /// `directory` holds the cluster's CAs and keys. A development cluster uses its own directory instead.
     static func renewKubeconfigs(_ directory: String) throws {
         if let layout = try Layout.current(unlessInstalled: .master) {
             return try Cluster(layout: layout).renewClientFiles()

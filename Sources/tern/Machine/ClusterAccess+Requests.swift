@@ -16,7 +16,9 @@ import Worker
 /// A member of the store, as a master's `/tern/status` lists it.
 struct StoreMember: Hashable {
     var id: UInt64
+    /// Empty for a member that was added but has not started yet.
     var name: String
+    /// With `port`, the member's Raft peer address.
     var host: String
     var port: Int
 
@@ -178,6 +180,7 @@ extension ClusterAccess.Connection {
         let key = SealedIdentity.makeKey()
         let tokenID = String(token.prefix(6))
         let sealed = try SealedIdentity.seal(try KeyFiles(directory: identity).contents, key: key, ticket: tokenID)
+        // A Secret with the encrypted identity, and the RBAC objects that let this token read it.
         for (resource, object) in MasterTicket.objects(tokenID, sealed: sealed, token: created) {
             _ = try await client.create(resource, namespace: "kube-system", object)
         }

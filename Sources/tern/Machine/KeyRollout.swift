@@ -122,6 +122,7 @@ struct KeyRollout {
 
     /// Sends the directory's key files to each master that does not use them yet, and restarts these masters one by
     /// one.
+    /// `plan` names the key, and the fingerprints that must sign and be trusted.
     func updateMasters(_ plan: KeyPlan) async throws {
         let endpoints = try await masters()
         // Checks all masters first, so that none is restarted while another one is down.
@@ -173,6 +174,7 @@ struct KeyRollout {
         }
     }
 
+    /// Waits until every node has adopted the plan's key; throws after `seconds`.
     func waitForNodes(_ plan: KeyPlan, seconds: Int) async throws {
         let deadline = monotonicMilliseconds() + seconds * 1000
         var hasPrintedWait = false

@@ -16,6 +16,7 @@ enum MachineFirewall {
     /// them.
     static func printPortCommand(_ settings: ServiceFlags) {
         guard let (program, rules) = active() else { return }
+        // The service's ports whose numbers appear in no rule.
         let unnamed = MachinePorts(of: settings).unnamed(in: rules)
         guard !unnamed.ports.isEmpty else { return }
         let ports = unnamed.ports.joined(separator: ", ")

@@ -13,6 +13,7 @@ struct MachineHealth {
         try checkService(.master, settings) + checkStore(settings) + checkBackups()
     }
 
+    /// `settings` are the flags of the installed worker service.
     func checkWorker(_ settings: ServiceFlags) throws -> [Finding] {
         try checkService(.worker, settings) + checkCertificate(settings) + checkAddress(settings)
             + checkNetwork(settings)

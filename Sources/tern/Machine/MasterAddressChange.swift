@@ -24,6 +24,7 @@ struct MasterAddressChange {
     /// Returns nil if the cluster already knows this master by its configured address, or does not know it yet. Masters
     /// with a separate peer network (`--initial-cluster`) keep their peer address.
     init?(_ settings: ServiceFlags, identity: String) throws {
+        // The member list that the master keeps in a file in its identity directory.
         let members = try ClusterRecord(identity)?.members ?? []
         guard let name = settings["--name"], let address = settings["--advertise-address"],
             let ownMember = members.first(where: { $0.name == name }), ownMember.host != address,

@@ -11,6 +11,7 @@ import Worker
 
 struct MasterReachability {
     private static let responseTimeoutSeconds: Int64 = 5
+    /// The masters that the worker's flags name.
     private let configured: [Backend]
     /// The masters that the worker last learned from the cluster.
     private let learned: [Backend]

@@ -41,6 +41,7 @@ struct NodeAddressDetector {
     /// after `uncertainChecksMax` checks, because the old address may return (for example after a cable change) and
     /// another network may not lead to the cluster.
     func waitForChange(from currentAddress: String, _ logger: Logger) async {
+        // `interface` is the one on which the address was last seen; a replacement on it is preferred.
         var (interface, checksWithoutAddress): (String?, Int) = (nil, 0)
         while !Task.isCancelled {
             do { try await Task.sleep(for: Self.checkInterval) } catch { return }

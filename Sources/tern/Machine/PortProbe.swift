@@ -23,6 +23,7 @@ enum PortProbe {
 
     /// Connects to the other end of each tunnel of this worker. Without a tunnel there is no finding.
     static func overlay() async throws -> [Finding] {
+        // One route per other worker: `pods` is its pod CIDR, and `gateway` its address inside the tunnel.
         let ends = try Overlay.tunnelRoutes()
         guard !ends.isEmpty else { return [] }
         let unreachable = await unreachableIndices(ends.map { ($0.gateway.description, kubeletPort) }).map {
