@@ -69,7 +69,9 @@ package struct SnapshotWriter {
             }
         }
         try file.bucket("lease") { file in
-            for lease in export.leases { try file.add(bigEndian(UInt64(bitPattern: lease.id.rawValue)), encode(lease)) }
+            // The file's keys are ordered as unsigned bytes, so negative IDs come last.
+            let entries = export.leases.map { (key: UInt64(bitPattern: $0.id.rawValue), lease: $0) }
+            for (id, lease) in entries.sorted(by: { $0.key < $1.key }) { try file.add(bigEndian(id), encode(lease)) }
         }
         try file.bucket("members") { file in
             let entries = export.members.map { (key: Array(String($0.id.rawValue, radix: 16).utf8), member: $0) }
