@@ -49,6 +49,13 @@ import Testing
         #expect(ServiceFlags(.master, file: text) == nil)
     }
 
+    @Test func `a generated flag with an equals sign is read and replaced`() {
+        var settings = ServiceFlags(.master, flags: ["--secure-port=7443", "--name", "m1"])
+        #expect(settings["--secure-port"] == "7443")
+        settings["--secure-port"] = "8443"
+        #expect(settings.flags == ["--name", "m1", "--secure-port", "8443"])
+    }
+
     @Test func `the operator's own flags of a service count before the others`() throws {
         let file = """
             TERN_WORKER_FLAGS="--name w1 --data-dir /a --cluster-cidr 10.32.0.0/16"

@@ -65,13 +65,10 @@ package struct ServiceFlags: Hashable, Sendable {
         }
     }
 
-    /// The operator's own flags, which the service passes after the generated ones. `--name=value` is split into two
-    /// arguments.
+    /// The operator's own flags, which the service passes after the generated ones.
     private var options: [String] {
         let settings = SettingsFile(otherLines.joined(separator: "\n"))
-        return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "").flatMap { word in
-            word.hasPrefix("--") ? word.split(separator: "=", maxSplits: 1).map(String.init) : [word]
-        }
+        return Self.words(settings["TERN_\(role.rawValue.uppercased())_OPTIONS"] ?? "")
     }
 
     /// Whether `flags` contains these arguments consecutively, as it does when the same command is run again.
@@ -83,10 +80,14 @@ package struct ServiceFlags: Hashable, Sendable {
     /// Setting it changes only the generated flags, never the operator's.
     package subscript(name: String) -> String? {
         get {
-            let all = flags + options
+            // `--name=value` counts as two arguments.
+            let all = (flags + options).flatMap { word in
+                word.hasPrefix("--") ? word.split(separator: "=", maxSplits: 1).map(String.init) : [word]
+            }
             return all.lastIndex(of: name).flatMap { $0 + 1 < all.count ? all[$0 + 1] : nil }
         }
         set {
+            flags.removeAll { $0.hasPrefix(name + "=") }
             while let index = flags.firstIndex(of: name) { flags.removeSubrange(index..<min(index + 2, flags.count)) }
             if let newValue { flags += [name, newValue] }
         }
