@@ -27,8 +27,10 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws {
         // The flags of this machine's master service; nil if none is installed, as for a master started by hand.
         let settings = try machine.settings(.master)
-        // The identity is the directory with the cluster's CAs and keys.
-        let identity = "\(machine.dataDir)/pki"
+        // The identity is the directory with the cluster's CAs and keys. The daily timer passes no --data-dir.
+        let serviceIdentity = settings.map { InstalledMaster($0).identity }
+        let usesServiceIdentity = machine.dataDir == MachineServices.defaultDataDirectory
+        let identity = (usesServiceIdentity ? serviceIdentity : nil) ?? "\(machine.dataDir)/pki"
         guard settings != nil || Files.exists("\(identity)/sa.key") else {
             throw CommandFailure("this machine is no master: \(identity) has no identity")
         }
