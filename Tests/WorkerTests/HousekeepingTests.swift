@@ -221,6 +221,32 @@ struct LeftoverTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(1))) func `a cancelled loop lets a queued question return`() async throws {
+        try await inScratch { directory in
+            let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+            let (runtime, logger) = (StillRuntime(), Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            var configuration = KubeletConfiguration(nodeName: "n", nodeIPs: ["127.0.0.1"])
+            configuration.rootDirectory = directory
+            let prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)
+            let executor = PodExecutor(
+                configuration: configuration, machine: MachineFacts(), runtime: runtime, client: MemoryClient(),
+                prober: prober, logger: logger)
+            let loop = KubeletLoop(executor: executor, relistEvery: .seconds(1), logger: logger)
+            loop.requestPoll()
+            let question = Task { await loop.query { _ in true } }
+            try await Task.sleep(for: .milliseconds(50))
+            let running = Task {
+                withUnsafeCurrentTask { $0?.cancel() }
+                await loop.run()
+            }
+            _ = await question.value
+            await running.value
+            #expect(await loop.query { _ in true } == nil)
+            await prober.shutdown()
+            try await group.shutdownGracefully()
+        }
+    }
+
     @Test(.timeLimit(.minutes(1))) func `a full mailbox delays a question and loses none`() async throws {
         try await inScratch { directory in
             let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)

@@ -157,8 +157,12 @@ package final class KubeletLoop: Sendable {
             for task in state.starts.values { task.cancel() }
         }
         for await message in mailbox {
-            if Task.isCancelled { return }
-            handle(message, &state)
+            // Cancellation closes the mailbox. Queries that are already in it are answered, because their callers wait.
+            if !Task.isCancelled {
+                handle(message, &state)
+            } else if case .access(let body) = message {
+                body(&state.pods)
+            }
         }
     }
 
