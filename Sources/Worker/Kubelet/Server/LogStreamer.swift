@@ -174,20 +174,7 @@ extension HTTPResponseWriter {
     /// Waits until the socket can accept more data or the client has disconnected.
     func waitUntilWritable() async {
         guard !isWritable else { return }
-        await withCheckedContinuation { continuation in
-            let once = Once { continuation.resume() }
-            onWritable { once.run() }
-            onClose { once.run() }
-        }
-    }
-}
-
-/// Runs its closure at the first call only.
-final class Once: Sendable {
-    private let done = Atomic<Bool>(false)
-    private let body: @Sendable () -> Void
-    init(_ body: @escaping @Sendable () -> Void) { self.body = body }
-    func run() {
-        if done.compareExchange(expected: false, desired: true, ordering: .acquiringAndReleasing).exchanged { body() }
+        // `onWritable` also calls back when the response ends.
+        await withCheckedContinuation { continuation in onWritable { continuation.resume() } }
     }
 }
