@@ -25,6 +25,21 @@ struct QualityGroupTests {
         }
     }
 
+    @Test func `reserved CPUs lower the weight of all pods`() async throws {
+        try await inScratch { mount in
+            try Files.write("cpu", to: mount + "/cgroup.controllers")
+            for group in ["kubepods", "kubepods/burstable", "kubepods/besteffort"] {
+                try Files.makeDirectory("\(mount)/\(group)")
+                try Files.write("", to: "\(mount)/\(group)/cpu.weight")
+            }
+            var machine = MachineFacts()
+            (machine.milliCPU, machine.reservedMilliCPU) = (3000, 2000)
+            let classes = QoSCgroups(cgroups: Cgroups(mount: mount), machine: machine)
+            _ = try classes.applyShares(burstable: 0, PodCgroupPaths(driver: .cgroupfs))
+            #expect(try Files.text(mount + "/kubepods/cpu.weight") == "39")
+        }
+    }
+
     @Test func `requests of running Burstable pods count, others do not`() {
         func pod(_ uid: String, _ resources: JSON) -> JSON {
             var pod = testPod(["containers": [["name": "c", "image": "img", "resources": resources]]])

@@ -23,7 +23,7 @@ package final class QoSCgroups: Sendable {
     package init(cgroups: Cgroups, machine: MachineFacts) {
         self.cgroups = cgroups
         let reserved = machine.reserved
-        milliCPU = max(0, machine.milliCPU - reserved.milliCPU)
+        milliCPU = max(0, machine.milliCPU - machine.reservedMilliCPU)
         // Without a reservation, use -1, which also removes a limit from an earlier start.
         memoryBytesMax = reserved.memoryBytes > 0 ? max(1, machine.memoryBytes - reserved.memoryBytes) : -1
         processesMax = max(1, machine.processesMax - reserved.processes)
