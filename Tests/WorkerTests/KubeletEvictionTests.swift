@@ -73,6 +73,12 @@ struct KubeletEvictionTests {
         #expect(decide(stats([pods[0]], free: 0)).victims.isEmpty)
     }
 
+    @Test func `an ended pod that uses most of a full disk is passed over for a running one`() {
+        var ended = usage("ended", disk: 9 * gigabyte)
+        ended.isEvictable = false
+        #expect(decide(stats([ended, usage("a", disk: gigabyte)], freeDisk: 9)).victims.map(\.pod.name) == ["a"])
+    }
+
     @Test func `on a full disk images go before pods`() {
         let full = stats([usage("a", disk: gigabyte)], freeDisk: 9)
         let first = decide(full, mayFreeImages: true)

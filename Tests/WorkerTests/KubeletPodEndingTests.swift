@@ -158,6 +158,16 @@ struct PodEndingTests {
         #expect((5...12).contains(tries), "\(tries) tries in ten minutes")
     }
 
+    @Test func `an evicted pod counts as ended only once it has stopped`() {
+        var stage = PodStage(testPod(simple))
+        stage.settle()
+        #expect(!stage.life.isKeptAfterEnd)
+        stage.life.evict(.init(reason: "Evicted", message: "too much", graceSeconds: 1, isDisruption: true))
+        #expect(!stage.life.isKeptAfterEnd)
+        stage.settle()
+        #expect(stage.life.isKeptAfterEnd)
+    }
+
     @Test func `an evicted pod fails with its reason and ends within a second`() {
         var stage = PodStage(testPod(simple))
         stage.settle()

@@ -8,6 +8,7 @@ import NodeHost
 import PodStorage
 import Pods
 import Synchronization
+import System
 import Testing
 import Worker
 
@@ -20,6 +21,27 @@ private final class Programs: Sendable {
         ProgramRunner { call in
             self.calls.withLock { $0.append(call) }
             return self.outcome
+        }
+    }
+}
+
+struct EmptyDirRemovalTests {
+    @Test func `removing a pod's emptyDir volumes leaves its other files`() async throws {
+        try await inScratch { root in
+            let client = MemoryClient()
+            let files = VolumeFiles(
+                objects: ObjectCache(client: client), tokens: TokenSource(client: client),
+                bundles: TrustBundles(client: client),
+                certificates: PodCertificates(client: client, nodeName: "n1") { _, _, _ in })
+            let volumes = PodVolumes(rootDirectory: root, client: client, files: files)
+            let path = root + "/pods/u1/volumes/kubernetes.io~empty-dir/v"
+            try Files.makeDirectory(path)
+            try Files.write("data", to: path + "/big")
+            try Files.write("hosts", to: root + "/pods/u1/etc-hosts")
+            #expect(volumes.hasEmptyDirs(uid: "u1"))
+            try volumes.removeEmptyDirs(uid: "u1")
+            #expect(!volumes.hasEmptyDirs(uid: "u1") && !Files.exists(path))
+            #expect(Files.exists(root + "/pods/u1/etc-hosts"))
         }
     }
 }

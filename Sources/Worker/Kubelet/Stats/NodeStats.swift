@@ -81,6 +81,8 @@ package struct PodUsage: Sendable {
     package var interfaces: [InterfaceUsage] = []
     package var containers: [ContainerUsage] = []
     package var volumes: [VolumeUsage] = []
+    /// False for a pod that has finished or is already being stopped.
+    package var isEvictable = true
 
     package init(spec: PodSpec, cgroupPath: String, startedAt: Nanoseconds) {
         self.spec = spec

@@ -51,7 +51,7 @@ package struct Eviction: Sendable {
         for shortage in shortages { lastCrossedAt[shortage.signal.condition] = now }
         lastCrossedAt = lastCrossedAt.filter { now &- $0.value < Self.pressureTransitionPeriod }
         decision.pressures = lastCrossedAt.keys.sorted(by: >)
-        let pods = stats.pods.filter { !$0.spec.isCritical }
+        let pods = stats.pods.filter { $0.isEvictable && !$0.spec.isCritical }
         decision.victims = pods.compactMap { pod in
             StorageLimits.excess(of: pod).map { message in
                 Victim(

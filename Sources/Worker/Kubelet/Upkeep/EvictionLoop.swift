@@ -1,9 +1,10 @@
 // Checks every ten seconds whether pods or the node exceed their limits, and tells the kubelet's loop which pods to
-// evict. On a full disk, unused images are removed first.
+// evict. On a full disk, unused images are removed first. It also frees the emptyDir volumes of ended pods.
 import API
 import CRI
 import Logging
 import NodeHost
+import PodStorage
 import Pods
 import Synchronization
 import System
@@ -41,7 +42,23 @@ final class EvictionLoop: Sendable {
         }
     }
 
+    /// Frees the emptyDir volumes of evicted and finished pods. A failure is retried at the next check.
+    private func freeEmptyDirs() async {
+        let ended = await loop.query { pods in pods.uids.filter { pods.life($0)?.isKeptAfterEnd == true } } ?? []
+        let volumes = executor.volumes
+        for uid in ended where volumes.hasEmptyDirs(uid: uid) {
+            do {
+                try await TimedFileOperation.run("remove", "the emptyDir volumes of pod \(uid)") {
+                    try volumes.removeEmptyDirs(uid: uid)
+                }
+            } catch {
+                logger.info("failed to free an ended pod's volumes", metadata: ["uid": "\(uid)", "error": "\(error)"])
+            }
+        }
+    }
+
     private func check() async {
+        await freeEmptyDirs()
         do throws(RuntimeError) {
             let usage = try await stats.collect()
             var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }

@@ -254,6 +254,20 @@ package struct PodVolumes: Sendable {
         return ready
     }
 
+    private func emptyDirsParent(_ uid: String) -> String { "\(podDirectory(uid))/volumes/kubernetes.io~empty-dir" }
+
+    package func hasEmptyDirs(uid: String) -> Bool {
+        AtomicWriter.isSafe(uid) && !uid.contains("/") && Files.isDirectory(emptyDirsParent(uid))
+    }
+
+    /// Unmounts and removes the emptyDir volumes of a pod that will not run again.
+    package func removeEmptyDirs(uid: String) throws(FileError) {
+        guard hasEmptyDirs(uid: uid) else { return }
+        let base = emptyDirsParent(uid)
+        for path in try Files.mountPoints(below: base).reversed() { try Files.unmount(path) }
+        try Files.removeTree(base)
+    }
+
     /// Unmounts and removes everything in a pod's directory except its record (`PodRecords`).
     package func tearDown(uid: String) throws(FileError) {
         guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
