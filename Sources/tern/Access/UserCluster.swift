@@ -13,7 +13,11 @@ import Operations
 import Worker
 
 struct UserClusterArguments: ParsableArguments {
-    @Option(help: "A kubeconfig. [default: $KUBECONFIG, the cluster here, ~/.kube/config, /etc/tern/kubeconfig]")
+    @Option(
+        help: """
+            The kubeconfig file. [default: $KUBECONFIG, else the first that exists of: the development cluster's \
+            ('tern up'), ~/.kube/config, /etc/tern/kubeconfig]
+            """)
     var kubeconfig: String?
     @Option(help: "A context of the kubeconfig. [default: its current one]")
     var context: String?

@@ -17,7 +17,7 @@ struct AuthorizationArguments: ParsableArguments {
     var authorizationMode: [String] = []
     @Option(help: "An AuthorizationConfiguration as kube-apiserver reads it; instead of the other flags.")
     var authorizationConfig: String?
-    @Option(help: "A kubeconfig that names the webhook of the mode Webhook.")
+    @Option(help: "A kubeconfig that names the server which the Webhook authorizer asks.")
     var authorizationWebhookConfigFile: String?
     @Option(help: "The version of the SubjectAccessReviews for this webhook: v1 or v1beta1. [default: v1beta1]")
     var authorizationWebhookVersion: String?

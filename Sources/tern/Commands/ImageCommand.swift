@@ -6,17 +6,19 @@ import Worker
 
 struct ImageCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "image", abstract: "Load and list images on the workers.", subcommands: [Load.self, List.self])
+        commandName: "image",
+        abstract: "Load and list images on this machine's worker, or on the development cluster's workers.",
+        subcommands: [Load.self, List.self])
 
     struct Load: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "load",
-            abstract: "Import image archives into every worker that runs.",
+            abstract: "Import image archives into this machine's worker, or the development cluster's workers.",
             discussion: """
-                On a worker of a cluster of your own: into this worker only. Archives are as 'docker save' writes \
-                them, or OCI layouts, also packed with gzip, zstd, xz or bzip2.
+                In a cluster made with 'tern init' and 'tern join', run it on each worker that needs the images. \
+                Accepts archives from 'docker save' and OCI layouts, also compressed with gzip, zstd, xz or bzip2.
                 """)
-        @Argument(help: "Archives.")
+        @Argument(help: "The image archives to import.")
         var files: [String]
         @Option(help: "The name of an image whose archive has none: example.com/app:1")
         var name: String?
@@ -50,7 +52,8 @@ struct ImageCommand: ParsableCommand {
 extension ImageCommand {
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "The images that the workers have, and which workers have them.")
+            commandName: "list",
+            abstract: "List the images on this machine's worker, or on each worker of the development cluster.")
 
         func run() throws {
             try requireRoot("to reach the workers' container runtime")

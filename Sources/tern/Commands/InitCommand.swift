@@ -24,7 +24,7 @@ struct InitCommand: AsyncParsableCommand {
     var advertiseAddress: String?
     @Option(help: "Addresses of further masters, 10.0.0.2,10.0.0.3: each gets its own join command.")
     var masters: String?
-    @Flag(help: "Also run a worker on this machine, for pods that tolerate masters.") var worker = false
+    @Flag(help: "Also run a worker on this machine, for pods that tolerate the masters' taint.") var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
     @OptionGroup var names: ControlPlaneArguments

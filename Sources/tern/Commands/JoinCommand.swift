@@ -28,7 +28,11 @@ struct JoinCommand: AsyncParsableCommand {
         name: [.customLong("ca-hash"), .customLong("ca-cert-hash")],
         help: "The hash of the cluster's certificate authority: sha256:...")
     var caHash: String
-    @Option(help: "For a master: the key of the cluster's identity.") var identityKey: String?
+    @Option(
+        help: """
+            Join as a master. The value is the key that decrypts the cluster's certificate authorities and keys; 'tern \
+            init' prints it in the join command for masters.
+            """) var identityKey: String?
     @Option(help: "A file with the identity key. If it is also the token's file, the key follows the token.")
     var identityKeyFile: String?
     @Option(help: "This machine's name in the cluster. [default: the machine's]") var name: String?
@@ -36,11 +40,12 @@ struct JoinCommand: AsyncParsableCommand {
     var advertiseAddress: String?
     @Flag(
         help: """
-            For a master that lost its data or its cluster, or that replaces an unreachable master of the same name. \
-            Data on this machine is moved aside.
+            Rejoin a master that lost its data or its cluster, or replace an unreachable master of the same name. Data \
+            on this machine is moved aside.
             """)
     var replace = false
-    @Flag(help: "For a master: also run a worker on this machine, for pods that tolerate masters.") var worker = false
+    @Flag(help: "For a master: also run a worker on this machine, for pods that tolerate the masters' taint.")
+    var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
     @OptionGroup var machine: MachineServices

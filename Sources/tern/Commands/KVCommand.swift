@@ -47,7 +47,8 @@ struct KVCommand: AsyncParsableCommand {
     @Option(
         help: "The member of --initial-cluster that votes and keeps no keys; the same on every member. [default: none]")
     var initialWitness: String?
-    @Option(help: "new or existing.") var initialClusterState = "new"
+    @Option(help: "new: create a cluster from --initial-cluster. existing: join a running cluster.")
+    var initialClusterState = "new"
     @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "etcd-cluster"
     @Option(help: "Path to the TLS certificate served to clients.") var certFile: String?

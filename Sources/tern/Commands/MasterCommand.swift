@@ -16,7 +16,7 @@ import ProcessLog
 import Worker
 
 struct LogArguments: ParsableArguments {
-    @Option(help: "trace, debug, info, notice, warning, error, critical.")
+    @Option(help: "The log level: trace, debug, info, notice, warning, error or critical.")
     var logLevel = "info"
 
     /// A logger at the chosen level. `buffer`, if given, also keeps the most recent lines in memory.
@@ -57,7 +57,7 @@ struct MasterCommand: AsyncParsableCommand {
     var advertiseAddress: String
     @Option(help: "Members for bootstrapping: m1=https://10.0.0.1:2380,m2=...")
     var initialCluster: String
-    @Option(help: "new, or existing: this master joins, and never bootstraps a cluster.")
+    @Option(help: "new: create a cluster from --initial-cluster. existing: only join a cluster, never create one.")
     var initialClusterState = "new"
     @Option(help: "A name that distinguishes this cluster from others; the same on every member.")
     var initialClusterToken = "tern"
@@ -76,9 +76,13 @@ struct MasterCommand: AsyncParsableCommand {
             """
     )
     var serviceClusterIpRange = "10.96.0.0/16"
-    @Option(help: "The address of the Service kubernetes. [default: the first one of the range]")
+    @Option(help: "The IP address of the Service named 'kubernetes'. [default: the first address of the Service range]")
     var serviceAddress: String?
-    @Option(help: "The address of the Service kube-dns, or one of each family. [default: the tenth one of the range]")
+    @Option(
+        help: """
+            The IP address of the Service named 'kube-dns'; for dual-stack, one per family: A,B. [default: the tenth \
+            address of the Service range]
+            """)
     var clusterDns: String?
     @Option(help: "The cluster's DNS domain.")
     var clusterDomain = "cluster.local"
@@ -108,7 +112,10 @@ struct MasterCommand: AsyncParsableCommand {
         help: "With --cloud-provider static: free addresses of the workers' network, as a-b, CIDRs or single ones.")
     var loadBalancerAddresses = ""
     @Flag(
-        help: "Also run a worker on this machine, as a process of its own. Not under systemd: see 'tern init --worker'."
+        help: """
+            Also run a worker on this machine, as a separate process. For masters started by hand; if systemd runs the \
+            master, use 'tern init --worker' instead.
+            """
     )
     var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")

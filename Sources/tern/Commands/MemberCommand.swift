@@ -86,12 +86,13 @@ struct MemberCommand: ParsableCommand {
                 --initial-cluster-state existing.
                 """
         )
-        @Argument(help: "Where the others reach it: https://host:2380") var peerURL: String
-        @Flag(help: "The member stays a learner until 'tern member promote'.") var learner = false
+        @Argument(help: "The URL at which the other members reach the new one: https://host:2380") var peerURL: String
+        @Flag(help: "Keep the member a learner (it gets the data but does not vote) until 'tern member promote'.")
+        var learner = false
         @Flag(
             help: """
-                The member votes and stores no keys. A cluster may have one witness, and needs two members with data \
-                for it.
+                Add a witness: a member that votes but stores no keys. A cluster can have one witness at most, and \
+                must also have at least two members that store data.
                 """) var witness = false
         @OptionGroup var endpoint: EndpointArguments
 

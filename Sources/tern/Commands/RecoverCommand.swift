@@ -24,7 +24,11 @@ extension MemberCommand {
                 """)
         @Option(help: "The member's data directory. On a master, give the subdirectory 'store'.") var dataDir: String
         @Option(help: "This member's name.") var name = "default"
-        @Option(help: "The member's cluster token. Needed only if two members have the same name.")
+        @Option(
+            help: """
+                The --initial-cluster-token that the member was started with. Needed only if the data directory does \
+                not record which member it belongs to and several members have the name given by --name.
+                """)
         var initialClusterToken = "etcd-cluster"
         @Option(help: "Amount by which to increase the revision.") var bumpRevision: Int64 = 1_000_000_000
         @Flag(help: "Recover even if other members' addresses answer, because another program listens there.")

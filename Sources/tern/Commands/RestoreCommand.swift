@@ -21,11 +21,17 @@ struct RestoreCommand: AsyncParsableCommand {
             Stop the masters on all machines first. Afterwards 'tern init' on this one prints the command with which \
             the others join, with --replace. Existing data on this machine is kept next to the restored data.
             """)
-    @Argument(help: "A file of 'tern backup'.") var file: String
-    @Option(help: "The cluster as it was at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
-    @Option(help: "The cluster as it was at this revision.") var revision: Int64?
-    @Option(help: "This master's name. [default: as in the backup]") var name: String?
-    @Option(help: "This master's address. [default: as here, or as in the backup]") var advertiseAddress: String?
+    @Argument(help: "A file that 'tern backup' wrote.") var file: String
+    @Option(help: "Restore the state at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
+    @Option(help: "Restore the state at this revision of the store.") var revision: Int64?
+    @Option(
+        help: "This master's name. [default: the one in this machine's master settings, else the one in the backup]")
+    var name: String?
+    @Option(
+        help: """
+            This master's address. [default: the one in this machine's master settings; without such settings, the one \
+            in the backup if this machine has that address, else this machine's own]
+            """) var advertiseAddress: String?
     @OptionGroup var machine: MachineServices
 
     /// Added to the backup's revision, so that the new cluster reuses no revision that clients may have seen.

@@ -9,11 +9,16 @@ struct SimCommand: ParsableCommand {
         commandName: "sim", abstract: "Simulate clusters under faults; the same seed gives the same run.")
     @Option(help: "The first seed.")
     var seed: UInt64 = 1
-    @Option(help: "How many seeds.")
+    @Option(help: "How many runs to simulate, each with the next seed.")
     var count: UInt64 = 1
     @Option(help: "Steps of each run.")
     var steps = Simulation.stepsDefault
-    @Option(help: "The mix of faults: mixed, storm, fog, rot or siege.")
+    @Option(
+        help: """
+            Which faults to simulate. mixed: all kinds. storm: faults on each new leader. fog: network delays longer \
+            than an election. rot: damaged logs and databases. siege: the leader is cut off while it serves lease \
+            reads. busy: no faults, on an overloaded machine.
+            """)
     var weather = Weather.mixed
     @Flag(help: "Print every message of a run that violates an invariant.")
     var trace = false

@@ -48,12 +48,12 @@ struct SnapshotCommand: AsyncParsableCommand {
                 name and directory. Members of the old cluster cannot talk to the new one. Its revision is far above \
                 the old one's, and everything before it is compacted, so that watchers list again.
                 """)
-        @Argument(help: "The snapshot: of tern, or of etcd.") var file: String
+        @Argument(help: "A snapshot file written by Tern or by etcd.") var file: String
         @Option(help: "The directory to make.") var dataDir: String
         @OptionGroup var newCluster: NewClusterArguments
-        @Option(help: "The keys as they were at this revision.") var revision: Int64?
-        @Option(help: "The keys as they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at:
-            String?
+        @Option(help: "Restore the keys as they were at this revision.") var revision: Int64?
+        @Option(help: "Restore the keys as they were at this time: 2026-01-31T13:00:00Z, or seconds since 1970.")
+        var at: String?
         @Flag(help: "Accept a file without a trailing checksum, such as a copied database.") var skipHashCheck = false
         @Option(help: "A file whose first line becomes the password of the user root. The same for every member.")
         var rootPasswordFile: String?

@@ -131,7 +131,8 @@ extension Layout {
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show the masters, the leader and the hosts.")
+        commandName: "status",
+        abstract: "Show the masters and their leader. Run it on a master, or for the development cluster.")
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, json }
     @Option(name: [.short, .customLong("output")], help: "text or json.")
     var output = Format.text

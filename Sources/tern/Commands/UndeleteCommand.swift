@@ -23,12 +23,20 @@ struct UndeleteCommand: AsyncParsableCommand {
             back.
             """)
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, yaml }
-    @Argument(help: "namespace/NAME with its contents, or TYPE/NAME ..., TYPE NAME ..., TYPE.") var objects: [String]
+    @Argument(
+        help: """
+            What to bring back: single objects (deployment/web service/web), several of one type (deployment web api), \
+            all of one type (deployments), or a namespace with everything in it (namespace/shop).
+            """) var objects: [String]
     @Option(name: .shortAndLong, help: "The namespace of the objects.") var namespace = "default"
     @Option(help: "Restore the state at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
     @Option(help: "Restore the state from this long ago: 90s, 5m, 2h.") var ago: String?
     @Option(help: "Restore the state at this revision.") var revision: Int64?
-    @Option(help: "A file of 'tern backup' or 'tern snapshot save' in place of the running store.") var from: String?
+    @Option(
+        help: """
+            Read the objects from this file, written by 'tern backup' or 'tern snapshot save', instead of from the \
+            running store.
+            """) var from: String?
     @Flag(help: "Show what would come back, and change nothing.") var dryRun = false
     @Option(name: .shortAndLong, help: "With --dry-run: text or yaml.") var output = Format.text
     @Option(help: "The cluster's identity directory. [default: this master's, or the development cluster's]")

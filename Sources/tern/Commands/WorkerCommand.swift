@@ -55,9 +55,9 @@ struct WorkerCommand: AsyncParsableCommand {
     var identityDir: String?
     @Option(help: "A container runtime's socket; without one the worker runs a containerd of its own.")
     var containerRuntimeEndpoint: String?
-    @Option(help: "The address of the Service kubernetes.")
+    @Option(help: "The IP address of the Service named 'kubernetes'.")
     var serviceAddress = "10.96.0.1"
-    @Option(help: "The address of the Service kube-dns, or one of each family, A,B.")
+    @Option(help: "The IP address of the Service named 'kube-dns'; for dual-stack, one per family: A,B.")
     var clusterDns = "10.96.0.10"
     @Option(help: "The cluster's DNS domain.")
     var clusterDomain = "cluster.local"
@@ -72,8 +72,9 @@ struct WorkerCommand: AsyncParsableCommand {
     @OptionGroup var podNetwork: NetworkArguments
     @Option(
         help: """
-            The VNI of this worker's tunnel; set it if another network on the machine uses the default, 1. Workers of \
-            earlier releases cannot reach its pods.
+            The VXLAN network identifier (VNI) of this worker's tunnel. Set it if another network on this machine, \
+            such as Flannel, needs VNI 1. If it is not 1, workers whose release lacks this flag cannot reach this \
+            worker's pods. [default: 1, or a free one if 1 is taken]
             """
     )
     var overlayVni: UInt32?

@@ -12,7 +12,10 @@ import Worker
 /// identity directory (its CAs and keys) is on this machine.
 struct ClusterAccess: ParsableArguments {
     @Option(
-        help: "A cluster of your own: its identity directory (on a master: <data-dir>/pki). [default: the cluster here]"
+        help: """
+            The directory with the cluster's certificates and keys (on a master: <data-dir>/pki). [default: that of \
+            the development cluster ('tern up') if there is one, else that of this machine's master]
+            """
     )
     var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...")
