@@ -1,8 +1,9 @@
 // Stores the Raft log, term and vote on disk. Records are appended to preallocated segments, with one write and one
-// sync per batch. Chained checksums reveal torn and corrupt records, and `LogMark` reveals a lost end of the log. Only
-// one thread uses it. A save that throws has not happened.
+// sync per batch. Chained checksums reveal torn and corrupt records. Only one thread uses it.
 //
-// "The mark" is the `LogMark` in the file `raft.mark`: the last index, term and vote that are known to be durable.
+// "The mark" is the `LogMark` in the file `raft.mark`: the last index, term and vote that are known to be durable. It
+// is raised after entries are written and lowered before they are removed. So a log that ends before its mark has lost
+// entries; see `unreachedMark`. "The state" is the database of keys, to which committed entries are applied.
 import KVCore
 import Raft
 
@@ -31,13 +32,19 @@ package final class LogStore: @unchecked Sendable {
     private var checksum: UInt64 = 0
     /// One element for each entry after `base`.
     private var entryInfos: [EntryInfo] = []
-    /// The mark, if the log ended before it at startup and so has lost entries. Its index stays in `raft.mark` until
-    /// the commit index has reached it; otherwise the next start would not notice the loss.
+    /// The mark found at startup, for as long as entries up to its index are lost; normally nil.
+    /// - `reconcile` sets it if the log does not reach the mark. Raft then does not vote until it has the entries
+    ///   again.
+    /// - While it is set, `raft.mark` keeps its index, so that a restart notices the loss too. Only term and vote are
+    ///   updated there.
+    /// - It is cleared when the loss is repaired: by `raiseMark` once the commit index reaches its index, or by
+    ///   `restored` if the state has already applied that index. From then on the mark follows the log again.
     private var unreachedMark: LogMark?
     private var batch = LogBatch(after: 0)
     /// Bytes that the disk could not read at startup.
     package private(set) var unreadableBytes = 0
-    /// The saves in the current batch whose snapshot ends with an entry of this log. The entries after that one stay.
+    /// The saves in the current batch whose snapshot ends at an entry that this log has too. Such a snapshot only moves
+    /// `base`, and the later entries stay. Any other snapshot empties the log.
     private var savesKeepingEntries: Set<SaveID> = []
     /// The chained checksum of each entry in the current batch.
     private var batchChecksums: [UInt64] = []
@@ -59,9 +66,11 @@ package final class LogStore: @unchecked Sendable {
 
     package func term(at index: LogIndex) -> Term? { index == base.index ? base.term : entryInfo(of: index)?.term }
 
-    /// Writes saves in order, as one durable step. If it throws, none of them counts as saved. A `Save` is one request
-    /// of Raft: the hard state, entries that replace the log from their first index on, and optionally a snapshot's
-    /// position.
+    /// Writes saves in order, as one durable step. A `Save` is one request of Raft: the hard state, entries that
+    /// replace the log from their first index on, and optionally a snapshot's position.
+    ///
+    /// If it throws, the caller must not report any of them as saved. They may be on disk all the same: in part if the
+    /// write failed, or completely (and in memory too) if only the final `raiseMark` failed.
     package func save(_ saves: [Save]) throws(DiskError) {
         if let keptIndex = lastKeptIndex(after: saves) { try lowerMark(to: keptIndex) }
         // An upper bound of the encoded size: 64 bytes for the batch and for each save, and 80 around each entry.
@@ -182,9 +191,10 @@ package final class LogStore: @unchecked Sendable {
         checksum = batch.checksum
     }
 
-    /// Ends the last segment with a zero length field, so that stale records beyond its end are never read. Such
-    /// records remain from a torn batch or from before a repair. They would fit the checksum chain again if identical
-    /// records were rewritten before them, and the next start would then reject the following segment.
+    /// Ends the last segment with a zero length field, at which a replay stops. Old records may lie beyond
+    /// `writeOffset`. For example, a crash tears record A but leaves the next record B intact. If the same A is written
+    /// again as the segment's last record, B's chained checksum is valid again. Without the zeros, the next start would
+    /// read B, and then reject the following segment, whose header continues the chain from A.
     private func sealLastSegment() throws(DiskError) {
         guard let segment = segments.last, writeOffset + LogBatch.overheadBytes <= segment.capacity else { return }
         try segment.write([0, 0, 0, 0], at: writeOffset)
@@ -202,7 +212,9 @@ package final class LogStore: @unchecked Sendable {
         return keptIndex
     }
 
-    /// Lowers the mark durably before entries are removed, because the mark must never be ahead of the log.
+    /// Lowers the mark durably before entries are removed, so that the next start does not mistake the removal for a
+    /// loss. It does nothing while `unreachedMark` is set: entries really are lost then, and the mark must keep showing
+    /// that.
     private func lowerMark(to keptIndex: LogIndex) throws(DiskError) {
         guard unreachedMark == nil else { return }
         try writeMark(index: keptIndex, checksum: entryInfo(of: keptIndex)?.checksum ?? 0, isSynced: true)
@@ -303,7 +315,8 @@ extension LogStore {
         (checksum, entryInfos) = (replay.checksum, replay.entryInfos)
         try rewriteLastSegment()
         if let storedMark = medium.readMark().flatMap(LogMark.init(decoding:)), reconcile(with: storedMark) {
-            // Sync the mark, because it is the only evidence that entries are missing.
+            // The mark is the only record of something: of lost entries, or of a term or vote that the log lacks. It
+            // may have been written without a sync, so make it durable before Raft relies on it.
             try medium.writeMark(storedMark.encode(), isSynced: true)
         }
         return Contents(hardState: hardState, base: base, entries: replay.entries, hasLostEntries: unreachedMark != nil)
@@ -316,9 +329,9 @@ extension LogStore {
         try segment.write(Array(try segment.read().prefix(writeOffset)), at: 0)
     }
 
-    /// Compares the log with its mark, and returns whether the mark is ahead of the log. A newer term or vote is
-    /// adopted from the mark, because a log that lost its end may have lost those too. The log has lost no entries if
-    /// it is committed up to the mark's index or has the same entry there.
+    /// Compares the log with its mark and sets `unreachedMark`. The log has lost no entries if it is committed up to
+    /// the mark's index or has the same entry there. A newer term or vote is adopted from the mark, because a log that
+    /// lost its end may have lost those too. Returns true if entries are lost or a term or vote was adopted.
     private func reconcile(with mark: LogMark) -> Bool {
         if mark.term > hardState.term || (mark.term == hardState.term && hardState.vote == nil) {
             (hardState.term, hardState.vote) = (mark.term, mark.vote)
@@ -345,7 +358,9 @@ extension LogStore {
             hardState: contents.hardState, snapshot: snapshot, base: contents.base, entries: contents.entries,
             lostThroughIndex: unreachedMark?.index)
         guard term(at: applied.index) != applied.term else {
-            // Replace the old mark now. If a power cut undid this state, that mark would make the log look damaged.
+            // The log contains the applied entry, so it needs no reset. After a repair, replace the old mark now. A
+            // power cut may undo the latest writes to the state database, and with the old mark the next start would
+            // then report lost entries again.
             if isRepaired { try writeMark(index: last.index, checksum: entryInfos.last?.checksum ?? 0, isSynced: true) }
             return restored
         }
@@ -422,7 +437,9 @@ struct LogReplay {
     private mutating func truncate(from index: LogIndex) {
         guard index <= last.index else { return }
         if index <= start.index {
-            // The term is not known here; a later base record has it.
+            // The new entry replaces entries from before the oldest remaining segment, so `entries` begins anew at
+            // `index`. The term of the entry before it is unknown. Zero is a placeholder: loading uses only the index
+            // of `start`.
             start = EntryID(index: index.previous, term: .zero)
             (entries, entryInfos) = ([], [])
         } else {

@@ -21,12 +21,14 @@ package struct StoreExport: Sendable {
 }
 
 extension StoreExport {
-    /// Revisions from disk, oldest first, a few at a time; see `StateStore.encodedHistory`.
+    /// Reads from disk the changes of the revisions above `after`, up to and including `through`, oldest first. One
+    /// call returns a limited number of them, so the caller repeats it after the last one that it got.
     package func history(after: Revision, through: Revision) throws -> [EncodedRevision] {
         try store.encodedHistory(after: after, through: through)
     }
 
-    /// The first revision of each second, as far as this member recorded it.
+    /// Returns when revisions were applied, oldest first. The member records one time for each second with a change:
+    /// that of the second's first revision. The list begins with the last record on disk at or before `revision`.
     package func times(after revision: Revision) throws -> [RevisionTime] {
         let written = try store.times(after: revision)
         let last = written.last?.revision ?? .zero
@@ -35,12 +37,17 @@ extension StoreExport {
 }
 
 extension Replica {
-    /// An export of the current state; nil if the replica has stopped or its state is quarantined.
+    /// An export of the current state. Returns nil if the replica has stopped, or if its state is quarantined: it
+    /// differs from the majority's and must not be served.
     package func export() async -> StoreExport? {
         let cluster = configuration.clusterID
+        // `call` runs the closure on the event loop, or returns `orElse` if the loop has stopped.
         return await loop.call(orElse: nil) { loop in
+            // `stateStore` is nil once the replica has stopped. It has a lock because other threads read it too.
             guard !loop.core.isQuarantined, let store = loop.stateStore.withLock({ $0 }) else { return nil }
             let raft = loop.core.raft.configuration
+            // `core.members` holds names and addresses, possibly also of members that are not in Raft's configuration.
+            // `times.kept` holds the latest revision times in memory, whether or not they are on disk yet.
             return StoreExport(
                 snapshot: loop.core.snapshot, leases: loop.core.state.leases.sorted,
                 members: loop.core.members.filter { raft.contains($0.id) }, learners: Set(raft.learners),

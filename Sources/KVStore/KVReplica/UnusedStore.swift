@@ -13,6 +13,8 @@ package enum UnusedStore {
     /// Removes the files of a member that never took part. Returns false, and removes nothing, for any other directory.
     package static func clear(_ directory: String) throws -> Bool {
         // The founding mark is a file that records whether the other members refused this one, or let it begin.
+        // `hasData` only checks that `state.sqlite` or `members` exists; `isBlank` below checks that nothing was ever
+        // saved.
         guard let mark = try FoundingMark(directory), mark.isRefused, !mark.hasBegun, StoreIdentity.hasData(directory)
         else {
             return false
@@ -20,7 +22,8 @@ package enum UnusedStore {
         let isBlank = try ReplicaDisk(path: directory, initial: .empty).restored.isBlank
         guard isBlank else { return false }
         try remove("\(directory)/raft.log")
-        // The founding mark is removed last, because only it shows that the other files hold no data.
+        // In reverse order `state.sqlite` goes after the other files, so `hasData` stays true and the next start
+        // repeats an interrupted removal. The founding mark goes last of all, because the guard above needs it too.
         for file in files.reversed() where file != FoundingMark.fileName { try remove("\(directory)/\(file)") }
         try remove("\(directory)/\(FoundingMark.fileName)")
         return true

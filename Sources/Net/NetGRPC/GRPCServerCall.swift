@@ -17,7 +17,8 @@ package protocol GRPCService: Sendable {
 protocol GRPCServerTransport: AnyObject {
     /// Sends messages and the final status, in order.
     func perform(_ operations: [GRPCServerOutgoing])
-    /// The service takes messages again.
+    /// Tells the transport that the call may want input again (see `wantsInput`). A stream then returns the received
+    /// bytes to the client's flow-control window, so that the client can send more.
     func readIfNeeded()
     /// Ends the call at once and drops waiting answers.
     func abort()
@@ -223,7 +224,8 @@ package final class GRPCServerCall: Sendable {
         state.withLock { $0.outcome = callback }
     }
 
-    /// Calls `callback` once, as soon as the call is writable or closed.
+    /// Calls `callback` once, on the event loop, when `pendingBytes` is at most half of `highWatermarkBytes` or the
+    /// call is closed. This is stricter than `isWritable`, so that a woken writer has room for more than one message.
     package func onWritable(_ callback: @escaping @Sendable () -> Void) {
         state.withLock { $0.writableCallbacks.append(callback) }
         eventLoop.execute { self.wakeWriters() }
@@ -236,8 +238,9 @@ package final class GRPCServerCall: Sendable {
         eventLoop.execute { self.deliver() }
     }
 
-    /// Returns the call's received bytes to the client's flow-control window. Use it for calls that stay open for long,
-    /// such as one that waits for a lock.
+    /// Returns the call's received bytes to the client's flow-control window now. Normally the last bytes of a request
+    /// stay counted until its call ends, which bounds the requests in progress on a connection. A call that stays open
+    /// for long, such as one that waits for a lock, uses this so that it does not hold up other calls.
     package func releaseInput() {
         state.withLock { $0.isInputReleased = true }
         onLoop { self.stream.value.readIfNeeded() }
@@ -280,6 +283,7 @@ package final class GRPCServerCall: Sendable {
 private final class UnaryBox: Sendable {
     private let message = Mutex<[UInt8]?>(nil)
 
+    /// Stores the message; returns false if the box already has one.
     func fill(_ bytes: [UInt8]) -> Bool {
         message.withLock { message in
             guard message == nil else { return false }
@@ -288,6 +292,7 @@ private final class UnaryBox: Sendable {
         }
     }
 
+    /// Returns the message, which stays in the box; nil if none has arrived.
     func take() -> [UInt8]? { message.withLock { $0 } }
 }
 

@@ -6,9 +6,11 @@ import Network
 package enum PolicyScript {
     package static let table = "tern-policies"
 
-    /// Returns the script that replaces the family's table, or removes it if no pod is restricted. `services` are the
-    /// Services that the node answers itself. Their connections are redirected before they are filtered, so an egress
-    /// rule for the Service's port must also allow the listening port.
+    /// Returns the script that replaces the family's table, or removes it if no pod is restricted.
+    ///
+    /// `services` are the Services that the node serves itself, such as `kube-dns`. The node redirects their port (53)
+    /// to the port on which it listens (6453) before this table sees a packet. So where a policy allows egress to the
+    /// Service's port, the script also allows the listening port.
     package static func text(
         _ firewall: PodFirewall, family: IPFamily = .v4, services: [LocalService] = []
     ) -> String {
@@ -26,6 +28,7 @@ private struct PolicyTable {
 
     func text(_ firewall: PodFirewall) -> String {
         let table = PolicyScript.table
+        // Deleting a missing table is an error, so the script first declares it, which changes nothing if it exists.
         var lines = ["table \(ip) \(table) {}", "delete table \(ip) \(table)"]
         // `firewall.pods` is keyed by IP address. A pod's `ingress` and `egress` are indexes into `firewall.rules`, or
         // nil if no policy restricts that direction.
@@ -57,6 +60,8 @@ private struct PolicyTable {
             "    ct state established,related accept"
         ]
         lines += neighbourDiscovery + ["    jump egress", "    jump ingress", "  }"]
+        // `input` sees a pod's packets to the node itself, so only egress rules apply. With `filter - 1` it runs before
+        // the `input` chain of `NodeTable`.
         lines += [
             "  chain input {", "    type filter hook input priority filter - 1; policy accept;",
             "    ct state established,related accept"
@@ -76,7 +81,9 @@ private struct PolicyTable {
         String(address.description.map { $0 == ":" ? "." : $0 })
     }
 
-    /// Returns a chain that dispatches to each pod's chain by the address field `peerField` (`saddr` or `daddr`).
+    /// Returns the chain that finds a packet's pod and continues in that pod's chain. Here `peerField` is the field
+    /// with the pod's own address: `saddr` for egress, `daddr` for ingress. `entries` have the form `ADDRESS : goto
+    /// CHAIN` and make up a verdict map (`vmap`). A packet whose address has no entry passes.
     private func dispatchChain(_ chain: String, _ peerField: String, _ entries: [String]) -> [String] {
         if entries.isEmpty { return ["  chain \(chain) {}"] }
         return ["  chain \(chain) {", "    \(ip) \(peerField) vmap { \(entries.joined(separator: ", ")) }", "  }"]

@@ -1,4 +1,6 @@
-// A worker's node addresses, pod CIDRs and Service addresses, for one or both IP families, the primary one first.
+// The addresses with which a worker sets up its network, parsed from its flags: the node's own addresses, the cluster's
+// pod CIDRs, and the cluster IPs of the two Services that every node serves itself. Each list has one element, or in a
+// dual-stack cluster one for IPv4 and one for IPv6. The family of the first pod CIDR is the cluster's primary family.
 import API
 import Network
 

@@ -159,8 +159,9 @@ extension Quantity {
     ]
     private static let binarySuffixes = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"]
 
-    /// Returns the number in billionths, rounded up and limited to `nanoMax`. `digits` has all digits without the
-    /// decimal point, and the last `fractionDigits` of them are the fraction.
+    /// Returns the number times its suffix in billionths, rounded up and limited to `nanoMax`. `digits` has all digits
+    /// without the decimal point, and the last `fractionDigits` of them are the fraction. For example, `1.5k` has the
+    /// digits 15 and one fraction digit, and gives 15 × 10^(9 - 1 + 3).
     private static func scaled(
         _ digits: [UInt8], fractionDigits: Int, by suffix: Suffix
     ) throws(QuantityError)
@@ -170,10 +171,11 @@ extension Quantity {
         // The result is the digits, read as an integer, times `factor` times 10 to this power.
         var power = 9 - fractionDigits + (suffix.format == .binary ? 0 : suffix.power)
         var value: Int128 = 0
+        // Whether a non-zero part below one billionth was dropped, so that the result must be rounded up.
         var hasRemainder = false
         for (index, digit) in digits.enumerated() {
-            // Digits below 1e-9 only decide the rounding. With a binary suffix they are kept, because the
-            // multiplication can make them significant.
+            // A negative `power` means that the last `-power` digits are below 1e-9. They are skipped and only decide
+            // the rounding. With a binary suffix they are kept, because the multiplication can make them significant.
             let isBelowNano = suffix.format != .binary && digits.count - index <= -power
             if isBelowNano || value > nanoMax {
                 hasRemainder = hasRemainder || digit != 0
@@ -182,8 +184,10 @@ extension Quantity {
             value = value * 10 + Int128(digit)
         }
         if value > nanoMax { return nanoMax }
+        // For a decimal suffix or an exponent, skipping those digits has already applied a negative `power`.
         if suffix.format != .binary && power < 0 { return value + (hasRemainder ? 1 : 0) }
         guard suffix.format == .binary else { return timesPowerOfTen(value, power) + (hasRemainder ? 1 : 0) }
+        // For a binary suffix, multiply by `factor` first and apply `power` afterwards, so that no precision is lost.
         let (product, overflow) = value.multipliedReportingOverflow(by: factor)
         if overflow { return nanoMax }
         if power >= 0 { return timesPowerOfTen(product, power) }

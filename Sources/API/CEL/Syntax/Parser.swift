@@ -19,7 +19,9 @@ struct Parser {
     let tokens: [Token]
     /// The index of the next token.
     var position = 0
-    /// The current depth of the parser's recursion.
+    /// The current depth of the parser's recursion, which grows with each expression inside another, as in parentheses.
+    /// Its limit protects the parser's own stack. `checkDepth` limits the tree, which can be deep without any recursion
+    /// here: `a + b + c + ...` is parsed in a loop.
     var depth = 0
     var problems: [Problem]
 
@@ -61,8 +63,9 @@ struct Parser {
         return tokens[position]
     }
 
-    /// Consumes a token that must follow. As in upstream's parser, one missing or extra token is reported and parsing
-    /// continues; any other mismatch stops it.
+    /// Consumes and returns a symbol that must follow. As in cel-go, two errors are reported without stopping the
+    /// parser: one extra token before the symbol, and a missing symbol. The result is then the token that stood in the
+    /// symbol's place, which callers use only for its position. Any other mismatch throws.
     mutating func expect(_ symbol: Symbol) throws(Stop) -> Token {
         if let token = consume(symbol) { return token }
         let unexpectedToken = token
@@ -70,7 +73,8 @@ struct Parser {
             reportSyntaxError("extraneous input '\(tokenText)' expecting '\(symbol.rawValue)'")
             position += 2
         } else if symbol == .colon ? startsExpression(position) : endsExpression(position) {
-            // The next token is one that may follow the symbol, so only the symbol is missing.
+            // Only the symbol is missing, because the next token could follow it: after a colon the start of an
+            // expression, after a bracket anything that may follow a complete expression.
             reportSyntaxError("missing '\(symbol.rawValue)' at '\(tokenText)'")
         } else {
             throw mismatchedInput("'\(symbol.rawValue)'")
@@ -152,8 +156,11 @@ struct Parser {
         try checkDepth(Expression(kind, at: offset))
     }
 
+    /// Returns the node, or throws if the tree below it is too deep by one of two measures. `nesting` is the depth as
+    /// Kubernetes counts it: only selections, method calls and infix operators other than `&&` and `||`. `height`
+    /// counts every node.
     mutating func checkDepth(_ node: Expression) throws(Stop) -> Expression {
-        // The tree's height has a higher limit, because macros and brackets add levels that `nesting` does not count.
+        // `height` has a higher limit, because lists, function calls and macros add levels that `nesting` omits.
         if node.nesting > CELLimits.depthMax || node.height > 4 * CELLimits.depthMax {
             throw fail("max recursion depth exceeded", at: -1)
         }
@@ -226,7 +233,8 @@ extension Parser {
         for (symbol, function) in [(Symbol.not, Operator.not), (.minus, Operator.negate)] {
             guard isNext(symbol) else { continue }
             let first = token
-            // A single minus before a number belongs to the number.
+            // A single minus before a number is the number's sign, not an operator. `allowsSign` lets `parseMember`
+            // read it as part of the literal, which the smallest integer needs: its magnitude alone would overflow.
             if symbol == .minus, [.int, .double].contains(tokens[position + 1].kind) { break }
             var count = 0
             while consume(symbol) != nil { count += 1 }

@@ -1,5 +1,6 @@
-// Assembles a master's authentication, authorization, admission and kinds from one configuration. The server and the
-// executable construct only this type. It reads no files, and its only state is caches.
+// Builds from one configuration the parts of the API server that decide on a request: authentication, authorization,
+// admission, and the validation rules of each kind. Other code creates a `Policy` instead of creating these parts one
+// by one. It reads no files, and its only state is caches.
 import API
 import Access
 import Admission
@@ -10,10 +11,11 @@ import Objects
 /// The settings of a cluster's policy.
 package struct PolicyConfiguration: Sendable {
     package var serviceAccountKey: ServiceAccountKey
-    /// Further keys whose tokens are accepted.
+    /// Public keys, besides `serviceAccountKey`, whose signature on a service account token is accepted.
     package var verificationKeys: [ServiceAccountPublicKey]
+    /// The `iss` claim of the service account tokens that this cluster issues.
     package var issuer: String
-    /// Additional issuers whose tokens are accepted.
+    /// Other `iss` values that are accepted in this cluster's own service account tokens, such as a former `issuer`.
     package var furtherIssuers: [String] = []
     /// The URL at which relying parties find the keys; nil for the default below the issuer.
     package var jwksURI: String?
@@ -28,7 +30,8 @@ package struct PolicyConfiguration: Sendable {
     var isAnonymousAllowed: Bool
     /// The paths that anonymous clients may request, if they are allowed at all; empty for every path.
     var anonymousPaths: Set<String> = []
-    /// Tokens of external issuers.
+    /// Verifies users' tokens from external OpenID Connect providers, which sign with their own keys; nil if none is
+    /// configured. These are unrelated to `furtherIssuers` and service accounts.
     package var outsideTokens: OpenIDTokens?
     package var frontProxy = FrontProxySettings()
     /// The configured authorizers; nil means Node and RBAC.

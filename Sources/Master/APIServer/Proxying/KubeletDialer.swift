@@ -30,7 +30,9 @@ struct KubeletDialer: Sendable {
         let isWebSocket = exchange.response.isWebSocketHandshake
         if !isWebSocket { exchange.response.onClose { stream.body.cancel() } }
         guard stream.status == 200 else { throw await Self.statusError(stream) }
+        // A client that asked for a WebSocket gets the body as messages; any other gets a streamed response.
         if isWebSocket { return try relay(stream, overSocketOf: exchange) }
+        // Here and below: the metrics count the stream as in progress until `recordEnd` is called.
         let recordEnd = exchange.observer.streamStarted(exchange)
         defer { recordEnd() }
         exchange.response.sendHead(
@@ -46,20 +48,24 @@ struct KubeletDialer: Sendable {
         }
     }
 
-    /// Sends the pieces as messages of a WebSocket. The first message is empty and confirms the connection.
+    /// Upgrades the client's connection to a WebSocket, and sends each chunk of the kubelet's response body as one
+    /// message. An empty message comes first and confirms the connection.
     private func relay(_ stream: HTTPClientStream, overSocketOf exchange: Exchange) throws(StatusError) {
+        // The empty name stands for a client that offers no subprotocol; it gets binary messages.
         let supportedProtocols = ["binary.k8s.io", "base64.binary.k8s.io", ""]
         guard let subprotocol = WebSocketProtocols(exchange.request).choose(supportedProtocols) else {
             stream.body.cancel()
             throw Status.badRequest("unable to upgrade: only binary.k8s.io and base64.binary.k8s.io are supported")
         }
         let recordEnd = exchange.observer.streamStarted(exchange)
-        // The first closure runs instead of `then` if the client is gone before the upgrade.
+        // Only one of the two closures runs: the first if the client is gone before the upgrade, `then` after a
+        // successful upgrade.
         exchange.response.acceptWebSocket(subprotocol) {
             stream.body.cancel()
             recordEnd()
         } then: { socket in
             socket.onClose { _ in stream.body.cancel() }
+            // The client's messages are ignored, but this call starts reading, which is needed to see its close frame.
             socket.onMessage { _, _ in }
             Task {
                 await Self.sendAsMessages(stream.body, to: socket, isText: subprotocol.hasPrefix("base64."))
@@ -138,7 +144,8 @@ struct KubeletDialer: Sendable {
         }
     }
 
-    /// Forwards ports for a client that uses channels instead of SPDY.
+    /// Forwards ports for a client that uses a WebSocket channel protocol, in which each message begins with the number
+    /// of its channel. Kubelets forward ports only over SPDY, so `ChannelBridge` translates between the two.
     func translateForward(
         _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String, _ ports: [UInt16]
     ) async throws(StatusError) {

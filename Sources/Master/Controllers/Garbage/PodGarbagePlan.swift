@@ -11,8 +11,9 @@ package struct PodGarbagePlan: Sendable {
 
     package init() {}
 
-    /// Returns one independent list of changes for each pod to delete. `missingSince` holds the time at which each
-    /// missing node was first noticed, by node name.
+    /// Returns one list of changes for each pod to delete. The changes of a list run in order and stop at the first
+    /// failure, which does not affect the other lists. `missingSince` holds, by node name, the time at which each
+    /// missing node was first noticed. All times are wall-clock milliseconds.
     package func changes(_ pods: [PodView], nodes: [NodeView], missingSince: [String: Int64], now: Int64) -> [[Change]]
     {
         var changes: [[Change]] = []
@@ -30,13 +31,15 @@ package struct PodGarbagePlan: Sendable {
         }
         for pod in pods {
             if let since = missingSince[pod.nodeName], since &+ Self.quarantineMilliseconds <= now {
-                // With the empty UID, the API server must confirm that no Node at all has this name.
+                // The cache may be stale, so `.require` first asks the API server whether the Node is really missing;
+                // if not, the pod stays. The empty UID means that no Node at all may have this name.
                 let node = Target(namespace: "", name: pod.nodeName, uid: "")
                 changes.append(
                     [.require(.missing(.nodes, node))] + markFailed(pod, Self.nodeGoneCondition(now)) + [
                         forceDelete(pod)
                     ])
             } else if pod.isBeingDeleted && (pod.nodeName.isEmpty || outOfService.contains(pod.nodeName)) {
+                // No kubelet will finish this deletion: the pod has no node, or its node is out of service.
                 changes.append(markFailed(pod, nil) + [forceDelete(pod)])
             }
         }

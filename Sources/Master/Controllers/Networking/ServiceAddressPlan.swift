@@ -45,6 +45,9 @@ enum ServiceAddressPlan {
                 guard snapshot.isOldEnough(service.createdAt) else {
                     return [.requeue(milliseconds: minimumAgeMilliseconds)]
                 }
+                // The caches may be stale. Each `.require` asks the API server, and skips the changes after it unless
+                // the IPAddress is really missing and the Service still exists. The empty UID matches any object of
+                // that name.
                 let target = Target(namespace: "", name: name, uid: "")
                 return [
                     .require(.missing(.ipAddresses, target)), .require(.alive(.services, Target(service))),
@@ -71,6 +74,8 @@ enum ServiceAddressPlan {
         let replace: [Change] = [
             .delete(.ipAddresses, ipAddress.target, DeleteOptions(uid: ipAddress.target.uid)), create(name, service)
         ]
+        // `service` is the `namespace/name` to which the IPAddress refers. If that is right, only the labels can be
+        // wrong: `hasLabels` means that it has the allocator's `managed-by` label and the correct IP family label.
         guard ipAddress.service != service.key else { return ipAddress.hasLabels ? [] : replace }
         if let other = ipAddress.service.flatMap(snapshot.service), ServiceAddress.all(of: other).contains(name) {
             let text = "Cluster IP [\(family)]:\(name) was assigned to multiple services; please recreate service"
@@ -83,7 +88,8 @@ enum ServiceAddressPlan {
 
     /// Deletes an IPAddress that its Service does not use.
     static func changes(of address: AddressView, _ snapshot: Snapshot) -> [Change] {
-        // Leave alone an IPAddress that another allocator manages.
+        // `isAllocated` means that the `managed-by` label names the API server's Service IP allocator. Any other
+        // IPAddress belongs to another allocator and is left alone.
         guard address.isAllocated else { return [] }
         let name = address.target.name
         func cleanUp(_ reason: String, _ text: String, after requirement: Requirement? = nil) -> [Change] {

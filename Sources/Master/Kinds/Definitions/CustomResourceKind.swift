@@ -4,10 +4,13 @@ import API
 import KVCore
 import Objects
 
+/// The hooks that the API server calls, as for a built-in kind, to prepare and validate a write of a custom resource.
 package struct CustomResourceKind: KindBehavior {
-    /// The served resource. Only its scope is used here.
+    /// The resource as the API server serves it. Only `isNamespaced` is read here.
     package let resource: ResourceSchema
-    /// The requested version of the CRD: its `schema`, and in `traits` its subresources and the CRD's state.
+    /// The version of the CRD that the request names. `custom.schema` is its OpenAPI schema. `custom.traits` holds its
+    /// other settings, such as whether it has the subresources `status` and `scale`, and whether the CRD is being
+    /// deleted.
     package let custom: CustomKind
 
     package var allowsUnconditionalUpdate: Bool { false }
@@ -43,8 +46,9 @@ package struct CustomResourceKind: KindBehavior {
         return content
     }
 
-    /// Rejects a create while the CRD is terminating. Also makes the write conditional on the CRD's revision, so that
-    /// it fails if the CRD has changed since the object was validated.
+    /// The last hook before a write is stored, in which some built-in kinds allocate addresses. A custom resource
+    /// allocates nothing. Instead, this rejects a create while the CRD is terminating, and makes the write conditional
+    /// on the CRD's revision, so that it fails if the CRD has changed since the object was validated.
     package func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
         if write.operation == .create && custom.traits.isTerminating {
             throw write.forbidden("create not allowed while custom resource definition is terminating")
@@ -116,6 +120,8 @@ package struct CustomResourceKind: KindBehavior {
         if causes.contains(where: { Self.blockingReasons.contains($0.reason) }) {
             return causes + [Self.rulesSkippedError]
         }
+        // The method `rules` evaluates the schema's CEL rules (`x-kubernetes-validations`), and adds failures to
+        // `causes`.
         var rules = StructureCheck()
         rules.rules(object, schema, old: old)
         return causes + rules.causes

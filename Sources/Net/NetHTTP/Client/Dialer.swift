@@ -1,5 +1,6 @@
-// Opens one client connection, with timeouts: name resolution, TCP or Unix socket, an optional tunnel through a
-// relay, and the TLS handshake with ALPN. It never leaves a channel open after a failure.
+// Opens one client connection, with timeouts: name resolution, TCP or Unix socket, an optional tunnel through a relay,
+// and the TLS handshake with ALPN. It never leaves a channel open after a failure. A relay is a server that opens the
+// tunnel on a CONNECT request: an HTTP proxy (without TLS) or a kubelet (with TLS).
 import NIOCore
 import NIOPosix
 import NIOSSL
@@ -47,7 +48,9 @@ struct Dialer: Sendable {
         completion: @escaping @Sendable (Result<any Channel, HTTPClientError>) -> Void
     ) {
         let loop = group.next()
+        // Succeeds once the tunnel and TLS, if any, are set up and `configure` has run.
         let handshake = loop.makePromise(of: Void.self)
+        // The bootstrap for TCP. For a Unix socket it is discarded, so its `tcp_nodelay` value of 0 has no effect.
         let bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(timeout)
             .channelOption(.tcpOption(.tcp_nodelay), value: key.endpoint.unixPath == nil ? 1 : 0)
@@ -56,13 +59,13 @@ struct Dialer: Sendable {
                     try setUpPipeline(channel, key, handshake, configure)
                 }
             }
-        // For a Unix socket, `bootstrap` is not used.
         let isTCP = key.endpoint.unixPath == nil
         let connecting = connect(isTCP ? bootstrap : unixBootstrap(loop, key, handshake, configure), key.endpoint)
         connecting.whenComplete { result in
             switch result {
             case .failure(let error):
                 handshake.fail(error)
+                // With an HTTP proxy, the failed connection was the one to the proxy, so the error names the proxy.
                 let proxy = key.endpoint.proxy.map { "proxy \($0)" }
                 let target = key.endpoint.unixPath ?? proxy ?? key.endpoint.authority
                 completion(.failure(.connect("\(target): \(shortMessage(error))", errno: errnoCode(of: error))))
@@ -95,6 +98,7 @@ struct Dialer: Sendable {
         _ channel: any Channel, _ key: DialKey, _ handshake: EventLoopPromise<Void>,
         _ configure: @escaping @Sendable (any Channel, String?) throws -> Void
     ) throws {
+        // `via` is an address to reach instead of the endpoint's own, either directly or through its `relay`.
         guard let route = key.endpoint.via, let relay = route.relay else {
             return try setUpTLS(channel, key, handshake, configure)
         }
@@ -112,6 +116,7 @@ struct Dialer: Sendable {
         guard let tls = relay.tls else { return try openTunnel(channel) }
         let pipeline = channel.pipeline.syncOperations
         try pipeline.addHandler(try tls.makeHandler(host: relay.host, alpn: ["http/1.1"]))
+        // TLS to the relay can fail `handshake`, but only `setUpTLS`, inside the tunnel, lets it succeed.
         try pipeline.addHandler(ClientNegotiation(handshake: handshake) { channel, _ in try openTunnel(channel) })
     }
 

@@ -20,6 +20,7 @@ package final class HTTPResponseWriter: Sendable {
     package let eventLoop: any EventLoop
     /// The HTTP/1.1 connection or HTTP/2 stream that executes the operations.
     private let sink: NIOLoopBound<any ResponseSink>
+    /// The number of pending bytes at which `isWritable` becomes false.
     private let highWatermark: Int
     private let state = Mutex(State())
     private let pendingByteCount = Atomic<Int>(0)
@@ -65,13 +66,16 @@ package final class HTTPResponseWriter: Sendable {
 
     package var isWritable: Bool { pendingBytes < highWatermark }
 
-    /// Calls `callback` once, as soon as the response is writable (at once, on the event loop, when it is).
+    /// Calls `callback` once, on the event loop and never from within this call. If the response is writable or
+    /// finished, that happens right away. Otherwise it waits until `pendingBytes` is down to half of `highWatermark`,
+    /// or the response finishes.
     package func onWritable(_ callback: @escaping @Sendable () -> Void) {
         let shouldCallNow = state.withLock { state -> Bool in
             if state.isFinished || isWritable { return true }
             state.writableCallbacks.append(callback)
             return false
         }
+        // A stored callback gets one check now, in case the pending bytes have dropped in the meantime.
         if shouldCallNow { eventLoop.execute(callback) } else { eventLoop.execute { self.notifyWriters() } }
     }
 
@@ -185,7 +189,8 @@ package final class HTTPResponseWriter: Sendable {
     /// Called by the sink for an operation that it skipped because the response has ended.
     func dropped(_ operation: ResponseOperation) { accepted(operation.bodyBytes) }
 
-    /// Runs the `onWritable` and `onSent` callbacks that are due, once the backlog is down to half the watermark.
+    /// Runs the `onWritable` and `onSent` callbacks that are due. It waits for half of `highWatermark`, so that a woken
+    /// writer has room for more than one write. That never delays `onSent`, which needs 0 pending bytes.
     private func notifyWriters() {
         guard pendingBytes <= highWatermark / 2 else { return }
         let callbacks = state.withLock { state -> [@Sendable () -> Void] in

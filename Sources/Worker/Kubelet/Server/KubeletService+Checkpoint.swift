@@ -16,7 +16,8 @@ extension KubeletService {
         guard let containerState = life.containers.first(where: { $0.spec.name == container }) else {
             return response.plain(404, "container \(container) does not exist")
         }
-        // An absent timeout is 0, the runtime's default. An unparsable one is nil.
+        // Without the parameter, `seconds` is 0, which selects the runtime's default. `?? 0` covers only that case:
+        // text that is not a number fails the guard.
         let timeoutText = request.queryAll("timeout").last
         guard let seconds = timeoutText.map({ Int64($0) }) ?? 0 else {
             return response.plain(404, "cannot parse value of timeout parameter")

@@ -89,12 +89,14 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// The error to show if this machine's clock makes the masters' certificates invalid; nil if `error` has another
-    /// cause.
+    /// Checks whether `error` is a certificate failure caused by a wrong clock on this machine. If so, returns an error
+    /// that says this, to show in its place; otherwise nil.
     package func clockSkewError(
         behind error: any Error, _ group: any EventLoopGroup, _ logger: Logger
     ) async -> WorkerError? {
-        // `trouble` describes the difference between the clocks; it is nil if that is small enough.
+        // A TLS failure arrives as text, so the check searches it. `MasterClock` asks the masters for their time.
+        // `trouble` is a sentence about the difference, or nil if that is at most a minute. `remedy` is a command that
+        // sets the clock.
         guard "\(error)".contains("CERTIFICATE_VERIFY_FAILED"),
             let trouble = await MasterClock.difference(servers, group: group, logger: logger)?.trouble
         else { return nil }
@@ -128,6 +130,8 @@ package struct NodeJoin: Sendable {
             await client.shutdown()
             logger.notice("the cluster has signed the node's certificate", metadata: ["node": "\(node)"])
         }
+        // With the client certificate in place, the token and the saved request (which holds a private key) are no
+        // longer needed. This is outside the `if`, so that it also completes a run that was interrupted just before.
         for secret in [files.token, files.request] { try Files.remove(secret) }
         if !Files.exists(files.servingCertificate) {
             let client = try makeClient(authority, identity: try files.clientIdentity(), group, logger)
@@ -161,6 +165,8 @@ package struct NodeJoin: Sendable {
         _ request: SigningRequest, _ client: RESTClient, _ logger: Logger
     ) async throws -> IssuedCertificate {
         let isClientCertificate = request.purpose == .client
+        // Only the request for the client certificate is saved and resumed, because it may have used up the token. A
+        // serving certificate can simply be requested again.
         var resumed = isClientCertificate ? try files.request(of: node) : nil
         while true {
             do {
@@ -178,8 +184,9 @@ package struct NodeJoin: Sendable {
         }
     }
 
-    /// Handles a request that was not signed in time. With `waitsForAdministrator` it only warns, because a service
-    /// that exited would be restarted and post another request each time.
+    /// Handles a CertificateSigningRequest, named `request`, that was not signed in time. With `waitsForAdministrator`
+    /// it only logs the command with which an administrator can approve it, and the wait goes on. A service that exited
+    /// instead would be restarted and post another request each time.
     private func handleSigningTimeout(_ request: String, _ logger: Logger) throws {
         guard waitsForAdministrator else {
             throw WorkerError("\(request) was not signed within \(SigningRequest.waitSecondsMax) s")
