@@ -20,9 +20,7 @@ package struct CheckedObject: Sendable {
 
     /// The message `unknown field "spec.x"` for each unknown path. With `fieldValidation=Strict` they are errors, and
     /// with `Warn` they are warnings.
-    package var unknownFields: [String] { unknownPaths.map(Self.message) }
-
-    static func message(unknownPath: String) -> String { "unknown field \(Go.quote(unknownPath))" }
+    package var unknownFields: [String] { unknownPaths.map(JSONOutline.message) }
 }
 
 extension SchemaTable {

@@ -60,7 +60,7 @@ package enum JSONOutline {
             !unknownPaths.contains { path == $0 || path.isDescendant(of: $0) }
         }
         let messages =
-            reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknownPaths.map(CheckedObject.message)
+            reportedDuplicates.map { "duplicate field \(Go.quote($0))" } + unknownPaths.map(message)
         if reportedDuplicates.isEmpty || unknownPaths.isEmpty { return messages }
         // Find each path's first two offsets by its hash. A duplicate is sorted by its second occurrence.
         let pathHashes = (reportedDuplicates + unknownPaths).map { FNV.hash($0.utf8) }
@@ -79,6 +79,8 @@ package enum JSONOutline {
         }
         return messages.indices.sorted { (order[$0], $0) < (order[$1], $1) }.map { messages[$0] }
     }
+
+    static func message(unknownPath: String) -> String { "unknown field \(Go.quote(unknownPath))" }
 
     /// Calls `visit` for each key with the offset of its opening quote and the levels that enclose it.
     private static func forEachKey(_ bytes: UnsafeRawBufferPointer, _ visit: (Int, [Level]) -> Void) {
