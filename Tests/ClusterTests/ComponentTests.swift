@@ -169,7 +169,7 @@ extension ClusterTests {
             #expect(log.status == 0 && log.output.contains(text), "\(pod): \(log)")
         }
         let shell = try cluster.attempt("exec", "-n", "kube-system", "etcd-m1", "--", "sh")
-        #expect(shell.output.contains("it has only logs"), "\(shell)")
+        #expect(shell.output.contains("supports only logs"), "\(shell)")
         try cluster.kubectl("delete", "pod", "-n", "kube-system", "kube-scheduler-m2", "--timeout=30s")
         try await cluster.eventually("a deleted pod is shown again") {
             try cluster.attempt("get", "pod", "-n", "kube-system", "kube-scheduler-m2").status == 0
