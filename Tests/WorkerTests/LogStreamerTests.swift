@@ -135,7 +135,7 @@ struct LogStreamerTests {
             } body: { get in
                 for (path, status, text) in [
                     ("app/1.log", 200, "own"), ("in", 200, "own"), ("app/", 200, "1.log"), ("app", 301, ""),
-                    ("out", 403, "not a file"), ("up/other", 403, "not a file"), ("pipe", 403, "not a file"),
+                    ("out", 403, "regular file"), ("up/other", 403, "regular file"), ("pipe", 403, "regular file"),
                     ("none", 404, "not found"), ("?query=kubelet", 501, "journalctl -u tern-worker")
                 ] {
                     let answer = try await get("/logs/" + path)
