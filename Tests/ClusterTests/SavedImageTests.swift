@@ -26,6 +26,19 @@ extension ClusterTests {
         sed -i 's/"annotations":{[^}]*}/"annotations":{}/' oci/index.json && tar -C oci -cf nameless.tar .
         """
 
+    @Test func `an archive of docker save with a short name is loaded on every worker`() async throws {
+        let cluster = try cluster()
+        try cluster.shell(
+            """
+            mkdir saved && tar -C saved -xf .tern/images/web-1.tar && rm saved/index.json saved/oci-layout &&
+            sed -i 's|tern.local/web:1|myapp:1|' saved/manifest.json && tar -C saved -cf myapp.tar manifest.json blobs
+            """)
+        let output = try cluster.tern("image", "load", "myapp.tar")
+        for worker in ["w1", "w2"] {
+            #expect(output.contains("\(worker): unpacking docker.io/library/myapp:1"), "\(output)")
+        }
+    }
+
     @Test func `packed archives and OCI layouts without a name become images that pods can use`() async throws {
         let cluster = try cluster()
         try cluster.shell(Self.layout)

@@ -43,7 +43,7 @@ struct SavedArchive {
     /// Imports the images and returns the lines to show to the user. `runCtrImages` runs `ctr images` with the
     /// given arguments on the runtime's machine. `name` is used if the archive names no image.
     func load(name: String?, _ runCtrImages: ([String]) throws -> String) throws -> [String] {
-        let archivedNames = try names()
+        let (archivedNames, isOCILayout) = try names()
         // The arguments for `ctr images`.
         var arguments = ["import"]
         if archivedNames.isEmpty {
@@ -54,9 +54,9 @@ struct SavedArchive {
         }
         var lines = try runCtrImages(arguments + [uncompressedFile]).split(whereSeparator: \.isNewline).map(String.init)
         for name in archivedNames {
-            // Also tags the image with its fully qualified name, which the runtime looks up for pods.
+            // The runtime looks up fully qualified names for pods. `ctr` qualifies those of Docker's manifest itself.
             let fullName = try qualifiedName(name)
-            if fullName != name { _ = try runCtrImages(["tag", "--force", name, fullName]) }
+            if isOCILayout, fullName != name { _ = try runCtrImages(["tag", "--force", name, fullName]) }
         }
         if archivedNames.isEmpty || lines.isEmpty {
             lines = try (archivedNames.isEmpty ? [name ?? ""] : archivedNames).map { "loaded \(try qualifiedName($0))" }
@@ -73,10 +73,10 @@ struct SavedArchive {
     }
 
     /// The image names in the archive, from an OCI layout's index or else from Docker's manifest.
-    private func names() throws -> [String] {
+    private func names() throws -> (names: [String], isOCILayout: Bool) {
         let index = try document("index.json"), manifest = try index == nil ? document("manifest.json") : nil
         guard index != nil || manifest != nil else { throw CommandFailure("\(file) is no archive of images") }
-        return SavedImages.names(index: index, manifest: manifest)
+        return (SavedImages.names(index: index, manifest: manifest), index != nil)
     }
 
     /// Reads a JSON file from the archive; nil if there is no such file.
