@@ -174,7 +174,7 @@ import Testing
         ("tern_store_growth_refused 1", "nearly full"),
         ("etcd_mvcc_db_total_size_in_bytes 95\netcd_server_quota_backend_bytes 100", "nearly full"),
         ("tern_store_state_undecided 1", "no majority agrees"), ("tern_store_states_wrong 1", "damaged state"),
-        ("etcd_server_is_learner 1", "learns")
+        ("etcd_server_is_learner 1", "is a learner")
     ])
     func `a master's figures lead to their trouble`(_ metrics: String, _ words: String) {
         let masters = [master("m1", Self.healthy + metrics), master("m2", Self.healthy), master("m3", Self.healthy)]

@@ -23,7 +23,7 @@ extension Binding {
                 let claim = try await get(unboundClaims[0])
                 if SchedulingClaim(claim).isBound {
                     unboundClaims.removeFirst()
-                // A provisioner removes the annotation to ask for another node.
+                    // A provisioner removes the annotation to ask for another node.
                 } else if claim.annotations[LocalStorage.selectedNode] != node {
                     return fail("the volume cannot be provisioned on node \(node)")
                 }
