@@ -23,8 +23,8 @@ extension Binding {
                 let claim = try await get(unboundClaims[0])
                 if SchedulingClaim(claim).isBound {
                     unboundClaims.removeFirst()
-                    // A provisioner removes the annotation to ask for another node.
                 } else if claim.annotations[LocalStorage.selectedNode] != node {
+                    // A provisioner removes the annotation to ask for another node.
                     return fail("the volume cannot be provisioned on node \(node)")
                 }
             } catch { if error.isNotFound { return fail(error.message) } }

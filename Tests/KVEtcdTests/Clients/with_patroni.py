@@ -73,6 +73,8 @@ with Store() as store:
                 eventually(f"{name} reaches the store again", lambda: last_seen(name) > before)
             assert timeline_as_leader("one") == 1
             assert sql("one", f"insert into kills values ({number})") == ""
+        # Replication is asynchronous, and its first connection may come seconds after the base backup.
+        eventually("the second server has the rows", lambda: sql("two", "select count(*) from kills") == "2")
         stop(store, "one")
         eventually("the second server leads", lambda: timeline_as_leader("two") == 2)
         assert sql("two", "select count(*) from kills") == "2"
