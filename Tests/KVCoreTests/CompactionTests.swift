@@ -32,6 +32,23 @@ private func compacted(_ policy: CompactionPolicy, hours: Int) -> (revision: Int
     #expect((5...11).contains(revision - (compacted.last ?? 0)), "\(revision), \(compacted)")
 }
 
+@Test func `history is compacted although no leader stays for a whole period`() {
+    var limits = ReplicaLimits()
+    limits.compaction = .age(milliseconds: 5000)
+    var lab = ReplicaLab(3, limits: limits)
+    var leader = lab.elect()
+    for _ in 0..<30 {
+        lab.put("k", at: leader)
+        let next = (leader + 1) % 3
+        _ = lab.cores[leader].request(.transfer(PeerID(UInt64(next) + 1)))
+        lab.pass(1000)
+        #expect(lab.leader == next)
+        leader = next
+    }
+    let state = lab.cores[leader].state
+    #expect((4...11).contains(state.revision.rawValue - state.compactRevision.rawValue), "\(state.compactRevision)")
+}
+
 @Test func `three hours of history are kept for three to four hours`() {
     let (revision, compacted) = compacted(.age(milliseconds: 3 * 3_600_000), hours: 8)
     #expect(compacted.prefix(3).allSatisfy { $0 <= 1 }, "\(compacted)")

@@ -26,8 +26,8 @@ package enum CompactionPolicy: Hashable, Sendable {
     }
 }
 
-/// Records which revision was current at earlier times, as far back as the policy needs. A new leader starts without
-/// samples.
+/// Records which revision was current at earlier times, as far back as the policy needs. A restarted member starts
+/// without samples.
 struct RevisionSamples: Sendable {
     private var samples: [(time: Int64, revision: Revision)] = []
 

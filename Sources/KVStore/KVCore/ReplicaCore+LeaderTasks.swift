@@ -27,6 +27,8 @@ struct LeaderTasks: Sendable {
     var nextDirectory: Int64
     /// The revisions that were current at earlier times, for compaction by age.
     var revisions = RevisionSamples()
+    /// The revision up to which the policy allows history to be removed, until this member has proposed that.
+    var compactionTarget: Revision?
     /// When watchers were last sent a progress notice.
     var progressSentAt: Int64 = 0
     /// Whether some member's state has not been compared since it was read from disk.
@@ -48,7 +50,6 @@ struct LeaderTasks: Sendable {
             clockAtTermStart = now + 1
             nextRound = now
             nextLogTimeEntry = now + Self.logTimeIntervalMilliseconds
-            revisions = RevisionSamples()
         }
         self.term = term
     }
@@ -60,12 +61,14 @@ struct LeaderTasks: Sendable {
 }
 
 extension ReplicaCore {
-    /// Runs the tasks that are due; called on each tick. A follower only sends progress notices to its watchers.
+    /// Runs the tasks that are due; called on each tick. A follower only sends progress notices to its watchers and
+    /// samples its revision.
     mutating func runLeaderTasks() {
         if now - leaderTasks.progressSentAt >= LeaderTasks.progressIntervalMilliseconds, !isLoadingState {
             leaderTasks.progressSentAt = now
             output.notices += watchHub.progress(state.revision)
         }
+        if !isLoadingState { updateCompactionTarget() }
         // `reportedRole` is `.leading` only once this leader has applied all entries of earlier leaders.
         guard raft.isLeader, case .leading? = reportedRole, now >= leaderTasks.nextRound else { return }
         leaderTasks.nextRound = now + LeaderTasks.periodMilliseconds
@@ -120,8 +123,9 @@ extension ReplicaCore {
         proposeLeaderTask(.tick)
     }
 
-    /// Proposes a compaction when the `CompactionPolicy` calls for one.
-    private mutating func compactHistory() {
+    /// Applies the `CompactionPolicy`. Followers do this too: otherwise each new leader would wait for a whole period,
+    /// and a cluster whose leader changes more often would never compact.
+    private mutating func updateCompactionTarget() {
         guard now >= leaderTasks.nextCompaction else { return }
         leaderTasks.nextCompaction = now &+ limits.compaction.periodMilliseconds
         let target: Revision?
@@ -130,7 +134,13 @@ extension ReplicaCore {
         case .age(let age): target = leaderTasks.revisions.record(state.revision, now: now, age: age)
         case .revisions(let count): target = Revision(state.revision.rawValue &- max(0, count))
         }
-        if let target, target > state.compactRevision { proposeLeaderTask(.compact(target)) }
+        if let target { leaderTasks.compactionTarget = target }
+    }
+
+    private mutating func compactHistory() {
+        guard let target = leaderTasks.compactionTarget else { return }
+        leaderTasks.compactionTarget = nil
+        if target > state.compactRevision { proposeLeaderTask(.compact(target)) }
     }
 
     /// Adds an initial member to the directory once it has stored an entry. From then on it must not start with an
