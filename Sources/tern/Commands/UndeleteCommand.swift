@@ -25,7 +25,7 @@ struct UndeleteCommand: AsyncParsableCommand {
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, yaml }
     @Argument(
         help: """
-            What to bring back: single objects (deployment/web service/web), several of one type (deployment web api), \
+            Objects to restore: single objects (deployment/web service/web), several of one type (deployment web api), \
             all of one type (deployments), or a namespace with everything in it (namespace/shop).
             """) var objects: [String]
     @Option(name: .shortAndLong, help: "The namespace of the objects.") var namespace = "default"

@@ -1,5 +1,5 @@
-// Compiles CEL comprehensions (`all`, `exists`, `map`, `filter` and similar macros) to closures. Each element costs
-// what it does in cel-go's generic loop: the condition, the step, and their reads of the accumulator. The numbers
+// Compiles CEL comprehensions (`all`, `exists`, `map`, `filter` and similar macros) to closures. Each element has the
+// same cost as in cel-go's generic loop: the condition, the step, and their reads of the accumulator. The numbers
 // passed to `addCost` are these costs, one unit per read or operator.
 //
 // A `Plan` is a compiled expression, and `run` its closure (an `Evaluator`). The closure takes a `Frame`, the state of
