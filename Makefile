@@ -94,7 +94,7 @@ chaos-check: ## plant known mistakes in a debug build: chaos must find each
 	swift build --product chaos
 	sh chaos/check.sh
 
-bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api or scale, RUNS=n KILLS=n
+bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, scale, objects or overload, RUNS=n KILLS=n
 ifeq ($(WHAT),workers)
 	@/usr/bin/python3 -c 'import grpc' 2>/dev/null || (echo "installing python3-grpcio" && apt-get install -y -q \
 		--no-install-recommends --no-remove python3-grpcio)
@@ -113,6 +113,10 @@ else ifeq ($(WHAT),scale)
 	$(call quietly,--product tern)
 	$(call quietly,--product bench)
 	.build/release/bench scale $(addprefix --nodes ,$(NODES)) $(addprefix --pods ,$(PODS)) $(OPTIONS)
+else ifneq ($(filter objects overload,$(WHAT)),)
+	$(call quietly,--product tern)
+	$(call quietly,--product bench)
+	.build/release/bench $(WHAT) $(OPTIONS)
 else ifeq ($(WHAT),workloads)
 	@command -v etcd >/dev/null || (echo "installing etcd-server" && apt-get install -y -q \
 		--no-install-recommends --no-remove etcd-server)

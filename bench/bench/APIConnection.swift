@@ -196,6 +196,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
             if let exchange = exchanges[head.stream], let status = fields.first(name: ":status").flatMap({ Int($0) }) {
                 exchange.status = status
                 exchange.contentType = fields.first(name: "content-type") ?? ""
+                exchange.hasRetryAfter = status == 429 && fields.contains(name: "retry-after")
             }
             endIfLast(head)
         } catch { lose("\(error)") }

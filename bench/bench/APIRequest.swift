@@ -79,6 +79,7 @@ final class Exchange: @unchecked Sendable {
     /// 0 until the head has arrived.
     var status = 0
     var contentType = ""
+    var hasRetryAfter = false
     /// Kept for refusals, and if the request asks for it.
     var body = ByteBuffer()
     private(set) var bytes = 0
@@ -117,6 +118,13 @@ final class Exchange: @unchecked Sendable {
         let text = text
         guard let key = text.firstRange(of: "\"\(name)\":") else { throw BenchError.failed("no \(name) in \(text)") }
         return String(text[key.upperBound...].drop { $0 != "\"" }.dropFirst().prefix { $0 != "\"" })
+    }
+
+    /// The first whole number of this name in an answer in JSON; nil if there is none.
+    func number(_ name: String) -> Int? {
+        let text = text
+        guard let key = text.firstRange(of: "\"\(name)\":") else { return nil }
+        return Int(text[key.upperBound...].drop(while: \.isWhitespace).prefix(while: \.isNumber))
     }
 
     /// The answer's fault; nil if it is as the request expects.

@@ -240,4 +240,9 @@ struct Usage {
     }
 
     var otherCores: Double { max(0, machine - servers - own) / seconds }
+
+    var cores: String {
+        let parts = [servers / seconds, own / seconds, otherCores].map { Report.number($0, 2) }
+        return "cores: masters \(parts[0]), load \(parts[1]), other \(parts[2])"
+    }
 }

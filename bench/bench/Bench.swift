@@ -16,6 +16,8 @@ enum Main {
         switch CommandLine.arguments.dropFirst().first {
         case "api": APIBench.main(rest)
         case "scale": ScaleBench.main(rest)
+        case "objects": ObjectsBench.main(rest)
+        case "overload": OverloadBench.main(rest)
         default: Bench.main()
         }
     }
@@ -25,7 +27,7 @@ struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
         abstract: "Measure the replicated store beside etcd: the same machine, the same client, in turn.",
-        discussion: "'bench api --help' and 'bench scale --help' describe the measurements of masters.")
+        discussion: "'bench api', 'scale', 'objects' and 'overload' measure masters; each has its own --help.")
     @Argument(
         help: """
             Parts: puts mixed ranges txn watch leases failover transfer (the standard), million, compaction; all of \

@@ -2,6 +2,7 @@
 // data on disk. No request goes to a port before the kernel shows that the started process listens on it.
 import Glibc
 import NIOCore
+import NIOPosix
 import System
 
 final class ControlPlane {
@@ -22,6 +23,23 @@ final class ControlPlane {
         folder = "\(scratch)/servers"
         self.hosts = hosts
         try Files.makeDirectory("\(folder)/pki", mode: 0o700)
+    }
+
+    /// Runs `body` with three ready masters in a network of their own and with their administrator, then ends them.
+    static func withTern(
+        _ program: String, in folder: String, graceSeconds: Int, _ body: (ControlPlane, APIClient) throws -> Void
+    ) throws {
+        let hosts = try OwnNetwork.enter()
+        let scratch = try Leftovers.begin(in: folder)
+        defer { Leftovers.clear() }
+        Process.raiseFileLimit()
+        let servers = try ControlPlane(in: scratch, hosts: hosts)
+        do {
+            try servers.startTern(program, graceSeconds: graceSeconds)
+            let admin = try servers.administrator(on: MultiThreadedEventLoopGroup(numberOfThreads: 1).next())
+            say("processes \(servers.pids.map(String.init).joined(separator: ","))")
+            try body(servers, admin)
+        } catch { throw BenchError.failed("\(error)\n\(servers.lastWords)") }
     }
 
     var pids: [pid_t] { members.map(\.pid).filter { $0 != 0 } }
@@ -88,14 +106,19 @@ final class ControlPlane {
 
     /// A client with the certificate of an administrator, once all servers are ready.
     func administrator(on loop: any EventLoop) throws -> APIClient {
-        try certify("bench", "/O=system:masters/CN=bench", signed + ["-addext", "extendedKeyUsage=clientAuth"])
-        let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", identity: "\(folder)/pki/bench")
-        let client = APIClient(endpoints: endpoints, credentials: credentials, loop: loop)
+        let client = try user("bench", "/O=system:masters/CN=bench", on: loop)
         for server in endpoints.indices { try client.askUntilRight(APIRequest(path: "/readyz"), server: server) }
         for name in ["default", "kube-node-lease"] {
             try client.askUntilRight(APIRequest(path: "/api/v1/namespaces/\(name)"))
         }
         return client
+    }
+
+    /// A client with a new certificate for `subject`. `name` is that of its files.
+    func user(_ name: String, _ subject: String, on loop: any EventLoop) throws -> APIClient {
+        try certify(name, subject, signed + ["-addext", "extendedKeyUsage=clientAuth"])
+        let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", identity: "\(folder)/pki/\(name)")
+        return APIClient(endpoints: endpoints, credentials: credentials, loop: loop)
     }
 
     /// A client with the token of a new ServiceAccount, whose rights come from RBAC.
@@ -109,6 +132,22 @@ final class ControlPlane {
         let client = APIClient(endpoints: endpoints, credentials: credentials, loop: admin.loop)
         for server in endpoints.indices { try client.askUntilRight(.list("/api/v1/nodes"), server: server) }
         return client
+    }
+
+    /// The leading master. Nil while a master is not ready: a second kill would take the majority.
+    func leader(askedBy admin: APIClient) throws -> Int? {
+        guard members.allSatisfy({ Proc.listens($0.pid, on: $0.place) }) else { return nil }
+        for server in members.indices {
+            guard try admin.ask(APIRequest(path: "/readyz", status: nil), server: server).status == 200 else {
+                return nil
+            }
+        }
+        let name = try admin.ask(APIRequest(path: "/tern/status")).string("leader")
+        return members.firstIndex { $0.name == name }
+    }
+
+    func checkRunning() throws {
+        guard !pids.contains(where: Process.hasEnded) else { throw BenchError.failed("a master has ended") }
     }
 
     func kill(_ index: Int) {

@@ -7,12 +7,21 @@ import System
 
 enum Manifests {
     private static let filler = String(decoding: Requests.value(1024), as: UTF8.self)
+    private static let smallFiller = String(filler.prefix(109))
 
     /// 1 KiB of data.
     static func configMap(_ name: String, count: Int = 0) -> String {
         """
         {"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"\(name)"},\
         "data":{"count":"\(count)","mark":"\(MarkCounter.mark)","text":"\(filler)"}}
+        """
+    }
+
+    /// About 430 bytes in the store.
+    static func smallConfigMap(_ name: String) -> String {
+        """
+        {"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"\(name)"},\
+        "data":{"text":"\(MarkCounter.mark)\(smallFiller)"}}
         """
     }
 

@@ -134,6 +134,15 @@ extension Report {
             return width < 0 ? text + fill : fill + text
         }.joined()
     }
+
+    /// A row with the count, p50, p99 and the longest of the samples.
+    static func delays(_ name: String, _ samples: Samples) -> String {
+        var samples = samples
+        let cells = [("p50", 0.5), ("p99", 0.99), ("longest", 1)].map {
+            ("\($0) \(number(samples.percentile($1), 1)) ms", 22)
+        }
+        return row([("  \(name)", -18), ("\(samples.count)", 9)] + cells)
+    }
 }
 
 extension Array where Element: Hashable {

@@ -4,7 +4,6 @@
 import ArgumentParser
 import Glibc
 import NIOCore
-import NIOPosix
 import System
 
 struct ScaleBench: ParsableCommand {
@@ -31,21 +30,13 @@ struct ScaleBench: ParsableCommand {
     }
 
     func run() throws {
-        let hosts = try OwnNetwork.enter()
-        let scratch = try Leftovers.begin(in: folder)
-        defer { Leftovers.clear() }
-        Process.raiseFileLimit()
-        let servers = try ControlPlane(in: scratch, hosts: hosts)
-        do {
-            // The default of Kubernetes, which fits renewals every 10 s.
-            try servers.startTern(tern, graceSeconds: 50)
-            let admin = try servers.administrator(on: MultiThreadedEventLoopGroup(numberOfThreads: 1).next())
+        // The grace is the default of Kubernetes, which fits renewals every 10 s.
+        try ControlPlane.withTern(tern, in: folder, graceSeconds: 50) { servers, admin in
             let cluster = ScaleCluster(try servers.account(madeBy: admin), nodes: nodes, pods: podCount)
             defer { admin.loop.execute { cluster.end() } }
-            say("processes \(servers.pids.map(String.init).joined(separator: ","))")
             var run = ScaleRun(self, servers, admin, cluster)
             try run.all()
-        } catch { throw BenchError.failed("\(error)\n\(servers.lastWords)") }
+        }
     }
 }
 
@@ -104,7 +95,7 @@ private struct ScaleRun {
     /// Sleeps briefly, notes the memory, and prints the progress every 15 s.
     private mutating func pause() throws {
         usleep(100_000)
-        guard !servers.pids.contains(where: Process.hasEnded) else { throw BenchError.failed("a master has ended") }
+        try servers.checkRunning()
         let bytes = servers.pids.map { Proc.memory($0, "VmRSS") }
         bytesMax = (max(bytesMax.all, bytes.reduce(0, +)), max(bytesMax.one, bytes.max() ?? 0))
         let state = try look { "\($0.nodes) nodes, \($0.startedCount) pods started, \($0.waiting.count) waiting" }
@@ -130,7 +121,7 @@ private struct ScaleRun {
         var next = options.killEvery == 0 ? .infinity : Clock.seconds() + Double(options.killEvery) / 2
         while Clock.seconds() < end {
             try pause()
-            guard Clock.seconds() >= next, let leader = try leader() else { continue }
+            guard Clock.seconds() >= next, let leader = try servers.leader(askedBy: admin) else { continue }
             next = Clock.seconds() + Double(options.killEvery)
             killedSeconds += Proc.cpuSeconds(servers.members[leader].pid)
             servers.kill(leader)
@@ -142,17 +133,6 @@ private struct ScaleRun {
         }
     }
 
-    /// Nil while a master is not ready: a second kill would take the majority.
-    private func leader() throws -> Int? {
-        for (server, member) in servers.members.enumerated() {
-            guard Proc.listens(member.pid, on: member.place),
-                try admin.ask(APIRequest(path: "/readyz", status: nil), server: server).status == 200
-            else { return nil }
-        }
-        let name = try admin.ask(APIRequest(path: "/tern/status")).string("leader")
-        return servers.members.firstIndex { $0.name == name }
-    }
-
     private mutating func report(_ title: String, count: Int, since before: Usage) throws {
         let used = usage.since(before)
         let (kinds, retries) = try look { tally in
@@ -161,14 +141,8 @@ private struct ScaleRun {
             return (kinds + [("pod starts", tally.starts)], tally.retries)
         }
         say("\n\(title) in \(Report.number(used.seconds, 1)) s, \(Report.number(Double(count) / used.seconds, 0))/s")
-        for (name, var samples) in kinds where samples.count > 0 {
-            let delays = [("p50", 0.5), ("p99", 0.99), ("longest", 1)].map {
-                ("\($0) \(Report.number(samples.percentile($1), 1)) ms", 22)
-            }
-            say(Report.row([("  \(name)", -14), ("\(samples.count)", 9)] + delays))
-        }
-        let cores = [used.servers / used.seconds, used.own / used.seconds, used.otherCores].map { Report.number($0, 2) }
-        say("  cores: masters \(cores[0]), load \(cores[1]), other \(cores[2]); requests repeated: \(retries)")
+        for (name, samples) in kinds where samples.count > 0 { say(Report.delays(name, samples)) }
+        say("  \(used.cores); requests repeated: \(retries)")
         say("  most memory: all masters \(bytesMax.all >> 20) MiB, one master \(bytesMax.one >> 20) MiB")
         bytesMax = (0, 0)
     }
