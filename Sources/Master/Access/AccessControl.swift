@@ -3,7 +3,7 @@
 import API
 import Objects
 
-package struct AccessControl: Sendable {
+package final class AccessControl: Sendable {
     package let authenticator: Authenticator
     package let authorizer: Authorizer
     private let impersonation: Impersonation

@@ -8,7 +8,7 @@ package struct SelectionError: Error, Sendable, Hashable, CustomStringConvertibl
 }
 
 package struct Selection: Sendable {
-    private struct Target: Hashable, Sendable {
+    private struct Target: Sendable {
         var resource: ResourceSchema
         /// The object's name; nil for all objects.
         var name: String?

@@ -1,26 +1,26 @@
 // One API resource as the schema table describes it: names, scope, verbs, subresources, columns and selectable fields.
 // Discovery, routing, Table output and selectors read it. The behaviour of each kind is in the module `Kinds`.
 
-/// A resource and its kind.
-package struct ResourceSchema: Sendable, Hashable {
-    package var resource: GroupVersionResource
-    package var kind: GroupVersionKind
-    package var singular: String
-    package var shortNames: [String]
-    package var isNamespaced: Bool
+/// A resource and its kind. An immutable class, because each request passes it on many times.
+package final class ResourceSchema: Sendable {
+    package let resource: GroupVersionResource
+    package let kind: GroupVersionKind
+    package let singular: String
+    package let shortNames: [String]
+    package let isNamespaced: Bool
     /// The supported verbs, sorted: `create delete deletecollection get list patch update watch`.
-    package var verbs: [String]
-    package var categories: [String]
+    package let verbs: [String]
+    package let categories: [String]
     /// Whether this version of Tern serves it.
-    package var isServed: Bool
+    package let isServed: Bool
     /// The full name of the kind's definition.
-    package var definition: String
-    package var subresources: [SubresourceSchema]
-    package var columns: [ColumnSchema]
+    package let definition: String
+    package let subresources: [SubresourceSchema]
+    package let columns: [ColumnSchema]
     /// Field labels beyond `metadata.name` (and `metadata.namespace` for namespaced kinds).
-    package var selectableFields: [String]
+    package let selectableFields: [String]
     /// The details of a custom resource; nil for built-in kinds.
-    package var custom: CustomKind?
+    package let custom: CustomKind?
 
     package init(
         resource: GroupVersionResource, kind: GroupVersionKind, singular: String, shortNames: [String] = [],

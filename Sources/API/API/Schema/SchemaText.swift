@@ -59,7 +59,15 @@ struct SchemaText: Sendable {
 
 /// One pass over the table. It parses the resources, and records only the name and position of each definition.
 struct SchemaScan {
-    private(set) var resources: [ResourceSchema] = []
+    /// The `R` row of a resource, and the subresources and columns that follow it.
+    private struct ResourceRows {
+        var row: [String]
+        var subresources: [SubresourceSchema] = []
+        var columns: [ColumnSchema] = []
+    }
+
+    private var resourceRows: [ResourceRows] = []
+    var resources: [ResourceSchema] { resourceRows.map(Self.parseResource) }
     private(set) var definitionNames: [String] = []
     /// The byte range of each definition's `F` rows. It is empty until `closeDefinition` has found its end.
     private(set) var definitionSpans: [Range<Int>] = []
@@ -90,9 +98,9 @@ struct SchemaScan {
     /// Adds a row other than `F`. `end` is the offset at which its line ends.
     private mutating func addRow(_ columns: [String], _ rowType: UInt8, end: Int) {
         switch rowType {
-        case UInt8(ascii: "R"): resources.append(Self.parseResource(columns))
-        case UInt8(ascii: "S"): resources[resources.count - 1].subresources.append(Self.parseSubresource(columns))
-        case UInt8(ascii: "C"): resources[resources.count - 1].columns.append(Self.parseColumn(columns))
+        case UInt8(ascii: "R"): resourceRows.append(ResourceRows(row: columns))
+        case UInt8(ascii: "S"): resourceRows[resourceRows.count - 1].subresources.append(Self.parseSubresource(columns))
+        case UInt8(ascii: "C"): resourceRows[resourceRows.count - 1].columns.append(Self.parseColumn(columns))
         case UInt8(ascii: "T"):
             // The columns are: T, short name, the kinds that have this definition.
             definitionNames.append(SchemaText.fullName(columns[1]))
@@ -104,16 +112,17 @@ struct SchemaScan {
         }
     }
 
-    private static func parseResource(_ row: [String]) -> ResourceSchema {
+    private static func parseResource(_ rows: ResourceRows) -> ResourceSchema {
         // The columns are: R, group, version, kind, plural, singular, short names, flags (`n` namespaced, `s` served),
         // verbs, categories, definition, selectable fields.
-        ResourceSchema(
+        let row = rows.row
+        return ResourceSchema(
             resource: GroupVersionResource(row[1], row[2], row[4]), kind: GroupVersionKind(row[1], row[2], row[3]),
             singular: row[5],
             shortNames: splitAtCommas(row[6]), isNamespaced: row[7].contains("n"), verbs: parseVerbs(row[8]),
             categories: splitAtCommas(row[9]),
-            isServed: row[7].contains("s"), definition: SchemaText.fullName(row[10]), subresources: [], columns: [],
-            selectableFields: splitAtCommas(row[11]))
+            isServed: row[7].contains("s"), definition: SchemaText.fullName(row[10]), subresources: rows.subresources,
+            columns: rows.columns, selectableFields: splitAtCommas(row[11]))
     }
 
     /// The columns are: S, name, kind, verbs.

@@ -43,8 +43,12 @@ package struct GroupVersionKind: Hashable, Sendable, CustomStringConvertible {
 
     /// From an object's `apiVersion` ("v1", "apps/v1") and `kind`.
     package init(apiVersion: String, kind: String) {
-        let parts = apiVersion.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        self.init(parts.count == 2 ? String(parts[0]) : "", String(parts.last ?? ""), kind)
+        let bytes = apiVersion.utf8
+        guard let slash = bytes.firstIndex(of: UInt8(ascii: "/")) else {
+            self.init("", apiVersion, kind)
+            return
+        }
+        self.init(String(Substring(bytes[..<slash])), String(Substring(bytes[bytes.index(after: slash)...])), kind)
     }
 
     package var apiVersion: String { group.isEmpty ? version : "\(group)/\(version)" }

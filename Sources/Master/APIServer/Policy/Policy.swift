@@ -75,8 +75,8 @@ extension PolicyConfiguration {
     }
 }
 
-/// All policy of one cluster.
-package struct Policy: Sendable {
+/// All policy of one cluster. A class, because a copy of a struct would retain each of its many parts.
+package final class Policy: Sendable {
     package let access: AccessControl
     package let admission: AdmissionChain
     /// The rules of each built-in kind for preparing, validating and deleting its objects.

@@ -105,14 +105,14 @@ extension ResourceStore {
         await withTaskGroup(of: StatusError?.self) { group in
             var pending = calls[...]
             for call in pending.prefix(Self.concurrentDeletionsMax) {
-                group.addTask { await deleteIfPresent(call, removal) }
+                group.addTask { await self.deleteIfPresent(call, removal) }
             }
             pending = pending.dropFirst(Self.concurrentDeletionsMax)
             var failure: StatusError?
             while let outcome = await group.next() {
                 failure = failure ?? outcome
                 if failure == nil, !Task.isCancelled, let call = pending.popFirst() {
-                    group.addTask { await deleteIfPresent(call, removal) }
+                    group.addTask { await self.deleteIfPresent(call, removal) }
                 }
             }
             return failure

@@ -12,7 +12,7 @@ import Objects
 import Raft
 
 /// The objects of all kinds over the replicated store.
-package struct ResourceStore: Sendable {
+package final class ResourceStore: Sendable {
     /// The maximum number of times that one write is planned and proposed.
     static let attemptsMax = 24
 

@@ -4,7 +4,7 @@
 import API
 import Objects
 
-package struct Authenticator: Sendable {
+package final class Authenticator: Sendable {
     /// The common name of the certificate that masters show to kubelets.
     package static let kubeletClientName = "kube-apiserver-kubelet-client"
 

@@ -6,7 +6,7 @@ import NetPKI
 import Objects
 import Synchronization
 
-package struct TokenIssuer: Sendable {
+package final class TokenIssuer: Sendable {
     /// The issuer of new tokens.
     package var issuer: String { issuers[0] }
     /// The issuers whose tokens are accepted.

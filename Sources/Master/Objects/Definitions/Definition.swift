@@ -33,9 +33,7 @@ package enum Definition {
             readTraits(version, tree, &traits)
             let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv)
             }
-            var resource = resource(version, tree, custom)
-            resource.isServed = version["served"] == true
-            return resource
+            return resource(version, tree, custom)
         }
     }
 
@@ -74,8 +72,8 @@ package enum Definition {
             resource: GroupVersionResource(group, name, names["plural"]?.string ?? ""), kind: kind,
             singular: names["singular"]?.string ?? "", shortNames: strings(names["shortNames"]),
             isNamespaced: tree["spec", "scope"] == "Namespaced", verbs: Self.verbs,
-            categories: strings(names["categories"]), definition: "\(reversed).\(name).\(kind.kind)",
-            subresources: subresources, columns: columns(version),
+            categories: strings(names["categories"]), isServed: version["served"] == true,
+            definition: "\(reversed).\(name).\(kind.kind)", subresources: subresources, columns: columns(version),
             selectableFields: (version["selectableFields"]?.elements ?? []).compactMap { field in
                 field["jsonPath"]?.string.map { String($0.drop { $0 == "." }) }
             }, custom: custom)

@@ -132,6 +132,7 @@ package struct Representation: Sendable, Hashable {
     package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
         if jsonHeaders.contains(accept) { return Representation() }
+        if accept == Encoding.protobuf.contentType { return Representation(encoding: .protobuf) }
         var protobufChoice: Representation?
         var sawMediaType = false
         for clause in MediaType.clauses(accept) {
