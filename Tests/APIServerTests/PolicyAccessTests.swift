@@ -53,6 +53,31 @@ import Testing
             ) == nil)
     }
 
+    @Test func `a binding counts once, only in its namespace, and the reason names its subject`() throws {
+        var reader = MemoryReader.cluster
+        let subjects: JSON = [
+            ["kind": "Group", "name": "system:authenticated"], ["kind": "ServiceAccount", "name": "robot"]
+        ]
+        for (namespace, role) in [("one", "reader"), ("two", "absent")] {
+            let metadata: JSON = ["name": "reader", "namespace": .string(namespace)]
+            let rules: JSON = [["apiGroups": [""], "resources": ["pods"], "verbs": ["get"]]]
+            reader.add(.roles, ["metadata": metadata, "rules": rules])
+            let roleRef: JSON = ["kind": "Role", "name": .string(role)]
+            reader.add(.roleBindings, ["metadata": metadata, "roleRef": roleRef, "subjects": subjects])
+        }
+        func reason(_ user: String, in namespace: String) throws -> String {
+            let request = Fixture.request(Fixture.user(user), "get", .pods, namespace: namespace, name: "a")
+            return try Fixture.policy().access.authorize(request, reader: reader).reason
+        }
+        let allowed = #"RBAC: allowed by RoleBinding "reader/one" of Role "reader" to "#
+        #expect(try reason("system:serviceaccount:one:robot", in: "one") == allowed + #"ServiceAccount "robot/one""#)
+        #expect(try reason("jane", in: "one") == allowed + #"Group "system:authenticated""#)
+        #expect(
+            try reason("system:serviceaccount:two:robot", in: "two")
+                == #"RBAC: role.rbac.authorization.k8s.io "absent" not found"#)
+        #expect(try reason("jane", in: "three") == "")
+    }
+
     @Test func `a binding whose role is missing does not hide the others, and a refusal names the role`() throws {
         var reader = MemoryReader.cluster
         for role in ["first", "present", "last"] {

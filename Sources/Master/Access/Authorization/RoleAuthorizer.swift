@@ -10,24 +10,15 @@ package struct RoleAuthorizer: Sendable {
     package func authorize(_ request: RequestAttributes, reader: any ObjectReader) -> AuthorizationDecision {
         let index = cache.index(reader)
         var errors: [String] = []
-        for (binding, subject) in index.bindings(for: request.user, namespace: request.namespace) {
-            guard let rules = index.rules(of: binding) else {
-                errors.append(RoleIndex.roleNotFoundMessage(binding))
-                continue
-            }
-            if rules.contains(where: { $0.allows(request) }) {
-                return AuthorizationDecision(.allowed, reason: Self.reason(binding, subject))
+        for grant in index.grants(for: request.user, namespace: request.namespace) {
+            switch grant.rules {
+            case .success(let rules):
+                guard rules.contains(where: { $0.allows(request) }) else { continue }
+                return AuthorizationDecision(.allowed, reason: grant.reason)
+            case .failure(let missing): errors.append(missing.message)
             }
         }
         return AuthorizationDecision(.noOpinion, reason: errors.isEmpty ? "" : "RBAC: \(Self.aggregateMessage(errors))")
-    }
-
-    private static func reason(_ binding: RoleIndex.Binding, _ subject: String) -> String {
-        let kind = binding.namespace.isEmpty ? "ClusterRoleBinding" : "RoleBinding"
-        let name = binding.namespace.isEmpty ? binding.name : "\(binding.name)/\(binding.namespace)"
-        return
-            "RBAC: allowed by \(kind) \(Go.quote(name)) of \(binding.roleKind) "
-            + "\(Go.quote(binding.roleName)) to \(subject)"
     }
 
     /// Joins errors as Kubernetes does: a single one as it is, several as `[a, b]`.

@@ -6,18 +6,39 @@ import Synchronization
 
 /// Roles and bindings at one moment.
 struct RoleIndex: Sendable {
-    struct Binding: Sendable {
-        var name: String
-        var namespace: String
-        var roleKind: String
-        var roleName: String
-        /// The display name of each subject, by subject key.
-        var subjects: [String: String]
+    /// One subject's share of a binding.
+    final class Grant: Sendable {
+        /// The binding's position among all bindings; ClusterRoleBindings come first.
+        let position: Int
+        /// The rules of the bound role, or the message that it does not exist.
+        let rules: Result<[PolicyRule], MissingRole>
+        /// The reason that is given for a request that these rules allow.
+        let reason: String
+
+        init(position: Int, rules: Result<[PolicyRule], MissingRole>, reason: String) {
+            self.position = position
+            self.rules = rules
+            self.reason = reason
+        }
     }
 
-    private var bindings: [Binding] = []
-    /// Indices into `bindings`, by subject key: `u:<user name>` or `g:<group name>`.
-    private var bySubject: [String: [Int]] = [:]
+    struct MissingRole: Error {
+        let message: String
+    }
+
+    /// The grants of one user or group. They are kept by namespace, so that a request costs the same however many
+    /// namespaces bind that subject.
+    private struct Grants {
+        var everywhere: [Grant] = []
+        var byNamespace: [String: [Grant]] = [:]
+
+        mutating func add(_ grant: Grant, in namespace: String) {
+            if namespace.isEmpty { everywhere.append(grant) } else { byNamespace[namespace, default: []].append(grant) }
+        }
+    }
+
+    private var users: [String: Grants] = [:]
+    private var groups: [String: Grants] = [:]
     /// The rules of each role, by `<namespace>/<name>`. The namespace of a ClusterRole is empty.
     private var roles: [String: [PolicyRule]] = [:]
 
@@ -26,53 +47,61 @@ struct RoleIndex: Sendable {
     init(reader: any ObjectReader) {
         for role in reader.list(.clusterRoles, namespace: nil) { roles["/\(role.name)"] = Self.rules(role) }
         for role in reader.list(.roles, namespace: nil) { roles["\(role.namespace)/\(role.name)"] = Self.rules(role) }
-        for binding in reader.list(.clusterRoleBindings, namespace: nil) { add(binding) }
-        for binding in reader.list(.roleBindings, namespace: nil) { add(binding) }
+        let bindings = reader.list(.clusterRoleBindings, namespace: nil) + reader.list(.roleBindings, namespace: nil)
+        for (position, binding) in bindings.enumerated() { add(binding, at: position) }
     }
 
     static func rules(_ role: JSON) -> [PolicyRule] { (role["rules"]?.elements ?? []).map { PolicyRule($0) } }
 
-    private mutating func add(_ object: JSON) {
-        var binding = Binding(
-            name: object.name, namespace: object.namespace, roleKind: object["roleRef", "kind"]?.string ?? "",
-            roleName: object["roleRef", "name"]?.string ?? "", subjects: [:])
-        for subject in object["subjects"]?.elements ?? [] {
+    private mutating func add(_ binding: JSON, at position: Int) {
+        let namespace = binding.namespace
+        let roleKind = binding["roleRef", "kind"]?.string ?? ""
+        let roleName = binding["roleRef", "name"]?.string ?? ""
+        let missing = "\(roleKind.lowercased()).rbac.authorization.k8s.io \(Go.quote(roleName)) not found"
+        let rules: Result<[PolicyRule], MissingRole> =
+            roles["\(roleKind == "Role" ? namespace : "")/\(roleName)"].map { .success($0) }
+            ?? .failure(MissingRole(message: missing))
+        let source =
+            namespace.isEmpty
+            ? "ClusterRoleBinding \(Go.quote(binding.name))" : "RoleBinding \(Go.quote("\(binding.name)/\(namespace)"))"
+        for subject in binding["subjects"]?.elements ?? [] {
             let name = subject["name"]?.string ?? ""
+            func grant(to shownName: String) -> Grant {
+                let reason =
+                    "RBAC: allowed by \(source) of \(roleKind) \(Go.quote(roleName)) to \(subject.kind) "
+                    + Go.quote(shownName)
+                return Grant(position: position, rules: rules, reason: reason)
+            }
             switch subject.kind {
-            case "User": binding.subjects["u:\(name)"] = "User \(Go.quote(name))"
-            case "Group": binding.subjects["g:\(name)"] = "Group \(Go.quote(name))"
+            case "User": users[name, default: Grants()].add(grant(to: name), in: namespace)
+            case "Group": groups[name, default: Grants()].add(grant(to: name), in: namespace)
             case "ServiceAccount":
                 let subjectNamespace = subject["namespace"]?.string ?? ""
-                let namespace = subjectNamespace.isEmpty ? object.namespace : subjectNamespace
-                binding.subjects["u:system:serviceaccount:\(namespace):\(name)"] =
-                    "ServiceAccount \(Go.quote("\(name)/\(namespace)"))"
+                let home = subjectNamespace.isEmpty ? namespace : subjectNamespace
+                users["system:serviceaccount:\(home):\(name)", default: Grants()]
+                    .add(grant(to: "\(name)/\(home)"), in: namespace)
             default: break
             }
         }
-        for key in binding.subjects.keys { bySubject[key, default: []].append(bindings.count) }
-        bindings.append(binding)
     }
 
-    /// The rules of a role that a binding names; nil when there is no such role.
-    func rules(of binding: Binding) -> [PolicyRule]? {
-        roles[binding.roleKind == "Role" ? "\(binding.namespace)/\(binding.roleName)" : "/\(binding.roleName)"]
-    }
-
-    /// The bindings that apply to a user: ClusterRoleBindings, and the RoleBindings of `namespace` unless it is empty.
-    /// Each comes with a description of the subject that matched.
-    func bindings(for user: UserInfo, namespace: String) -> [(binding: Binding, subject: String)] {
-        var subjectByIndex: [Int: String] = [:]
-        for key in ["u:\(user.name)"] + user.groups.map({ "g:\($0)" }) {
-            for index in bySubject[key] ?? [] where subjectByIndex[index] == nil {
-                subjectByIndex[index] = bindings[index].subjects[key] ?? ""
-            }
+    /// One grant for each binding that applies to a user, in the order of the bindings: ClusterRoleBindings, and the
+    /// RoleBindings of `namespace` unless it is empty.
+    func grants(for user: UserInfo, namespace: String) -> [Grant] {
+        var found: [Grant] = []
+        func collect(_ grants: Grants?) {
+            guard let grants else { return }
+            found += grants.everywhere
+            if let local = grants.byNamespace[namespace] { found += local }
         }
-        return subjectByIndex.keys.sorted().compactMap { index in
-            let binding = bindings[index]
-            guard binding.namespace.isEmpty || (!namespace.isEmpty && binding.namespace == namespace) else {
-                return nil
-            }
-            return (binding, subjectByIndex[index] ?? "")
+        collect(users[user.name])
+        for group in user.groups { collect(groups[group]) }
+        // The sort is stable, so the user's own grant of a binding is kept rather than a group's.
+        found.sort { $0.position < $1.position }
+        var lastPosition = -1
+        return found.filter { grant in
+            defer { lastPosition = grant.position }
+            return grant.position != lastPosition
         }
     }
 
@@ -80,18 +109,13 @@ struct RoleIndex: Sendable {
     func rules(for user: UserInfo, namespace: String) -> (rules: [PolicyRule], errors: [String]) {
         var allRules: [PolicyRule] = []
         var errors: [String] = []
-        for (binding, _) in bindings(for: user, namespace: namespace) {
-            if let rules = rules(of: binding) {
-                allRules += rules
-            } else {
-                errors.append(Self.roleNotFoundMessage(binding))
+        for grant in grants(for: user, namespace: namespace) {
+            switch grant.rules {
+            case .success(let rules): allRules += rules
+            case .failure(let missing): errors.append(missing.message)
             }
         }
         return (allRules, errors)
-    }
-
-    static func roleNotFoundMessage(_ binding: Binding) -> String {
-        "\(binding.roleKind.lowercased()).rbac.authorization.k8s.io \(Go.quote(binding.roleName)) not found"
     }
 }
 
