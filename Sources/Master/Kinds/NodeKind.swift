@@ -4,6 +4,8 @@ import KVCore
 import Objects
 
 struct NodeKind: StoredKind {
+    private let rangeFinder = NodeRangeFinder()
+
     init() {}
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
@@ -84,7 +86,9 @@ struct NodeKind: StoredKind {
         let oldRanges = NodeRanges.podCIDRs(write.old?["spec"])
         let addedRanges = NodeRanges.podCIDRs(write.object["spec"]).filter { !oldRanges.contains($0) }
         if addedRanges.isEmpty { return }
-        guard let (range, other) = NodeRanges.overlap(addedRanges, with: view, except: write.objectName) else { return }
+        guard let (range, other) = rangeFinder.overlap(addedRanges, with: view, except: write.objectName) else {
+            return
+        }
         throw write.forbidden("the range \(range) overlaps a range of the node \(Go.quote(other))")
     }
 

@@ -235,6 +235,9 @@ private func serverWithNodes() async throws -> TestServer {
         // A second family does not bring the first range into question.
         #expect(try give("n2", "10.244.1.0/24", "fd00::/64").status == 200)
         #expect(try give("n1", "10.244.0.0/24", "fd00::/80").status == 403)
+        // The ranges of a deleted node are free again.
+        try await server.client.delete(.nodes, namespace: nil, name: "n2", DeleteOptions())
+        #expect(try give("n1", "10.244.0.0/24", "fd00::/80").status == 200)
         await server.stop()
     }
 }

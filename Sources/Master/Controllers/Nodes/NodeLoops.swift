@@ -34,7 +34,7 @@ struct NodeLoops: ControllerArea {
         lifecycle = Self.lifecycle(setup, health)
         eviction = Self.eviction(setup)
         ranges = Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
-            await leader.perform(NodeIPAMPlan.changes(caches.nodes.all, options.podRanges))
+            await leader.perform(apart: NodeIPAMPlan.changes(caches.nodes.all, options.podRanges).map { [$0] })
         }
         roles = Loop("node-role-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
             var result = await leader.perform(NodeRolePlan.changes(caches.nodes.all, masters: options.masters()))
