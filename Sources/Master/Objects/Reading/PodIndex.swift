@@ -57,7 +57,7 @@ package final class PodIndex: Sendable {
     package init() {}
 
     /// Keeps the index in step with the store from now on. It is built in the background: until it is ready, callers
-    /// search the pods themselves.
+    /// use `search`.
     package func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
         StoreFollower(store, prefix: Self.prefix, on: eventLoop) { [weak self] update in
             guard let self else { return }
@@ -127,6 +127,20 @@ package final class PodIndex: Sendable {
         }
         if let storeToReindex { rebuild(storeToReindex) }
         return result
+    }
+
+    /// The references of the pods on a node, without the index. Signatures let it skip most pods of other nodes.
+    static func search(_ view: KVView, for node: String) -> [Use] {
+        var signature = Signature.empty
+        signature.insert(Array("\"nodeName\":\"\(node)\"".utf8))
+        var uses: [Use] = []
+        view.forEach(.prefix(Key(prefix)), containing: signature, sign: StoredTerms.signature) { kv in
+            if let entry = entry(kv, previous: nil), entry.node == node {
+                uses.append((namespace(kv.key), entry.references))
+            }
+            return true
+        }
+        return uses
     }
 
     private static func namespace(_ key: Key) -> String {

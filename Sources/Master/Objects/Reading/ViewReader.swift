@@ -25,8 +25,8 @@ package struct ViewReader: ObjectReader {
         schema.resource(kind: kind).flatMap { $0.isServed ? $0.resource : nil }
     }
 
-    /// The objects that the pods on a node refer to, such as Secrets; nil while the index of pods is not ready.
-    package func uses(on node: String) -> [PodIndex.Use]? { pods.uses(on: node) }
+    /// The objects that the pods on a node refer to, such as Secrets.
+    package func uses(on node: String) -> [PodIndex.Use]? { pods.uses(on: node) ?? PodIndex.search(view, for: node) }
 
     package func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON? {
         guard let schema = schema.resource(resource) else { return nil }
