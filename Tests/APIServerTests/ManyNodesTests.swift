@@ -42,17 +42,83 @@ struct ManyNodesTests {
         await base.stop()
     }
 
+    @Test func `a resumed watch of one node or one name gets exactly its events from the retained ones`() async throws {
+        let server = try await TestServer()
+        let client = server.client
+        let account: JSON = ["apiVersion": "v1", "kind": "ServiceAccount", "metadata": ["name": "default"]]
+        _ = try await client.create(.serviceAccounts, namespace: "default", account)
+        func create(_ name: String, on node: String) async throws -> String {
+            let pod: JSON = [
+                "apiVersion": "v1", "kind": "Pod", "metadata": ["name": .string(name)],
+                "spec": ["nodeName": .string(node), "containers": [["name": "c", "image": "i"]]]
+            ]
+            return try await client.create(.pods, namespace: "default", pod).resourceVersion
+        }
+        // Enough events for the feed to drop its oldest ones.
+        var start = ""
+        for number in 0..<260 { start = try await create("old\(number)", on: "n\(number % 2)") }
+        for (name, node) in [("a", "n0"), ("b", "n1"), ("c", "")] { _ = try await create(name, on: node) }
+        let binding: JSON = [
+            "apiVersion": "v1", "kind": "Binding", "metadata": ["name": "c"], "target": ["kind": "Node", "name": "n0"]
+        ]
+        _ = try await client.create(.pods, namespace: "default", name: "c", subresource: "binding", binding)
+        for name in ["b", "a", "c"] {
+            try await client.delete(.pods, namespace: "default", name: name, DeleteOptions(gracePeriodSeconds: 0))
+        }
+        for (selector, wanted) in [("spec.nodeName=n0", "+a +c -a -c"), ("metadata.name=c", "+c c -c")] {
+            let options = ListOptions(fieldSelector: selector, resourceVersion: start)
+            var seen: [String] = []
+            for try await event in try await client.watch(.pods, namespace: nil, options) {
+                if case .added(let pod) = event { seen.append("+\(pod.name)") }
+                if case .modified(let pod) = event, !pod.isBeingDeleted { seen.append(pod.name) }
+                if case .deleted(let pod) = event { seen.append("-\(pod.name)") }
+                if seen.last == "-c" { break }
+            }
+            #expect(seen.joined(separator: " ") == wanted)
+        }
+        await server.stop()
+    }
+
+    @Test func `a watch of metadata gets nothing else, and no event for a change elsewhere`() async throws {
+        let server = try await TestServer()
+        let client = server.client
+        let map: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "m"], "data": ["a": "1"]]
+        let created = try await client.create(.configMaps, namespace: "default", map)
+        var options = ListOptions()
+        options.isMetadataOnly = true
+        let listed = try await client.list(.configMaps, namespace: "default", options)
+        #expect(listed.items == [["metadata": created["metadata"] ?? .null]])
+        options.resourceVersion = listed.resourceVersion
+        let events = try await client.watch(.configMaps, namespace: "default", options)
+        var patched = JSON.null
+        for patch: JSON in [["data": ["a": "2"]], ["metadata": ["labels": ["a": "b"]]]] {
+            patched = try await client.patch(
+                .configMaps, namespace: "default", name: "m", subresource: nil, type: .merge, patch)
+        }
+        try await client.delete(.configMaps, namespace: "default", name: "m", DeleteOptions())
+        var changes: [JSON] = []
+        for try await event in events {
+            if case .modified(let object) = event { changes.append(object) }
+            guard case .deleted(let object) = event else { continue }
+            #expect(object.uid == created.uid)
+            break
+        }
+        #expect(changes == [["metadata": patched["metadata"] ?? .null]])
+        await server.stop()
+    }
+
     @Test func `renewals that follow another one wait for the end of its interval`() async throws {
         let (gathering, loop) = (LeaseRenewalBatcher(), NIOAsyncTestingEventLoop())
-        await gathering.join(timerOn: loop)
-        let later = (0..<3).map { _ in Task { await gathering.join(timerOn: loop) } }
-        try await eventually { gathering.count == 3 }
+        let started = Atomic(0)
+        @Sendable func start() { started.add(1, ordering: .relaxed) }
+        for _ in 0..<4 { gathering.join(timerOn: loop, start) }
+        #expect(started.load(ordering: .relaxed) == 1 && gathering.count == 3)
         await loop.advanceTime(by: LeaseRenewalBatcher.interval)
-        for task in later { await task.value }
-        // After an interval without renewals, the next one is not delayed: this call would never return.
+        try await eventually { started.load(ordering: .relaxed) == 4 }
+        // After an interval without renewals, the next one is not delayed.
         await loop.advanceTime(by: LeaseRenewalBatcher.interval)
-        await gathering.join(timerOn: loop)
-        #expect(gathering.count == 0)
+        gathering.join(timerOn: loop, start)
+        #expect(started.load(ordering: .relaxed) == 5 && gathering.count == 0)
         await loop.advanceTime(by: LeaseRenewalBatcher.interval)
     }
 }

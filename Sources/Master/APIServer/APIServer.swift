@@ -96,7 +96,7 @@ package final class APIServer: HTTPService {
     let auditLog: AuditLog?
     /// Labels the Secrets of legacy service-account tokens with the day of their last use.
     let secretUsage = SecretUsageRecorder()
-    let renewalBatcher = LeaseRenewalBatcher()
+    let renewalBatcher: LeaseRenewalBatcher
     let slowRequests: SlowRequests
     let logger: Logger
     let health: HealthChecks
@@ -142,6 +142,7 @@ package final class APIServer: HTTPService {
         let seats = configuration.seatsMax ?? (configuration.readsInFlightMax + configuration.writesInFlightMax)
         flowControl = configuration.isFair ? FlowControl(seats: seats) : nil
         auditLog = configuration.audit.map { AuditLog($0, metrics: metrics, group: group, logger: logger) }
+        renewalBatcher = LeaseRenewalBatcher(executor: configuration.leaseExecutor)
         slowRequests = SlowRequests(logger)
         health = HealthChecks(store: store, plugins: configuration.plugins)
         registerStorageMetrics()

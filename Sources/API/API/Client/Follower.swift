@@ -9,6 +9,8 @@ package struct InformerScope: Sendable, Hashable {
     package var namespace: String?
     package var labelSelector: String
     package var fieldSelector: String
+    /// See `ListOptions.isMetadataOnly`.
+    package var isMetadataOnly = false
 
     package init(
         _ resource: GroupVersionResource, namespace: String? = nil, labelSelector: String = "",
@@ -18,6 +20,12 @@ package struct InformerScope: Sendable, Hashable {
         self.namespace = namespace
         self.labelSelector = labelSelector
         self.fieldSelector = fieldSelector
+    }
+
+    fileprivate var listOptions: ListOptions {
+        var options = ListOptions(labelSelector: labelSelector, fieldSelector: fieldSelector)
+        options.isMetadataOnly = isMetadataOnly
+        return options
     }
 }
 
@@ -73,8 +81,8 @@ package struct Follower<Item: Sendable>: Sendable {
 
     /// Lists all pages, delivers them as one event, and returns the revision of the list.
     private func list() async throws(StatusError) -> String {
-        var options = ListOptions(
-            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, limit: Self.pageSize)
+        var options = scope.listOptions
+        options.limit = Self.pageSize
         var items: [Item] = []
         while true {
             let page = try await client.list(scope.resource, namespace: scope.namespace, options)
@@ -89,8 +97,8 @@ package struct Follower<Item: Sendable>: Sendable {
 
     /// Delivers changes until the watch ends, and advances `revision` with each of them.
     private func watch(from revision: inout String) async throws {
-        let options = ListOptions(
-            labelSelector: scope.labelSelector, fieldSelector: scope.fieldSelector, resourceVersion: revision)
+        var options = scope.listOptions
+        options.resourceVersion = revision
         for try await event in try await client.watch(scope.resource, namespace: scope.namespace, options) {
             if Task.isCancelled { return }
             onEvent(.changed(event))

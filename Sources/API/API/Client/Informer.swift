@@ -53,7 +53,9 @@ package final class Informer<Value: Sendable>: Sendable {
     package func start() {
         state.withLock { state in
             guard state.task == nil else { return }
-            state.task = Task { [self] in
+            // Each task priority has threads of its own. So requests do not queue behind the filling of a large
+            // cache, nor the cache behind a flood of requests.
+            state.task = Task(priority: .utility) { [self] in
                 let item: @Sendable (JSON) -> (String, Value)? = { [transform] object in
                     transform(object).map { (Self.key(of: object), $0) }
                 }

@@ -27,6 +27,9 @@ package struct ListOptions: Sendable, Hashable {
     /// The maximum number of objects; 0 for no limit.
     package var limit: Int
     package var continueToken: String
+    /// Whether the caller reads only `metadata`. The client may then leave out the other members, and the changes that
+    /// do not affect the metadata.
+    package var isMetadataOnly = false
 
     package init(
         labelSelector: String = "", fieldSelector: String = "", resourceVersion: String = "", limit: Int = 0,

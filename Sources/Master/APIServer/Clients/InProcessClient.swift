@@ -113,8 +113,8 @@ package struct InProcessClient: ObjectClient {
         let page = try scan.run()
         let token = page.next.map { ContinueToken(revision: read.view.revision, after: $0).encoded } ?? ""
         return ObjectList(
-            items: page.objects.map { $0.tree(schema) }, resourceVersion: "\(read.view.revision)",
-            continueToken: token)
+            items: page.objects.map { options.isMetadataOnly ? $0.metadataTree : $0.tree(schema) },
+            resourceVersion: "\(read.view.revision)", continueToken: token)
     }
 
     private static func query(
@@ -150,7 +150,7 @@ package struct InProcessClient: ObjectClient {
             wantsBookmarks: true, timeoutSeconds: nil, isInProcess: true)
         let (stream, continuation) = WatchStream.makeStream(
             bufferingPolicy: .bufferingOldest(StreamWatchSink.backlogEventsMax))
-        let id = feed.join(subscription, StreamWatchSink(schema, continuation))
+        let id = feed.join(subscription, StreamWatchSink(schema, isMetadataOnly: options.isMetadataOnly, continuation))
         continuation.onTermination = { [feed] _ in feed.leave(id, schema.resource.stored) }
         return stream
     }

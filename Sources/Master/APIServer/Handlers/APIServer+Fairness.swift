@@ -61,18 +61,23 @@ extension APIServer {
         execute(exchange)
     }
 
-    /// Runs the request. Its ID and audit trail are passed on to the write's tasks and log lines.
+    /// Runs the request.
     private func execute(_ original: Exchange) {
         if ["get", "list", "watch", "head"].contains(original.path.verb) { return dispatch(original) }
         var exchange = original
-        let times = WriteTimes(context: original.observer.span?.propagatedContext)
-        exchange.times = times
-        let timedExchange = exchange
-        RequestScope.$auditID.withValue(timedExchange.auditID) {
-            RequestScope.$times.withValue(times) {
-                guard let audit = timedExchange.audit else { return dispatch(timedExchange) }
+        exchange.times = WriteTimes(context: original.observer.span?.propagatedContext)
+        guard exchange.isNodeLeaseRenewal else { return dispatchWrite(exchange) }
+        // Renewals of node Leases wait briefly for each other, so that they share a Raft round.
+        renewalBatcher.join(timerOn: exchange.response.eventLoop) { [self, exchange] in dispatchWrite(exchange) }
+    }
+
+    /// Passes the request's ID and audit trail on to the write's tasks and log lines.
+    private func dispatchWrite(_ exchange: Exchange) {
+        RequestScope.$auditID.withValue(exchange.auditID) {
+            RequestScope.$times.withValue(exchange.times) {
+                guard let audit = exchange.audit else { return dispatch(exchange) }
                 let notes = AuditAnnotator { audit.annotate($0, $1) }
-                RequestScope.$notes.withValue(notes) { dispatch(timedExchange) }
+                RequestScope.$notes.withValue(notes) { dispatch(exchange) }
             }
         }
     }

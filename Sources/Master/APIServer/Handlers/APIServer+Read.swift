@@ -1,9 +1,10 @@
-// Handles get and list. Responses come from memory, as fresh as the client asks, without starting a task. Stored JSON
-// is sent without being parsed.
+// Handles get and list. Responses come from memory, as fresh as the client asks. Only long lists and conversions
+// leave the event loop. Stored JSON is sent without being parsed.
 import API
 import Access
 import KVCore
 import NIOCore
+import NIOPosix
 import NetHTTP
 import Objects
 
@@ -130,9 +131,19 @@ extension APIServer {
             }
             return
         }
-        do throws(StatusError) {
-            sendList(exchange, resource, try scan.run(), read.view.revision, warnings: warnings)
-        } catch { exchange.fail(error) }
+        perform(scan, for: exchange) { [self] page in
+            sendList(exchange, resource, page, read.view.revision, warnings: warnings)
+        }
+    }
+
+    /// Runs a scan and passes its result to `use`, or answers with its error. For a long scan both happen on a pool
+    /// thread: on the event loop they would delay health checks and Leases.
+    func perform(_ scan: ListScan, for exchange: Exchange, _ use: @escaping @Sendable (ListScan.Result) -> Void) {
+        @Sendable func work() {
+            do throws(StatusError) { use(try scan.run()) } catch { exchange.fail(error) }
+        }
+        guard scan.mayBeLong else { return work() }
+        NIOThreadPool.singleton.submit { _ in if !exchange.response.isFinished { work() } }
     }
 
     /// Answers with the result of a scan.

@@ -71,10 +71,14 @@ extension APIServer {
                 }
             }
         case .success(let read):
-            do throws(StatusError) {
-                let existing = try ListScan(read.view, resource, exchange.path.scope, query.filter).objects()
-                startWatch(exchange, resource, query, after: read.view.revision, initial: existing)
-            } catch { exchange.fail(error) }
+            let scan = ListScan(read.view, resource, exchange.path.scope, query.filter)
+            perform(scan, for: exchange) { [self] result in
+                // The objects are handed over to the event loop, and not used here again.
+                nonisolated(unsafe) let existing = result.objects
+                exchange.response.eventLoop.execute { [self] in
+                    startWatch(exchange, resource, query, after: read.view.revision, initial: existing)
+                }
+            }
         }
     }
 

@@ -111,9 +111,7 @@ extension APIServer {
 
     private func answerUpdate(_ exchange: Exchange, _ original: WriteCall) async throws(StatusError) {
         var call = original
-        // Renewals of node Leases wait briefly for each other, so that they share a Raft round.
-        call.isBatched = call.gvr == .leases && call.namespace == "kube-node-lease"
-        if call.isBatched { await renewalBatcher.join(timerOn: exchange.response.eventLoop) }
+        call.isBatched = exchange.isNodeLeaseRenewal
         let decoder = try decoder(exchange)
         let raw = try decoder.parse(
             exchange.request.body, contentType: exchange.request.header("content-type"), wanted: call.resource.kind.kind

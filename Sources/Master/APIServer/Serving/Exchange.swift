@@ -39,6 +39,11 @@ struct Exchange: Sendable {
     /// The part of each object that the rows of a Table include (`includeObject`).
     var rows: RowObject { request.query("includeObject").flatMap { RowObject(rawValue: $0) } ?? .metadata }
 
+    var isNodeLeaseRenewal: Bool {
+        path.verb == "update" && path.resource == "leases" && path.namespace == "kube-node-lease"
+            && path.group == GroupVersionResource.leases.group
+    }
+
     /// The request as the audit log sees it.
     var audited: AuditedRequest { AuditedRequest(request: request, attributes: attributes, schema: schema) }
 

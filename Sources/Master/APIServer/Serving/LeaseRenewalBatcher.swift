@@ -5,27 +5,34 @@ import Synchronization
 
 package final class LeaseRenewalBatcher: Sendable {
     /// The longest delay of a renewal.
-    package static let interval = TimeAmount.milliseconds(50)
+    package static let interval = TimeAmount.milliseconds(100)
 
     /// The renewals that wait for the end of the current interval; nil while no interval runs.
-    private let waiting = Mutex<[CheckedContinuation<Void, Never>]?>(nil)
+    private let waiting = Mutex<[Renewal]?>(nil)
 
-    package init() {}
+    /// A struct, because Swift would wrap a bare closure again at each access of the lock.
+    private struct Renewal {
+        let start: @Sendable () -> Void
+    }
 
-    /// Returns at once if no interval runs, and starts one. Otherwise it returns when the interval ends.
-    package func join(timerOn eventLoop: any EventLoop) async {
-        await withCheckedContinuation { continuation in
-            let isFirst = waiting.withLock { waiting in
-                // Has no effect while no interval runs.
-                waiting?.append(continuation)
-                guard waiting == nil else { return false }
-                waiting = []
-                return true
-            }
-            guard isFirst else { return }
-            startInterval(eventLoop)
-            continuation.resume()
+    private let executor: (any TaskExecutor)?
+
+    /// `executor` is the one that runs the renewals' tasks. A batch is started there too, so that no task runs before
+    /// all of them are queued.
+    package init(executor: (any TaskExecutor)? = nil) { self.executor = executor }
+
+    /// Calls `start` at once if no interval runs, and starts one. Otherwise it calls `start` when the interval ends.
+    package func join(timerOn eventLoop: any EventLoop, _ start: @escaping @Sendable () -> Void) {
+        let isFirst = waiting.withLock { waiting in
+            // Has no effect while no interval runs.
+            waiting?.append(Renewal(start: start))
+            guard waiting == nil else { return false }
+            waiting = []
+            return true
         }
+        guard isFirst else { return }
+        startInterval(eventLoop)
+        start()
     }
 
     /// The number of renewals that wait.
@@ -39,8 +46,9 @@ package final class LeaseRenewalBatcher: Sendable {
                 defer { waiting = waiting?.isEmpty == false ? [] : nil }
                 return waiting ?? []
             }
-            for continuation in due { continuation.resume() }
-            if !due.isEmpty { startInterval(eventLoop) }
+            if due.isEmpty { return }
+            startInterval(eventLoop)
+            Task(executorPreference: executor) { for renewal in due { renewal.start() } }
         }
     }
 }

@@ -48,6 +48,14 @@ final class FeedObject {
         cachedTree = json
         return json
     }
+
+    /// An object with only the member `metadata`, which is the same in all versions of a resource.
+    var metadataTree: JSON {
+        if let metadata = cachedTree?["metadata"] { return ["metadata": metadata] }
+        var buffer = ByteBuffer()
+        stored.writeMetadata(into: &buffer)
+        return ["metadata": Wire.parse(buffer) ?? .null]
+    }
 }
 
 /// One change of an object. `current` is nil for a deletion, and `previous` for a creation.

@@ -7,6 +7,8 @@ import Objects
 
 /// One list over one view.
 struct ListScan {
+    private static let shortObjectsMax = 100
+
     let view: KVView
     let resource: ResourceSchema
     /// The common beginning of the store keys in the list: the resource, and the namespace if there is one.
@@ -40,6 +42,12 @@ struct ListScan {
         return range
     }
 
+    /// Whether the scan may have to read many objects. A signature finds the pods of one node quickly.
+    var mayBeLong: Bool {
+        let isSmallPage = filter.isEverything && (1...Self.shortObjectsMax).contains(limit)
+        return !isSmallPage && filter.onlyNode == nil && view.count(range) > Self.shortObjectsMax
+    }
+
     /// The result of a scan.
     struct Result {
         var objects: [FeedObject] = []
@@ -50,8 +58,6 @@ struct ListScan {
         /// The number of objects after this page; nil with selectors.
         var remaining: Int?
     }
-
-    func objects() throws(StatusError) -> [FeedObject] { try run().objects }
 
     /// Throws when a value cannot be decrypted.
     func run() throws(StatusError) -> Result {

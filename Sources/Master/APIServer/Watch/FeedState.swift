@@ -65,7 +65,9 @@ final class ResourceHub {
     /// The number of events that a hub retains. Older events must be replayed from the store for each watcher
     /// separately. The number grows with the watchers, because all kubelets of a failed master resume from their last
     /// bookmarks at once.
-    private var eventsMax: Int { min(max(128, 16 * watchers.all.count), 65_536) }
+    private var eventsMax: Int { min(max(128, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
+    /// The number of watchers that may come from a failed master, also if this one has none yet.
+    var expectedWatchers = 0
     /// The size limit of the retained events' objects.
     private var bytesMax: Int { max(2 << 20, eventsMax * 2048) }
     /// The resource without a version, because the watchers of all its versions share the hub.
@@ -78,13 +80,25 @@ final class ResourceHub {
     /// Events after this revision are all in `recent`.
     private(set) var historyStart: Revision = .zero
     private var recent: [FeedEvent] = []
+    /// The subject of each event in `recent`.
+    private var subjects: [Subject] = []
     private var recentBytes = 0
+    private let hasNodes: Bool
     var watchers = WatcherTable()
     /// The watchers that began before `historyStart`, and still read from their own subscription to the store.
     var catchingUp: [WatcherID: Watcher] = [:]
 
+    /// The hashes of an event's object name and, for a pod, of its nodes. They are plain numbers in one array, so that
+    /// a kubelet that resumes finds its few events among many thousands in microseconds.
+    private struct Subject {
+        var name: Int
+        var node = 0
+        var previousNode = 0
+    }
+
     init(_ schema: ResourceSchema) {
         resource = schema.resource.stored
+        hasNodes = schema.resource == .pods
         prefix = StoreKey.prefix(schema.resource.stored)
         isNamespaced = schema.isNamespaced
         edition = schema.custom?.traits.edition
@@ -92,6 +106,7 @@ final class ResourceHub {
 
     func reset(at revision: Revision) {
         recent = []
+        subjects = []
         recentBytes = 0
         historyStart = revision
     }
@@ -100,9 +115,13 @@ final class ResourceHub {
     /// added.
     func add(_ id: WatcherID, _ watcher: Watcher) {
         // The node of a watch that selects pods by `spec.nodeName`; nil for other watches.
-        let node = watcher.subscription.filter.onlyNode
-        for event in events(after: watcher.processedRevision) {
-            if let node, event.current?.nodeName != node, event.previous?.nodeName != node { continue }
+        let node = watcher.subscription.filter.onlyNode?.hashValue
+        let name = watcher.subscription.filter.onlyName?.hashValue
+        for index in firstIndex(after: watcher.processedRevision)..<recent.count {
+            let subject = subjects[index]
+            if let node, subject.node != node, subject.previousNode != node { continue }
+            if let name, subject.name != name { continue }
+            let event = recent[index]
             defer { event.dropCaches() }
             guard watcher.receive(event) else { return }
         }
@@ -113,6 +132,7 @@ final class ResourceHub {
     func record(_ event: FeedEvent) {
         let (eventsMax, bytesMax) = (eventsMax, bytesMax)
         recent.append(event)
+        subjects.append(subject(of: event))
         recentBytes += event.storedBytes
         guard recent.count >= 2 * eventsMax || recentBytes >= 2 * bytesMax else { return }
         var dropCount = max(0, recent.count - eventsMax)
@@ -127,8 +147,17 @@ final class ResourceHub {
         // All events of one revision are kept or dropped together.
         let sameRevisionCount = recent.prefix { $0.revision == last }.count
         recent.removeFirst(sameRevisionCount)
+        subjects.removeFirst(dropCount + sameRevisionCount)
         recentBytes = recent.reduce(0) { $0 + $1.storedBytes }
         historyStart = last
+    }
+
+    private func subject(of event: FeedEvent) -> Subject {
+        let name = (event.current ?? event.previous)?.name.hashValue ?? 0
+        guard hasNodes else { return Subject(name: name) }
+        return Subject(
+            name: name, node: event.current?.nodeName.hashValue ?? 0,
+            previousNode: event.previous?.nodeName.hashValue ?? 0)
     }
 
     func removeWatchers() -> [Watcher] {
@@ -146,15 +175,15 @@ final class ResourceHub {
         return all.filter { !$0.subscription.isInProcess }
     }
 
-    /// The retained events after `revision`, found by binary search.
-    func events(after revision: Revision) -> ArraySlice<FeedEvent> {
+    /// The index of the first retained event after `revision`, found by binary search.
+    private func firstIndex(after revision: Revision) -> Int {
         var low = 0
         var high = recent.count
         while low < high {
             let middle = (low + high) / 2
             if recent[middle].revision > revision { high = middle } else { low = middle + 1 }
         }
-        return recent[low...]
+        return low
     }
 }
 

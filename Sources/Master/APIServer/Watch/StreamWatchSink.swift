@@ -2,30 +2,39 @@
 // buffer. A reader that falls behind gets an error and must list again.
 import API
 import KVCore
+import Objects
 import Synchronization
 
 final class StreamWatchSink: WatchSink {
     static let backlogEventsMax = 16_384
 
     private let resource: ResourceSchema
+    /// See `ListOptions.isMetadataOnly`.
+    private let isMetadataOnly: Bool
     private let continuation: WatchStream.Continuation
 
-    init(_ resource: ResourceSchema, _ continuation: WatchStream.Continuation) {
+    init(_ resource: ResourceSchema, isMetadataOnly: Bool, _ continuation: WatchStream.Continuation) {
         self.resource = resource
+        self.isMetadataOnly = isMetadataOnly
         self.continuation = continuation
     }
 
     func deliver(_ type: WatchEventType, _ object: FeedObject, _ event: FeedEvent) -> Bool {
         switch type {
-        case .added: return yield(.added(object.tree(resource)))
-        case .modified: return yield(.modified(object.tree(resource)))
+        case .added: return yield(.added(tree(of: object)))
+        case .modified:
+            // The stored metadata has no resourceVersion, so it stays the same when only a status or a Lease changes.
+            if isMetadataOnly, event.previous?.stored.metadataBytes == object.stored.metadataBytes { return true }
+            return yield(.modified(tree(of: object)))
         case .deleted:
             // A deleted object shows the revision of its deletion.
-            var json = object.tree(resource)
+            var json = tree(of: object)
             json["metadata", "resourceVersion"] = .string("\(event.revision)")
             return yield(.deleted(json))
         }
     }
+
+    private func tree(of object: FeedObject) -> JSON { isMetadataOnly ? object.metadataTree : object.tree(resource) }
 
     private func yield(_ event: WatchEvent) -> Bool {
         switch continuation.yield(event) {

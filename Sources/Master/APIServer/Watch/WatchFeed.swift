@@ -291,6 +291,11 @@ extension WatchFeed {
     private func tick() {
         let now = NIODeadline.now()
         let revision = state.value.revision
+        // Each kubelet watches its pods and its Node. Up to half of them come here when another master fails.
+        let nodeCount = store.view().count(.prefix(Key(StoreKey.prefix(.nodes))))
+        for resource in [GroupVersionResource.pods, .nodes] {
+            state.value.hub(resource.stored)?.expectedWatchers = nodeCount / 2
+        }
         for hub in state.value.hubsByPrefix.values {
             for (id, watcher) in hub.watchers.all where !tickWatcher(watcher, now, revision) { remove(id, from: hub) }
             for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) {
