@@ -97,6 +97,28 @@ struct OwnerGraphTests {
         #expect(!graph.isBlocked("uid-rs"))
     }
 
+    @Test func `a new leader looks only at objects that end or lack a live owner`() {
+        var graph = OwnerGraph()
+        _ = graph.set(object(.replicaSets, "rs"))
+        _ = graph.set(object(.replicaSets, "ending", finalizers: ["foregroundDeletion"], ending: true))
+        for (name, owner) in [("kept", "rs"), ("blocking", "ending"), ("lost", "gone")] {
+            _ = graph.set(object(.pods, name, owners: [(owner, true)]))
+        }
+        #expect(graph.unsettled == ["uid-blocking", "uid-ending", "uid-lost"])
+    }
+
+    @Test func `an object that loses its owners is still an owner itself, and no longer a dependent`() {
+        var graph = OwnerGraph()
+        let pod = object(.pods, "a", owners: [("rs", true)])
+        for each in [object(.replicaSets, "rs", owners: [("top", true)]), pod, object(.replicaSets, "rs")] {
+            _ = graph.set(each)
+        }
+        #expect(graph.dependents(of: "uid-top") == [] && graph.object("uid-rs") == nil && graph.count == 2)
+        #expect(graph.verdict(pod) == .keep)
+        #expect(graph.remove("uid-rs") == ["uid-a"])
+        #expect(graph.verdict(pod) == .lookUp(pod.owners))
+    }
+
     @Test func `an owner of another namespace is no owner`() {
         var graph = OwnerGraph()
         _ = graph.set(object(.replicaSets, "rs", namespace: "other"))

@@ -118,7 +118,7 @@ enum Mistake: String, CaseIterable, Sendable {
         case (.newNodeGetsNoVolumes, .create) where request.resource == AttachedVolume.attachments:
             return isNew(node: request.body.nodeName) ? nothing : nil
         case (.newLeaderTrustsOldCaches, .bookmarks): return nothing
-        case (.orphansAreCollected, .list) where request.namespace != nil && request.listing == ListOptions():
+        case (.orphansAreCollected, .list) where request.namespace != nil && request.listing.isMetadataOnly:
             return world.truth.get(.namespaces, App.namespace)?.isBeingDeleted == true ? nil : nothing
         case (.endpointsOutliveService, .delete) where request.resource == .endpoints: return nothing
         case (.collectorTrustsCache, .get) where request.resource.group == "apps":

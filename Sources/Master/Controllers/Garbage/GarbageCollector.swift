@@ -15,7 +15,7 @@ package final class GarbageCollector: Sendable {
     /// a wrapper around it at every access, so that each call is slower than the previous one.
     private struct Handlers {
         var enqueue: @Sendable (String) -> Void = { _ in }
-        var onDelete: @Sendable (OwnedObject) -> Void = { _ in }
+        var onDelete: @Sendable (_ namespace: String) -> Void = { _ in }
     }
 
     package init(_ client: any ObjectClient, _ served: ServedResources) {
@@ -23,7 +23,9 @@ package final class GarbageCollector: Sendable {
         (self.graph, self.handlers) = (graph, handlers)
         sources = OwnershipSources(client, served) { change in
             let current = handlers.withLock { $0 }
-            if case .deleted(_, let object) = change { current.onDelete(object) }
+            if case .deleted(let key, _) = change, let slash = key.firstIndex(of: "/") {
+                current.onDelete(String(key[..<slash]))
+            }
             for uid in Self.apply(change, graph) { current.enqueue(uid) }
         }
     }
@@ -38,26 +40,26 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    /// Calls the handler for each object that is deleted.
-    func onDelete(_ handler: @escaping @Sendable (OwnedObject) -> Void) { handlers.withLock { $0.onDelete = handler } }
+    /// Calls the handler for each object that is deleted from a namespace.
+    func onDelete(_ handler: @escaping @Sendable (_ namespace: String) -> Void) {
+        handlers.withLock { $0.onDelete = handler }
+    }
 
     func stop() { sources.stop() }
 
     func waitForSync() async { await sources.waitForSync() }
 
-    /// The UIDs to enqueue when leadership begins: all objects that have owners or are being deleted.
-    var keys: [String] {
-        sources.all.flatMap { $0.informer.all { !$0.owners.isEmpty || $0.isBeingDeleted }.map(\.target.uid) }
-    }
+    /// The UIDs to enqueue when leadership begins: all objects that may need an action.
+    var keys: [String] { graph.withLock { $0.unsettled } }
 
     /// Applies a change to the graph, and returns the UIDs of the objects to recheck.
-    private static func apply(_ change: InformerChange<OwnedObject>, _ graph: Locked<OwnerGraph>) -> [String] {
+    private static func apply(_ change: InformerChange<Ownership>, _ graph: Locked<OwnerGraph>) -> [String] {
         graph.withLock { graph in
             switch change {
             case .added(_, let object): graph.set(object)
             case .updated(_, let old, let new):
-                (old.target.uid == new.target.uid ? [] : graph.remove(old.target.uid)) + graph.set(new)
-            case .deleted(_, let object): graph.remove(object.target.uid)
+                (old.uid == new.uid ? [] : graph.remove(old.uid)) + graph.set(new)
+            case .deleted(_, let object): graph.remove(object.uid)
             }
         }
     }
@@ -183,7 +185,9 @@ package final class GarbageCollector: Sendable {
             guard (UInt64(source.informer.resourceVersion) ?? 0) < deletionRevision else { continue }
             let resource = source.served.resource
             do throws(StatusError) {
-                let list = try await leader.client.list(resource, namespace: namespace, ListOptions())
+                var options = ListOptions()
+                options.isMetadataOnly = true
+                let list = try await leader.client.list(resource, namespace: namespace, options)
                 dependents += list.items.filter { item in
                     item.ownerReferences.contains { $0["uid"]?.string == owner.target.uid }
                 }.map { OwnedObject(resource, $0) }

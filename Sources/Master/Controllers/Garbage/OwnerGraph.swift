@@ -4,45 +4,6 @@
 
 import API
 
-/// An object's metadata as the garbage collector keeps it. A class, so that the graph and the informers, which both
-/// have every object of the cluster, share one copy.
-package final class OwnedObject: Sendable {
-    package struct Reference: Sendable, Hashable {
-        package var apiVersion: String
-        package var kind: String
-        package var name: String
-        package var uid: String
-        package var blocksOwnerDeletion: Bool
-    }
-
-    package let resource: GroupVersionResource
-    package let target: Target
-    package let owners: [Reference]
-    package let isBeingDeleted: Bool
-    let hasForegroundFinalizer: Bool
-    /// Whether the object has the `orphan` finalizer.
-    package let hasOrphanFinalizer: Bool
-    package let resourceVersion: String
-
-    package init(_ resource: GroupVersionResource, _ json: JSON) {
-        self.resource = resource
-        target = Target(json)
-        owners = json.ownerReferences.map {
-            Reference(
-                apiVersion: $0["apiVersion"]?.string ?? "", kind: $0["kind"]?.string ?? "",
-                name: $0["name"]?.string ?? "",
-                uid: $0["uid"]?.string ?? "", blocksOwnerDeletion: $0["blockOwnerDeletion"]?.bool ?? false)
-        }
-        isBeingDeleted = json.isBeingDeleted
-        hasForegroundFinalizer = json.finalizers.contains("foregroundDeletion")
-        hasOrphanFinalizer = json.finalizers.contains("orphan")
-        resourceVersion = json.resourceVersion
-    }
-
-    /// Whether the object is in foreground deletion, and so stays until its blocking dependents are gone.
-    var waitsForDependents: Bool { isBeingDeleted && hasForegroundFinalizer }
-}
-
 /// The collector's decision about an object, by the state of its owners.
 package enum OwnerVerdict: Sendable, Hashable {
     /// Nothing to do.
@@ -60,18 +21,21 @@ package typealias OwnerLookups = [String: Bool]
 
 /// All objects and their owner references, by UID.
 package struct OwnerGraph: Sendable {
-    private var objects: [String: OwnedObject] = [:]
+    /// The objects that have owners or are being deleted. All others are in `plainObjects`.
+    private var objects: [UIDHash: OwnedObject] = [:]
+    private var plainObjects: [UIDHash: PlainObject.Place] = [:]
     /// The UIDs of each owner's dependents, by the owner's UID. The owner itself need not be in `objects`.
-    private var dependents: [String: Set<String>] = [:]
+    private var dependents: [UIDHash: Set<String>] = [:]
 
     package init() {}
 
-    package var count: Int { objects.count }
+    package var count: Int { objects.count + plainObjects.count }
 
-    package func object(_ uid: String) -> OwnedObject? { objects[uid] }
+    /// The object, if it has owners or is being deleted.
+    package func object(_ uid: String) -> OwnedObject? { objects[UIDHash(uid)] }
 
     /// The sorted UIDs of the objects that have this owner.
-    package func dependents(of uid: String) -> [String] { (dependents[uid] ?? []).sorted() }
+    package func dependents(of uid: String) -> [String] { (dependents[UIDHash(uid)] ?? []).sorted() }
 
     /// The sorted UIDs of the objects that have an owner of this group and kind, in any version.
     package func dependents(ofKind kind: GroupVersionKind) -> [String] {
@@ -83,22 +47,31 @@ package struct OwnerGraph: Sendable {
         }.map(\.target.uid).sorted()
     }
 
+    /// The sorted UIDs of the objects that are being deleted, or that have an owner which is not known to be live.
+    package var unsettled: [String] {
+        objects.values.filter { $0.isBeingDeleted || verdict($0) != .keep }.map(\.target.uid).sorted()
+    }
+
     /// Adds or updates an object, and returns the UIDs of the objects to recheck.
-    package mutating func set(_ object: OwnedObject) -> [String] {
-        let uid = object.target.uid
-        let before = objects.updateValue(object, forKey: uid)
+    package mutating func set(_ object: OwnedObject) -> [String] { set(Ownership(object)) }
+
+    mutating func set(_ ownership: Ownership) -> [String] {
+        let (key, object) = (ownership.uid, ownership.tracked)
+        let before = objects[key]
+        objects[key] = object
+        plainObjects[key] = if case .plain(let plain) = ownership { plain.place } else { nil }
+        guard let uid = (object ?? before)?.target.uid else { return [] }
         let old = Set(before?.owners.map(\.uid) ?? [])
-        let new = Set(object.owners.map(\.uid))
+        let new = Set(object?.owners.map(\.uid) ?? [])
         for owner in old.subtracting(new) { unlink(uid, from: owner) }
-        for owner in new.subtracting(old) { dependents[owner, default: []].insert(uid) }
-        var toRecheck: [String] = []
-        if !object.owners.isEmpty || object.isBeingDeleted { toRecheck.append(uid) }
+        for owner in new.subtracting(old) { dependents[UIDHash(owner), default: []].insert(uid) }
+        var toRecheck = object == nil ? [] : [uid]
         // Recheck the dependents only when foreground deletion begins. Doing so on every update of the owner could
         // enqueue thousands of objects each time.
-        if object.waitsForDependents && before?.waitsForDependents != true { toRecheck += dependents(of: uid) }
+        if object?.waitsForDependents == true && before?.waitsForDependents != true { toRecheck += dependents(of: uid) }
         // Recheck a terminating owner when this object no longer blocks its deletion.
         let released = Self.blockedOwners(before).subtracting(Self.blockedOwners(object))
-        toRecheck += released.sorted().filter { objects[$0]?.isBeingDeleted == true }
+        toRecheck += released.sorted().filter { self.object($0)?.isBeingDeleted == true }
         return toRecheck
     }
 
@@ -108,16 +81,25 @@ package struct OwnerGraph: Sendable {
     }
 
     /// Removes a deleted object, and returns the UIDs of the objects to recheck.
-    package mutating func remove(_ uid: String) -> [String] {
-        guard let object = objects.removeValue(forKey: uid) else { return [] }
-        for owner in object.owners { unlink(uid, from: owner.uid) }
-        let waiting = object.owners.map(\.uid).filter { objects[$0]?.isBeingDeleted == true }
-        return dependents(of: uid) + waiting
+    package mutating func remove(_ uid: String) -> [String] { remove(UIDHash(uid)) }
+
+    mutating func remove(_ key: UIDHash) -> [String] {
+        if plainObjects.removeValue(forKey: key) != nil { return (dependents[key] ?? []).sorted() }
+        guard let removed = objects.removeValue(forKey: key) else { return [] }
+        for owner in removed.owners { unlink(removed.target.uid, from: owner.uid) }
+        let waiting = removed.owners.map(\.uid).filter { object($0)?.isBeingDeleted == true }
+        return (dependents[key] ?? []).sorted() + waiting
     }
 
     private mutating func unlink(_ uid: String, from owner: String) {
-        dependents[owner]?.remove(uid)
-        if dependents[owner]?.isEmpty == true { dependents[owner] = nil }
+        let key = UIDHash(owner)
+        dependents[key]?.remove(uid)
+        if dependents[key]?.isEmpty == true { dependents[key] = nil }
+    }
+
+    /// The namespace and name of any object in the graph.
+    private func place(of uid: String) -> PlainObject.Place? {
+        plainObjects[UIDHash(uid)] ?? object(uid).map { PlainObject.Place($0.target) }
     }
 
     /// Decides what to do with an object, which may come from the graph or from a fresh read. `lookups` holds the
@@ -132,9 +114,9 @@ package struct OwnerGraph: Sendable {
         var waiting: [String] = []
         var unknown: [OwnedObject.Reference] = []
         for owner in object.owners {
-            if let cachedOwner = objects[owner.uid], canOwn(cachedOwner, object), cachedOwner.target.name == owner.name
-            {
-                if cachedOwner.waitsForDependents { waiting.append(owner.uid) } else { live.append(owner.uid) }
+            if let place = place(of: owner.uid), place.canOwn(in: object.target.namespace), place.isNamed(owner.name) {
+                let isWaiting = self.object(owner.uid)?.waitsForDependents == true
+                if isWaiting { waiting.append(owner.uid) } else { live.append(owner.uid) }
             } else {
                 switch lookups[owner.uid] {
                 case true?: live.append(owner.uid)
@@ -146,19 +128,14 @@ package struct OwnerGraph: Sendable {
         if !unknown.isEmpty { return .lookUp(unknown) }
         if !live.isEmpty { return dangling.isEmpty && waiting.isEmpty ? .keep : .dropReferences(dangling + waiting) }
         if object.hasOrphanFinalizer { return .delete(policy: "Orphan") }
-        let mustWaitForDependents = !waiting.isEmpty && !(dependents[uid] ?? []).isEmpty
+        let mustWaitForDependents = !waiting.isEmpty && dependents[UIDHash(uid)] != nil
         return .delete(policy: object.hasForegroundFinalizer || mustWaitForDependents ? "Foreground" : "Background")
-    }
-
-    /// Whether `owner` can own `object`: it must be cluster-scoped or in the same namespace.
-    private func canOwn(_ owner: OwnedObject, _ object: OwnedObject) -> Bool {
-        owner.target.namespace.isEmpty || owner.target.namespace == object.target.namespace
     }
 
     /// Whether dependents still block the object's foreground deletion.
     package func isBlocked(_ uid: String) -> Bool {
-        (dependents[uid] ?? []).contains { dependent in
-            objects[dependent]?.owners.contains { $0.uid == uid && $0.blocksOwnerDeletion } ?? false
+        (dependents[UIDHash(uid)] ?? []).contains { dependent in
+            object(dependent)?.owners.contains { $0.uid == uid && $0.blocksOwnerDeletion } ?? false
         }
     }
 
@@ -178,13 +155,13 @@ package struct OwnerGraph: Sendable {
 
     /// The owners that are in foreground deletion and that this object blocks.
     private func waitingOwners(of uid: String) -> [String] {
-        Self.blockedOwners(objects[uid]).sorted().filter { objects[$0]?.waitsForDependents == true }
+        Self.blockedOwners(object(uid)).sorted().filter { object($0)?.waitsForDependents == true }
     }
 
     /// References to owners that exist only in another namespace, which is invalid.
     package func ownersInOtherNamespaces(
         among owners: [OwnedObject.Reference], of object: OwnedObject
     ) -> [OwnedObject.Reference] {
-        owners.filter { owner in objects[owner.uid].map { !canOwn($0, object) } ?? false }
+        owners.filter { place(of: $0.uid)?.canOwn(in: object.target.namespace) == false }
     }
 }

@@ -7,7 +7,7 @@ import Synchronization
 final class OwnershipSources: Sendable {
     struct Source: Sendable {
         var served: ServedResource
-        var informer: Informer<OwnedObject>
+        var informer: Informer<Ownership>
     }
     private struct State {
         /// The informers by group and resource, without the version.
@@ -19,12 +19,12 @@ final class OwnershipSources: Sendable {
 
     private let client: any ObjectClient
     private let served: ServedResources
-    private let handler: @Sendable (InformerChange<OwnedObject>) -> Void
+    private let handler: @Sendable (InformerChange<Ownership>) -> Void
     private let state = Mutex(State())
 
     init(
         _ client: any ObjectClient, _ served: ServedResources,
-        _ handler: @escaping @Sendable (InformerChange<OwnedObject>) -> Void
+        _ handler: @escaping @Sendable (InformerChange<Ownership>) -> Void
     ) {
         self.client = client
         self.served = served
@@ -96,8 +96,9 @@ final class OwnershipSources: Sendable {
 
     private func makeSource(_ served: ServedResource) -> Source {
         let resource = served.resource
-        return Source(
-            served: served, informer: Informer(client, InformerScope(resource)) { OwnedObject(resource, $0) })
+        var scope = InformerScope(resource)
+        scope.isMetadataOnly = true
+        return Source(served: served, informer: Informer(client, scope) { Ownership(OwnedObject(resource, $0)) })
     }
 
     /// Stops an informer and reports its objects as deleted. If the resource is still served in another version, that

@@ -62,7 +62,7 @@ struct QuotaLoop: ControllerArea {
             guard let new else { return }
             if old?["spec"] != new["spec"] || old?["status", "hard"] != new["status", "hard"] { loop.enqueue(key) }
         }
-        collector.onDelete { [self] object in enqueueQuotas(object.target.namespace) }
+        collector.onDelete { [self] namespace in enqueueQuotas(namespace) }
         caches.pods.onChange { [self] _, old, new in
             if let old, let new, old.isFinished != new.isFinished { enqueueQuotas(new.namespace) }
         }
