@@ -43,6 +43,7 @@ extension IndexedCache where Value == JSON {
 
     /// Returns the objects of a namespace whose selector may match these labels.
     func maybeSelecting(_ labels: [String: String], in namespace: String) -> [JSON] {
-        values("selects:\(namespace)/") + labels.flatMap { values("selects:\(namespace)/\($0.key)=\($0.value)") }
+        if isEmpty { return [] }
+        return values("selects:\(namespace)/") + labels.flatMap { values("selects:\(namespace)/\($0.key)=\($0.value)") }
     }
 }

@@ -43,7 +43,8 @@ struct ServiceLoops: ControllerArea {
             let service = caches.services.get(key)
             let pods = service.map { Self.pods(of: $0, caches) } ?? []
             let zones = Dictionary(
-                caches.nodes.all.compactMap { node in node.zone.map { (node.name, $0) } }, uniquingKeysWith: { $1 })
+                pods.compactMap { pod in caches.nodes.get(pod.nodeName)?.zone.map { (pod.nodeName, $0) } },
+                uniquingKeysWith: { $1 })
             let slices = caches.endpointSlices.values("service:\(key)")
             return await leader.perform(
                 EndpointSlicePlan.changes(service, pods: pods, slices: slices, zones: zones, now: leader.now()))

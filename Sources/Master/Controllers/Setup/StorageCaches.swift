@@ -29,7 +29,10 @@ package final class StorageCaches: Sendable {
         attributesClasses = .wholeObjects(registry, InformerScope(.volumeAttributesClasses))
         drivers = .wholeObjects(registry, InformerScope(AttachedVolume.drivers))
         attachments = .wholeObjects(registry, InformerScope(AttachedVolume.attachments)) { attachment in
-            ["volume:\(attachment["spec", "source", "persistentVolumeName"]?.string ?? "")"]
+            [
+                "volume:\(attachment["spec", "source", "persistentVolumeName"]?.string ?? "")",
+                "node:\(attachment["spec", "nodeName"]?.string ?? "")"
+            ]
         }
     }
 

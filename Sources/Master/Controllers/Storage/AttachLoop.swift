@@ -78,7 +78,7 @@ struct AttachLoop: ControllerArea {
             guard old?.uid != new?.uid else { return }
             // Pods of a missing Node get no attachment; they need one when the Node is registered again.
             for pod in caches.pods.values("node:\(key)") { enqueueVolumes(of: pod) }
-            for attachment in storage.attachments.all where attachment["spec", "nodeName"]?.string == key {
+            for attachment in storage.attachments.values("node:\(key)") {
                 if let name = attachment["spec", "source", "persistentVolumeName"]?.string { volumes.enqueue(name) }
             }
         }

@@ -59,9 +59,10 @@ package struct PolicyLoop: ControllerArea {
         let enqueueIfAnyPolicy: @Sendable () -> Void = { [caches] in if !caches.networkPolicies.isEmpty { enqueue() } }
         caches.networkPolicies.onChange { _, _, _ in enqueue() }
         caches.podFirewalls.onChange { _, _, _ in enqueue() }
-        caches.pods.onChange { _, old, new in
+        caches.pods.onChange { [caches] _, old, new in
+            if caches.networkPolicies.isEmpty { return }
             // `PolicyPod.all` extracts the fields of a pod that policies depend on.
-            if (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) { enqueueIfAnyPolicy() }
+            if (old.map(PolicyPod.all) ?? []) != (new.map(PolicyPod.all) ?? []) { enqueue() }
         }
         caches.namespaces.onChange { _, old, new in if old?.labels != new?.labels { enqueueIfAnyPolicy() } }
         // The rules also contain the addresses of the cluster's DNS and of the API server.
