@@ -8,7 +8,9 @@ import CLinux
 import Glibc
 import Logging
 import Master
+import NIOCore
 import NIOPosix
+import NetHTTP
 import Network
 import Objects
 import Operations
@@ -193,6 +195,21 @@ struct MasterCommand: AsyncParsableCommand {
         return min(max(2, cpuCount / 2), 16)
     }
 
+    /// Creates the event loops that serve connections. Their priority is between that of the store and that of the
+    /// threads which plan writes and build lists. So under overload, health checks and Leases still get through.
+    private static func makeEventLoops() -> MultiThreadedEventLoopGroup {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: threadCount)
+        let niceness: Int32 = -5
+        for loop in group.makeIterator() {
+            loop.execute {
+                // Also keeps new threads from inheriting the priority. Without permission, both calls have no effect.
+                UrgentLoop.raiseThreadPriority()
+                _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
+            }
+        }
+        return group
+    }
+
     private func initialMembers() throws -> (all: [InitialMember], own: InitialMember) {
         guard let members = InitialMember.parse(initialCluster) else {
             throw ValidationError("--initial-cluster is malformed: \(initialCluster)")
@@ -254,7 +271,7 @@ struct MasterCommand: AsyncParsableCommand {
         }
         let logger = try log.logger("tern.master", buffer: configuration.log)
         try logWarnings(logger)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
+        let group = Self.makeEventLoops()
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
             SystemdNotifier.ready("waits for the other masters")
         }
