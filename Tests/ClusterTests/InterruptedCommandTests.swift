@@ -47,6 +47,11 @@ struct InterruptedCommandTests {
         let second = "\(commands[0]) --name m3 --advertise-address 10.99.0.3 @ -- --bind-address 10.99.0.3"
         let joined = insist(cluster, 3, second)
         #expect(joined.contains("Start the master as root"), "\(joined)")
+        // As if Ctrl-C had come between writing the settings and recording that.
+        let progress = "\(cluster.folder)/3/data/join-progress"
+        try Files.write(try Files.text(progress).replacing("joined", with: "begun"), to: progress, mode: 0o600)
+        let resumed = cluster.tern(3, second)
+        #expect(resumed.contains("Start the master as root"), "\(resumed)")
         cluster.start(3)
         #expect(cluster.hasVoters(2), "\(cluster.log(3))")
         let again = cluster.tern(3, second)

@@ -46,7 +46,9 @@ struct MasterJoin {
         if let previousSettings, try progress.stage == .joined, wasWrittenByThisJoin(previousSettings) {
             return try await start(previousSettings)
         }
-        guard previousSettings == nil || replacesExisting else {
+        // The earlier run may have been interrupted just after it wrote the settings.
+        let isResumed = try progress.stage == .begun && previousSettings.map(wasWrittenByThisJoin) == true
+        guard previousSettings == nil || replacesExisting || isResumed else {
             throw CommandFailure(
                 "this machine is a master already. To join again, stop it and repeat with --replace")
         }
