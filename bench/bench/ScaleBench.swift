@@ -12,8 +12,9 @@ struct ScaleBench: ParsableCommand {
     @Option(help: "The program of Tern.") var tern = ".build/release/tern"
     @Option(help: "Simulated nodes.") var nodes = 5000
     @Option(help: "Pods. [default: 30 for each node]") var pods: Int?
-    @Option(help: "Seconds of load after all pods have started.") var seconds = 180
-    @Option(help: "Pods that are deleted, created and read each second of that time.") var rate = 50.0
+    @Option(help: "Seconds of load without kills, after all pods have started.") var calmSeconds = 60
+    @Option(help: "Seconds of load with kills, after that.") var seconds = 180
+    @Option(help: "Pods that are deleted, created and read each second of both phases.") var rate = 10.0
     @Option(help: "Seconds between kills of the leader, the first after half of them; 0: none.") var killEvery = 60
     @Option(help: "The folder for the masters' data while they run.") var folder = "/tmp"
 
@@ -24,8 +25,9 @@ struct ScaleBench: ParsableCommand {
         guard nodes > 0, podCount >= 10, podCount <= nodes * 100 else {
             throw ValidationError("--pods is at least 10, and at most 100 for each of --nodes")
         }
-        guard seconds > 0, rate > 0, killEvery == 0 || killEvery >= 10 else {
-            throw ValidationError("--seconds and --rate are above 0, and --kill-every is 0 or at least 10")
+        guard seconds > 0, calmSeconds > 0, rate > 0, killEvery == 0 || killEvery >= 10 else {
+            throw ValidationError(
+                "--seconds, --calm-seconds and --rate are above 0, and --kill-every is 0 or at least 10")
         }
     }
 
@@ -61,7 +63,7 @@ private struct ScaleRun {
     }
 
     mutating func all() throws {
-        let (nodes, pods, cluster, rate) = (options.nodes, options.podCount, cluster, options.rate)
+        let (nodes, pods) = (options.nodes, options.podCount)
         try cluster.start()
         var before = usage
         try wait { nodes - $0.nodes }
@@ -69,14 +71,24 @@ private struct ScaleRun {
         before = usage
         try wait { pods - $0.startedCount }
         try report("\(pods) pods started", count: pods, since: before)
-        before = usage
+        try replacePods { run in
+            let end = Clock.seconds() + Double(run.options.calmSeconds)
+            while Clock.seconds() < end { try run.pause() }
+        }
+        try replacePods { try $0.killLeaders() }
+        say("\nKubernetes' objectives: p99 of writes and gets 1,000 ms, of pod starts 5,000 ms")
+    }
+
+    /// Replaces pods while `phase` runs, and reports it.
+    private mutating func replacePods(during phase: (inout ScaleRun) throws -> Void) throws {
+        let (cluster, rate, before) = (cluster, options.rate, usage)
+        let startedBefore = try look { $0.startedCount }
         admin.loop.execute { cluster.replacePods(perSecond: rate) }
-        try killLeaders()
+        try phase(&self)
         admin.loop.execute { cluster.replacePods(perSecond: nil) }
         try wait { $0.waiting.count }
-        let replaced = try look { $0.startedCount - pods }
+        let replaced = try look { $0.startedCount - startedBefore }
         try report("\(replaced) pods replaced, leader killed \(kills) times", count: replaced, since: before)
-        say("\nKubernetes' objectives: p99 of writes and gets 1,000 ms, of pod starts 5,000 ms")
     }
 
     private var usage: Usage {

@@ -16,7 +16,7 @@ final class ScaleCluster: @unchecked Sendable {
     private var nodes: [SimulatedNode] = []
     private var created = 0
     private var deleted = 0
-    private var replacing: (began: Double, perSecond: Double)?
+    private var replacing: (began: Double, deletedBefore: Int, perSecond: Double)?
     /// The pod that was last created and is known to exist.
     private var newest = 0
 
@@ -44,7 +44,7 @@ final class ScaleCluster: @unchecked Sendable {
     }
 
     /// Nil ends it.
-    func replacePods(perSecond: Double?) { replacing = perSecond.map { (Clock.seconds(), $0) } }
+    func replacePods(perSecond: Double?) { replacing = perSecond.map { (Clock.seconds(), deleted, $0) } }
 
     func end() {
         tally.isRunning = false
@@ -59,7 +59,7 @@ final class ScaleCluster: @unchecked Sendable {
         while tally.nodes == nodeCount, created < podCount, tally.waiting.count < Self.waitingMax { create() }
         guard let replacing else { return }
         // A pod is deleted only after it has started, and never the one that is read.
-        while Double(deleted) < (Clock.seconds() - replacing.began) * replacing.perSecond,
+        while Double(deleted - replacing.deletedBefore) < (Clock.seconds() - replacing.began) * replacing.perSecond,
             tally.waiting["web-\(deleted)"] == nil, deleted + podCount / 2 < newest
         {
             let user = users[deleted % users.count]
