@@ -37,6 +37,11 @@ extension KeyRange {
         for one in sorted where one.key.bytes.last != UInt8(ascii: "3") { model[one.key] = nil }
         for i in 0..<50 { model[record(i, 2).key] = record(i, 2) }
         #expect(all(tree) == model.values.sorted { $0.key < $1.key })
+        for (revision, wanted) in [(0, model.count), (1, 50), (2, 0)] {
+            var found = 0
+            tree.forEach(.all, modifiedAfter: Revision(Int64(revision))) { _ in found += 1 }
+            #expect(found == wanted)
+        }
     }
 
     @Test func `a tree is not built from records out of order`() {
@@ -71,6 +76,10 @@ extension KeyRange {
             #expect(all(tree, range) == expected)
             #expect(tree.count(range) == expected.count)
             #expect(tree.get(a) == model[a])
+            let revision = Revision(Int64.random(in: 3000...6000, using: &generator))
+            var modified: [KeyValue] = []
+            tree.forEach(range, modifiedAfter: revision) { modified.append($0) }
+            #expect(modified == expected.filter { $0.modRevision > revision })
         }
     }
 

@@ -40,6 +40,11 @@ package struct KVView: Sendable {
         try tree.forEach(range) { try body(opened($0)) }
     }
 
+    /// Visits the records that were modified after a revision, without reading the others. Deleted keys do not appear.
+    package func forEach(_ range: KeyRange, modifiedAfter revision: Revision, _ body: (KeyValue) -> Void) {
+        tree.forEach(range, modifiedAfter: revision) { body(opened($0)) }
+    }
+
     package func count(_ range: KeyRange) -> Int { tree.count(range) }
 
     /// Serves a range request at this view's revision, ignoring `request.revision`. As in etcd, the result's `count`

@@ -12,30 +12,34 @@ final class TreeNode: @unchecked Sendable {
     var children: [TreeNode]
     /// The number of records in this subtree.
     var count: Int
+    /// No record in this subtree was modified after this revision.
+    var newest: Revision
     /// The Bloom filters of a leaf's records, a cache for searches by content (see `Signature.swift`). Empty until the
     /// first such search after the leaf changed.
     let signatures = Mutex<[Signature]>([])
 
-    init(records: [KeyValue]) {
+    init(records: [KeyValue], newest: Revision? = nil) {
         self.records = records
         separators = []
         children = []
         count = records.count
+        self.newest = newest ?? records.reduce(.zero) { max($0, $1.modRevision) }
     }
 
-    init(separators: [Key], children: [TreeNode], count: Int) {
+    init(separators: [Key], children: [TreeNode], count: Int, newest: Revision? = nil) {
         records = []
         self.separators = separators
         self.children = children
         self.count = count
+        self.newest = newest ?? children.reduce(.zero) { max($0, $1.newest) }
     }
 
     var isLeaf: Bool { children.isEmpty }
     var width: Int { isLeaf ? records.count : children.count }
 
     func copy() -> TreeNode {
-        if isLeaf { return TreeNode(records: records) }
-        return TreeNode(separators: separators, children: children, count: count)
+        if isLeaf { return TreeNode(records: records, newest: newest) }
+        return TreeNode(separators: separators, children: children, count: count, newest: newest)
     }
 }
 
@@ -153,28 +157,48 @@ extension OrderedTree {
 
     /// Visits the records of a range in key order until `body` returns false.
     package func forEach(_ range: KeyRange, _ body: (KeyValue) throws -> Bool) rethrows {
-        _ = try Self.visit(root, from: range.lower, upTo: range.upper, body)
+        try forEachLeaf(range) { leaf, positions in
+            try leaf.records.withUnsafeBufferPointer { records in try positions.allSatisfy { try body(records[$0]) } }
+        }
     }
 
-    /// Returns false once the walk must stop, because `body` said so or `upper` was reached. A nil bound is no bound.
-    private static func visit(
-        _ node: TreeNode, from lower: Key?, upTo upper: Key?, _ body: (KeyValue) throws -> Bool
-    ) rethrows -> Bool {
-        if node.isLeaf {
-            var i = lower.map { lowerBound(node.records, $0) } ?? 0
-            while i < node.records.count {
-                if let upper, !(node.records[i].key < upper) { return false }
-                if try !body(node.records[i]) { return false }
-                i += 1
+    /// Visits the records of a range that were modified after a revision, in key order. It skips unchanged subtrees, so
+    /// its cost depends on the number of changes, not of records.
+    package func forEach(_ range: KeyRange, modifiedAfter revision: Revision, _ body: (KeyValue) -> Void) {
+        forEachLeaf(range, modifiedAfter: revision) { leaf, positions in
+            for position in positions where leaf.records[position].modRevision > revision {
+                body(leaf.records[position])
             }
             return true
         }
-        let first = lower.map { childIndex(node.separators, $0) } ?? 0
-        for i in first..<node.children.count {
-            if i > first, let upper, !(node.separators[i - 1] < upper) { return false }
-            if try !visit(node.children[i], from: i == first ? lower : nil, upTo: upper, body) { return false }
+    }
+
+    /// Calls `body` with each leaf of a range and the positions of the range's records in it, until `body` returns
+    /// false. With `revision`, it may skip leaves without a later record.
+    func forEachLeaf(
+        _ range: KeyRange, modifiedAfter revision: Revision? = nil, _ body: (TreeNode, Range<Int>) throws -> Bool
+    ) rethrows {
+        _ = try Self.visitLeaves(root, from: range.lower, upTo: range.upper, revision, body)
+    }
+
+    /// Returns false once `body` has. A bound is nil if the whole node lies within it.
+    private static func visitLeaves(
+        _ node: TreeNode, from lower: Key?, upTo upper: Key?, _ revision: Revision?,
+        _ body: (TreeNode, Range<Int>) throws -> Bool
+    ) rethrows -> Bool {
+        if let revision, node.newest <= revision { return true }
+        if node.isLeaf {
+            let first = lower.map { lowerBound(node.records, $0) } ?? 0
+            let end = upper.map { lowerBound(node.records, $0) } ?? node.records.count
+            return try first >= end || body(node, first..<end)
         }
-        return true
+        let first = lower.map { childIndex(node.separators, $0) } ?? 0
+        let last = upper.map { childIndex(node.separators, $0) } ?? node.children.count - 1
+        return try first > last
+            || (first...last).allSatisfy {
+                try visitLeaves(
+                    node.children[$0], from: $0 == first ? lower : nil, upTo: $0 == last ? upper : nil, revision, body)
+            }
     }
 }
 
@@ -192,6 +216,7 @@ extension OrderedTree {
         _ node: inout TreeNode, _ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
+        node.newest = max(node.newest, record.modRevision)
         guard !node.isLeaf else { return putLeaf(node, &record, carryOver) }
         let index = childIndex(node.separators, record.key)
         let (previous, split) = put(&node.children[index], &record, carryOver)

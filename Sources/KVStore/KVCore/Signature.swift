@@ -47,28 +47,3 @@ extension KVView {
         }
     }
 }
-
-extension OrderedTree {
-    /// Calls `body` with each leaf of a range and the positions of the range's records in it, until `body` returns
-    /// false.
-    fileprivate func forEachLeaf(_ range: KeyRange, _ body: (TreeNode, Range<Int>) -> Bool) {
-        _ = Self.visitLeaves(root, from: range.lower, upTo: range.upper, body)
-    }
-
-    /// A bound is nil if the whole node lies within it.
-    private static func visitLeaves(
-        _ node: TreeNode, from lower: Key?, upTo upper: Key?, _ body: (TreeNode, Range<Int>) -> Bool
-    ) -> Bool {
-        if node.isLeaf {
-            let first = lower.map { lowerBound(node.records, $0) } ?? 0
-            let end = upper.map { lowerBound(node.records, $0) } ?? node.records.count
-            return first >= end || body(node, first..<end)
-        }
-        let first = lower.map { childIndex(node.separators, $0) } ?? 0
-        let last = upper.map { childIndex(node.separators, $0) } ?? node.children.count - 1
-        return first > last
-            || (first...last).allSatisfy {
-                visitLeaves(node.children[$0], from: $0 == first ? lower : nil, upTo: $0 == last ? upper : nil, body)
-            }
-    }
-}
