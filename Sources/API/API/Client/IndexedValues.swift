@@ -39,12 +39,20 @@ package struct IndexedValues<Value: Sendable>: Sendable {
         guard let entries else { return old }
         let (oldEntries, newEntries) = (old.map(entries) ?? [], value.map(entries) ?? [])
         if oldEntries == newEntries { return old }
-        let (oldSet, newSet) = (Set(oldEntries), Set(newEntries))
-        for entry in oldSet.subtracting(newSet) {
+        for entry in Self.entries(oldEntries, without: newEntries) {
             index[entry]?.remove(key)
             if index[entry]?.isEmpty == true { index[entry] = nil }
         }
-        for entry in newSet.subtracting(oldSet) { index[entry, default: []].insert(key) }
+        for entry in Self.entries(newEntries, without: oldEntries) { index[entry, default: []].insert(key) }
         return old
     }
+
+    private static func entries(_ entries: [String], without others: [String]) -> [String] {
+        if entries.isEmpty || others.isEmpty { return entries }
+        let others = Set(others)
+        return entries.filter { !others.contains($0) }
+    }
+
+    /// Makes room for this many values.
+    mutating func reserveCapacity(_ count: Int) { byKey.reserveCapacity(count) }
 }

@@ -146,7 +146,7 @@ extension Informer {
     /// Applies an update. A listed item is a key with its transformed value; a watch event has the whole object.
     private func handle(_ event: FollowerEvent<(String, Value)>) {
         switch event {
-        case .listed(let items, let version): replace(with: Dictionary(items, uniquingKeysWith: { $1 }), at: version)
+        case .listed(let items, let version): replace(with: items, at: version)
         case .changed(.added(let object)), .changed(.modified(let object)): apply(object, transform(object))
         case .changed(.deleted(let object)): apply(object, nil)
         case .changed(.bookmark(let version)): state.withLock { $0.advance(to: version) }
@@ -155,11 +155,15 @@ extension Informer {
         }
     }
 
-    private func replace(with listed: [String: Value], at version: String) {
+    private func replace(with items: [(key: String, value: Value)], at version: String) {
+        // A server lists objects by key, and sorting a sorted array takes one pass.
+        let listed = items.sorted { $0.key < $1.key }
         commit { state in
-            let missingKeys = state.values.keys.filter { listed[$0] == nil }
+            let listedKeys = state.values.byKey.isEmpty ? [] : Set(listed.lazy.map(\.key))
+            let missingKeys = state.values.keys.filter { !listedKeys.contains($0) }
             let deletions = missingKeys.compactMap { state.set($0, nil) }
-            let upserts = Array(listed.keys).sorted().compactMap { state.set($0, listed[$0]) }
+            state.values.reserveCapacity(listed.count)
+            let upserts = listed.compactMap { state.set($0.key, $0.value) }
             state.resourceVersion = version
             state.listCount += 1
             return deletions + upserts

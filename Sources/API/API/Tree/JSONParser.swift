@@ -100,17 +100,17 @@ struct ParseStack<Element>: ~Copyable {
 }
 
 struct JSONParser: ~Copyable {
-    private let bytes: UnsafePointer<UInt8>
-    private let count: Int
-    private var position = 0
-    private var depth = 0
+    let bytes: UnsafePointer<UInt8>
+    let count: Int
+    var position = 0
+    var depth = 0
     /// The offsets of duplicate keys, at most `duplicatesMax` of them.
     private(set) var duplicates: [Int] = []
     static let duplicatesMax = 100
     /// The members and elements of all open containers. When a container closes, its own are moved into an array of the
     /// exact size, which takes one allocation.
-    private var members = ParseStack<JSONObject.Member>()
-    private var elements = ParseStack<JSON>()
+    var members = ParseStack<JSONObject.Member>()
+    var elements = ParseStack<JSON>()
     /// The position in the input of each key in `members`, for finding duplicates.
     private var keySpans: [KeySpan] = []
 
@@ -140,7 +140,7 @@ struct JSONParser: ~Copyable {
         return (value, position)
     }
 
-    private mutating func parseValue() throws(JSONError) -> JSON {
+    mutating func parseValue() throws(JSONError) -> JSON {
         guard position < count else { throw unexpectedEnd() }
         switch bytes[position] {
         case UInt8(ascii: "{"): return try parseObject()
@@ -278,13 +278,13 @@ struct JSONParser: ~Copyable {
     }
 
     /// Steps over an opening bracket. `leave` steps over the closing one.
-    private mutating func enter() throws(JSONError) {
+    mutating func enter() throws(JSONError) {
         position += 1
         depth += 1
         guard depth <= JSON.depthMax else { throw JSONError(message: "exceeded max depth", offset: position) }
     }
 
-    private mutating func leave() {
+    mutating func leave() {
         position += 1
         depth -= 1
     }
@@ -478,7 +478,7 @@ extension JSONParser {
 
     private func unexpectedEnd() -> JSONError { JSONError(message: "unexpected end of JSON input", offset: count) }
 
-    private func unexpected(_ context: String) -> JSONError {
+    func unexpected(_ context: String) -> JSONError {
         guard position < count else { return unexpectedEnd() }
         let character = Self.quotedCharacter(bytes[position])
         return JSONError(message: "invalid character \(character) \(context)", offset: position)

@@ -112,9 +112,12 @@ package struct InProcessClient: ObjectClient {
         scan.after = query.continueToken?.after ?? []
         let page = try scan.run()
         let token = page.next.map { ContinueToken(revision: read.view.revision, after: $0).encoded } ?? ""
-        return ObjectList(
-            items: page.objects.map { options.isMetadataOnly ? $0.metadataTree : $0.tree(schema) },
-            resourceVersion: "\(read.view.revision)", continueToken: token)
+        let stored = page.objects.map(\.stored)
+        let items: [JSON] =
+            options.isMetadataOnly
+            ? Wire.parseEach(stored) { $0.writeMetadata(into: &$1) }.map { ["metadata": $0 ?? .null] }
+            : StoredObject.trees(stored, schema).map { $0 ?? .null }
+        return ObjectList(items: items, resourceVersion: "\(read.view.revision)", continueToken: token)
     }
 
     private static func query(

@@ -10,6 +10,8 @@ import Synchronization
 package final class PodIndex: Sendable {
     /// If more pods than this change between two queries, the whole index is rebuilt.
     static let changedMax = 20_000
+    /// The number of pods that a rebuild parses together.
+    private static let podsPerPage = 200
     static let prefix = StoreKey.prefix(.pods)
 
     /// The objects that a kubelet may read for the pods of one namespace.
@@ -89,10 +91,19 @@ package final class PodIndex: Sendable {
         let view = store.view()
         Task {
             var built = Entries()
+            var page: [StoredPod] = []
+            func addPage() {
+                for (pod, spec) in zip(page, Wire.parseEach(page) { $1.writeBytes($0.spec) }) {
+                    if let entry = pod.entry(spec) { built.set(pod.key, entry) }
+                }
+                page.removeAll(keepingCapacity: true)
+            }
             view.forEach(.prefix(Key(Self.prefix))) { kv in
-                if let entry = Self.entry(kv, previous: nil) { built.set(kv.key, entry) }
+                if let pod = StoredPod(kv) { page.append(pod) }
+                if page.count == Self.podsPerPage { addPage() }
                 return true
             }
+            addPage()
             state.withLock { if $0.generation == generation { $0.entries = built } }
         }
     }
@@ -148,20 +159,37 @@ package final class PodIndex: Sendable {
         return String(decoding: rest.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
     }
 
-    /// The index entry of a pod; nil if it has no node. A mirror pod grants its kubelet no access, because kubelets
-    /// create such pods themselves. `previous` is reused if the spec has not changed.
+    /// The index entry of a pod; nil if it has no node. `previous` is reused if the spec has not changed.
     private static func entry(_ kv: KeyValue, previous: Entry?) -> Entry? {
-        guard let stored = StoredObject(kv.value, revision: kv.modRevision), let text = stored.member("spec") else {
-            return nil
+        guard let pod = StoredPod(kv) else { return nil }
+        if let previous, previous.specHash == pod.specHash { return previous }
+        return pod.entry(Wire.parse(pod.spec))
+    }
+
+    /// A pod whose spec is not parsed yet.
+    private struct StoredPod {
+        let key: Key
+        let spec: ArraySlice<UInt8>
+        let specHash: Int
+        private let stored: StoredObject
+
+        init?(_ kv: KeyValue) {
+            guard let stored = StoredObject(kv.value, revision: kv.modRevision), let spec = stored.member("spec") else {
+                return nil
+            }
+            var hasher = Hasher()
+            spec.withUnsafeBytes { hasher.combine(bytes: $0) }
+            (key, self.spec, specHash, self.stored) = (kv.key, spec, hasher.finalize(), stored)
         }
-        var hasher = Hasher()
-        text.withUnsafeBytes { hasher.combine(bytes: $0) }
-        let hash = hasher.finalize()
-        if let previous, previous.specHash == hash { return previous }
-        guard let spec = Wire.parse(text), let node = spec["nodeName"]?.string, !node.isEmpty else { return nil }
-        let name = String(decoding: kv.key.bytes.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
-        let isMirror = stored.annotation(ComponentPod.mirror) != nil
-        return Entry(
-            node: node, specHash: hash, references: isMirror ? PodReferences() : PodReferences(spec: spec, name: name))
+
+        /// A mirror pod grants its kubelet no access, because kubelets create such pods themselves.
+        func entry(_ spec: JSON?) -> Entry? {
+            guard let spec, let node = spec["nodeName"]?.string, !node.isEmpty else { return nil }
+            let slash = key.bytes.lastIndex(of: UInt8(ascii: "/")) ?? -1
+            let name = String(decoding: key.bytes[(slash + 1)...], as: UTF8.self)
+            let isMirror = stored.annotation(ComponentPod.mirror) != nil
+            let references = isMirror ? PodReferences() : PodReferences(spec: spec, name: name)
+            return Entry(node: node, specHash: specHash, references: references)
+        }
     }
 }

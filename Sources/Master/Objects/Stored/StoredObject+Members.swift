@@ -83,6 +83,8 @@ extension StoredObject {
 
     /// The value of one annotation, read from the metadata alone.
     func annotation(_ name: String) -> String? {
-        Wire.parse(metadataBytes)?["annotations"]?[name]?.string
+        let (bytes, start) = text
+        let offset = Self.value(of: "annotations", after: start + Self.metadataStart, in: bytes)
+        return offset.flatMap { Wire.parse(Self.text(ofValueAt: $0, in: bytes)) }?[name]?.string
     }
 }

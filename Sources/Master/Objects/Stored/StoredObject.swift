@@ -122,7 +122,17 @@ package struct StoredObject: Sendable {
 
     /// The object as the given version of its resource serves it now.
     package func tree(_ resource: ResourceSchema) -> JSON? {
-        guard let tree = tree(resource.kind) else { return nil }
+        tree(resource.kind).map { withCurrentDefinition($0, resource) }
+    }
+
+    /// The result of `tree(resource)` for each object.
+    package static func trees(_ objects: [StoredObject], _ resource: ResourceSchema) -> [JSON?] {
+        zip(objects, Wire.parseEach(objects) { $0.writeObject(resource.kind, into: &$1) }).map { object, tree in
+            tree.map { object.withCurrentDefinition(StoredForm.fromStorageVersion($0, as: resource.kind), resource) }
+        }
+    }
+
+    private func withCurrentDefinition(_ tree: JSON, _ resource: ResourceSchema) -> JSON {
         guard let custom = resource.custom, !resource.isServedAsStored(self) else { return tree }
         return custom.converted(tree)
     }

@@ -12,6 +12,17 @@ package enum Wire {
         bytes.withUnsafeBytes { parse(raw: $0) }
     }
 
+    /// Parses the stored JSON that `write` produces for each item. Equal parts of neighbouring trees are shared, which
+    /// makes this faster than parsing them one by one.
+    package static func parseEach<Item>(_ items: [Item], _ write: (Item, inout ByteBuffer) -> Void) -> [JSON?] {
+        var buffer = ByteBuffer()
+        let ends = items.map { item in
+            write(item, &buffer)
+            return buffer.writerIndex
+        }
+        return buffer.withUnsafeReadableBytes { JSON.parseSimilar($0, ends: ends) }
+    }
+
     private static func parse(raw: UnsafeRawBufferPointer) -> JSON? {
         do { return try JSON.parse(raw) } catch { return nil }
     }
