@@ -110,7 +110,7 @@ struct ManyNodesTests {
     @Test func `renewals that follow another one wait for the end of its interval`() async throws {
         let (gathering, loop) = (LeaseRenewalBatcher(), NIOAsyncTestingEventLoop())
         let started = Atomic(0)
-        @Sendable func start() { started.add(1, ordering: .relaxed) }
+        @Sendable func start(_ finished: @escaping @Sendable () -> Void) { started.add(1, ordering: .relaxed) }
         for _ in 0..<4 { gathering.join(timerOn: loop, start) }
         #expect(started.load(ordering: .relaxed) == 1 && gathering.count == 3)
         await loop.advanceTime(by: LeaseRenewalBatcher.interval)
@@ -120,5 +120,34 @@ struct ManyNodesTests {
         gathering.join(timerOn: loop, start)
         #expect(started.load(ordering: .relaxed) == 5 && gathering.count == 0)
         await loop.advanceTime(by: LeaseRenewalBatcher.interval)
+    }
+
+    @Test func `a backlog of renewals goes in order, one small batch after the other`() async throws {
+        let (batcher, loop, size) = (LeaseRenewalBatcher(), NIOAsyncTestingEventLoop(), LeaseRenewalBatcher.batchSize)
+        struct Started: Sendable { var number: Int, finish: @Sendable () -> Void }
+        let started = Mutex<[Started]>([])
+        @Sendable func join(_ number: Int) {
+            batcher.join(timerOn: loop) { finish in
+                started.withLock { $0.append(.init(number: number, finish: finish)) }
+            }
+        }
+        func waitFor(_ count: Int) async throws { try await eventually { started.withLock { $0.count } == count } }
+        for number in 0...(3 * size + 5) { join(number) }
+        try await waitFor(1 + size)
+        #expect(batcher.count == 2 * size + 5)
+        for renewal in started.withLock({ $0 }) { renewal.finish() }
+        try await waitFor(1 + 2 * size)
+        // A batch that does not finish holds up the next one for one interval only.
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
+        try await waitFor(1 + 3 * size)
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
+        try await waitFor(6 + 3 * size)
+        #expect(started.withLock { $0.map(\.number) } == Array(0...(3 * size + 5)))
+        // A long backlog gets larger batches.
+        for number in 0..<(8 * size) { join(number) }
+        await loop.advanceTime(by: LeaseRenewalBatcher.interval)
+        #expect(batcher.count == 6 * size)
+        await loop.advanceTime(by: .seconds(10))
+        #expect(batcher.count == 0)
     }
 }

@@ -68,7 +68,10 @@ extension APIServer {
         exchange.times = WriteTimes(context: original.observer.span?.propagatedContext)
         guard exchange.isNodeLeaseRenewal else { return dispatchWrite(exchange) }
         // Renewals of node Leases wait briefly for each other, so that they share a Raft round.
-        renewalBatcher.join(timerOn: exchange.response.eventLoop) { [self, exchange] in dispatchWrite(exchange) }
+        renewalBatcher.join(timerOn: exchange.response.eventLoop) { [self, exchange] finished in
+            exchange.response.onClose(finished)
+            dispatchWrite(exchange)
+        }
     }
 
     /// Passes the request's ID and audit trail on to the write's tasks and log lines.

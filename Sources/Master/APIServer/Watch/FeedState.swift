@@ -64,8 +64,9 @@ final class Watcher {
 final class ResourceHub {
     /// The number of events that a hub retains. Older events must be replayed from the store for each watcher
     /// separately. The number grows with the watchers, because all kubelets of a failed master resume from their last
-    /// bookmarks at once.
-    private var eventsMax: Int { min(max(128, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
+    /// bookmarks at once. `WatchFeed` drops older events than these.
+    private var eventsMax: Int { min(max(Self.eventsMin, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
+    private static let eventsMin = 128
     /// The number of watchers that may come from a failed master, also if this one has none yet.
     var expectedWatchers = 0
     /// The size limit of the retained events' objects.
@@ -141,6 +142,15 @@ final class ResourceHub {
             keptBytes -= recent[dropCount].storedBytes
             dropCount += 1
         }
+        dropOldest(dropCount)
+    }
+
+    /// Drops the events up to a revision, except for the latest `eventsMin`.
+    func dropEvents(through revision: Revision) {
+        dropOldest(min(firstIndex(after: revision), recent.count - Self.eventsMin))
+    }
+
+    private func dropOldest(_ dropCount: Int) {
         guard dropCount > 0 else { return }
         let last = recent[dropCount - 1].revision
         recent.removeFirst(dropCount)
@@ -196,6 +206,9 @@ struct FeedState {
     var follower: StoreFollower?
     /// Whether the feed is receiving the store's changes without a gap.
     var isFollowing = false
+    /// The value of `revision` at each of the last ticks, the oldest first.
+    var tickRevisions = CircularBuffer<Revision>()
+    var tickCount = 0
     /// The timer for bookmarks and timeouts.
     var ticker: RepeatedTask?
     private(set) var hubsByPrefix: [String: ResourceHub] = [:]

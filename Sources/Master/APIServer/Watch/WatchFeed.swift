@@ -39,6 +39,9 @@ struct WatchSubscription: Sendable {
 final class WatchFeed: Sendable {
     static let bookmarkSeconds: Int64 = 60
     static let tickSeconds: Int64 = 1
+    /// The age in ticks at which a hub drops events. A client with bookmarks resumes from a later revision.
+    private static let retainedTicks = Int(2 * bookmarkSeconds / tickSeconds)
+    private static let ticksBetweenDrops = 10
 
     let eventLoop: any EventLoop
     /// Collects the events that go to HTTP clients.
@@ -296,12 +299,23 @@ extension WatchFeed {
         for resource in [GroupVersionResource.pods, .nodes] {
             state.value.hub(resource.stored)?.expectedWatchers = nodeCount / 2
         }
+        dropOldEvents()
         for hub in state.value.hubsByPrefix.values {
             for (id, watcher) in hub.watchers.all where !tickWatcher(watcher, now, revision) { remove(id, from: hub) }
             for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) {
                 endCatchUp(id, hub)
             }
         }
+    }
+
+    /// Frees the memory of a burst of changes.
+    private func dropOldEvents() {
+        state.value.tickCount += 1
+        state.value.tickRevisions.append(state.value.revision)
+        guard state.value.tickRevisions.count > Self.retainedTicks else { return }
+        let oldRevision = state.value.tickRevisions.removeFirst()
+        guard state.value.tickCount.isMultiple(of: Self.ticksBetweenDrops) else { return }
+        for hub in state.value.hubsByPrefix.values { hub.dropEvents(through: oldRevision) }
     }
 
     /// Sends a bookmark if one is due, and ends the watch at its deadline. Returns whether the watch continues.
