@@ -1,18 +1,30 @@
 // The simulation of a whole cluster, run as its program `tern-sim`: the laws hold, runs repeat exactly, and each
 // planted mistake is found by its law.
 import Foundation
+import Synchronization
 import TestSupport
 import Testing
 
 @Suite struct WholeClusterTests {
     private static func simulate(_ arguments: String) -> String { Shell.run("\(TernProgram.command)-sim \(arguments)") }
 
+    /// The output for each of the argument lists. A run uses one core, so they share the cores.
+    private static func simulate(each arguments: [String]) -> [String] {
+        let outputs = Mutex(arguments.map { _ in "" })
+        DispatchQueue.concurrentPerform(iterations: arguments.count) { index in
+            let output = simulate(arguments[index])
+            outputs.withLock { $0[index] = output }
+        }
+        return outputs.withLock { $0 }
+    }
+
     /// Lines of the form `mistake: law`.
     static let mistakes = simulate("--list-mistakes").split(separator: "\n").map(String.init)
 
     @Test func `every law holds in two hundred seeds`() {
-        let output = Self.simulate("--count 200")
-        #expect(output.hasPrefix("every law held in 200 runs"), "\(output)")
+        for output in Self.simulate(each: [1, 51, 101, 151].map { "--seed \($0) --count 50" }) {
+            #expect(output.hasPrefix("every law held in 50 runs"), "\(output)")
+        }
     }
 
     @Test func `a seed gives the same trace in every process, and another seed another one`() {
@@ -29,18 +41,24 @@ import Testing
     static let seeds = [
         "budgetAllowsTooMany": 8, "collectorTrustsCache": 48, "daemonIgnoresOrphanedRevisions": 70,
         "daemonMissesDeletions": 14, "deletionIsForced": 20, "endpointsOutliveService": 11, "finalizersAreStripped": 58,
-        "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 27,
-        "kubeletIgnoresForeignConditions": 16, "lateBindingLosesRoom": 178, "leaseRetryOverflows": 7,
+        "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 38,
+        "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 200, "leaseRetryOverflows": 7,
         "newLeaderTrustsOldCaches": 22, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
         "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 18,
-        "storeIgnoresGuards": 9, "volumeSeemsShared": 17, "wallClockEndsAttachment": 62
+        "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 513
     ]
+
+    static let searches = simulate(
+        each: mistakes.map { line in
+            let name = String(line.prefix { $0 != ":" })
+            return "--mistake \(name) --seed \(seeds[name] ?? 1) --count 400 --brief"
+        })
 
     @Test(arguments: mistakes)
     func `a planted mistake is found by its law`(_ line: String) throws {
         let parts = line.components(separatedBy: ": ")
         try #require(parts.count == 2)
-        let output = Self.simulate("--mistake \(parts[0]) --seed \(Self.seeds[parts[0]] ?? 1) --count 400 --brief")
+        let output = Self.searches[try #require(Self.mistakes.firstIndex(of: line))]
         #expect(output.contains("breaks the law '\(parts[1])'"), "\(output)")
     }
 

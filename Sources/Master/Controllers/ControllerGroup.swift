@@ -37,6 +37,9 @@ package final class ControllerGroup: Sendable {
         controllers.registerHandlers()
     }
 
+    /// Returns once the caches are filled, or the group was stopped.
+    package func waitForCaches() async { for cache in caches.copies { await cache.waitForSync() } }
+
     /// Stops everything; the group cannot be started again.
     package func stop() {
         deactivate()
@@ -57,7 +60,7 @@ package final class ControllerGroup: Sendable {
             term.task?.cancel()
             term.number += 1
             let number = term.number
-            term.task = Task { await self.run(leader, leases, number) }
+            term.task = Task(priority: .high) { await self.run(leader, leases, number) }
         }
     }
 
@@ -83,6 +86,7 @@ package final class ControllerGroup: Sendable {
         guard isCurrent else { return }
         await withTaskGroup(of: Void.self) { group in
             for lease in leases { group.addTask { await lease.run(leader.client) } }
+            group.addTask { await self.controllers.lead() }
             group.addTask {
                 await self.controllers.activateGarbageCollector(leader) { self.term.withLock { $0.number == number } }
             }

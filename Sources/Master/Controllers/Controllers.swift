@@ -16,10 +16,12 @@ final class Controllers: Sendable {
     private let loops: [Loop]
     private let collector: GarbageCollector
     private let garbageLoop: Loop
+    private let health: Locked<NodeHealth>
 
     init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
         self.collector = collector
         let setup = ControllerSetup(caches, collector, options)
+        health = setup.health
         areas = Self.areas.map { $0.init(setup) }
         // Each loop registers with `setup` when it is created. `garbageLoop` is created after this copy, because it is
         // activated separately.
@@ -40,7 +42,16 @@ final class Controllers: Sendable {
         collector.start { [garbageLoop] in garbageLoop.enqueue($0) }
     }
 
-    func activate(_ leader: ActingLeader) { for loop in loops { loop.activate(leader) } }
+    func activate(_ leader: ActingLeader) {
+        // First, so that no loop takes the time without leadership for the silence of a node.
+        health.withLock { $0.awaitLeases() }
+        for loop in loops { loop.activate(leader) }
+    }
+
+    /// Runs until the task is cancelled.
+    func lead() async {
+        await withDiscardingTaskGroup { group in for area in areas { group.addTask(operation: area.lead) } }
+    }
 
     func deactivate() { for loop in loops + [garbageLoop] { loop.deactivate() } }
 

@@ -55,12 +55,20 @@ package enum Decider {
         var refusals: [(slot: Int, refusal: Refusal)] = []
         let count = snapshot.sortedSlots.count
         let start = startIndex(pod, count)
+        // Nodes with the same cordon and taints, such as those of one pool, refuse a pod for the same reason.
+        var refusalByBarrier: [Int: Refusal] = [:]
         for step in 0..<count where feasible.count < feasibleNodesMax {
             // Visit the nodes from `start`, and wrap around at the end.
             let position = start + step
             let slot = snapshot.sortedSlots[position < count ? position : position - count]
-            if let refusal = cycle.refusal(of: slot, in: snapshot) {
+            let barrier = snapshot.totals[slot].barrier
+            if let barrier, let refusal = refusalByBarrier[barrier] {
+                refusals.append((slot, refusal))
+            } else if let refusal = cycle.refusal(of: slot, in: snapshot) {
                 if refusal.isError { return .failed(refusal.reasons.joined(separator: ", ")) }
+                if let barrier, refusal == .untolerated || refusal == .unschedulable {
+                    refusalByBarrier[barrier] = refusal
+                }
                 refusals.append((slot, refusal))
             } else {
                 feasible.append(slot)

@@ -78,6 +78,11 @@ package final class SchedulerLoop: Sendable {
         pods.start()
     }
 
+    private var caches: [any InformerCache] { [nodes, namespaces, pods] + storage.caches + devices.caches }
+
+    /// Returns once the caches are filled, or the loop was stopped.
+    package func waitForCaches() async { for cache in caches { await cache.waitForSync() } }
+
     /// Stops everything; the loop cannot be started again.
     package func stop() {
         deactivate()
@@ -116,7 +121,7 @@ package final class SchedulerLoop: Sendable {
 
     /// Waits until the caches are up to date, enables scheduling, and renews the Lease until it is cancelled.
     private func runAsLeader(_ client: any ObjectClient, _ lease: LeaderLease, _ term: Int) async {
-        await client.bringUpToDate([nodes, namespaces, pods] + storage.caches + devices.caches)
+        await client.bringUpToDate(caches)
         state.withLock { state in
             guard state.term == term else { return }
             state.client = client

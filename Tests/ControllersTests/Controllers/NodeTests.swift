@@ -145,6 +145,20 @@ struct NodeLifecycleTests {
         #expect(taints(changes, "w2") == ["node.kubernetes.io/unschedulable:NoSchedule"])
     }
 
+    @Test func `a new leader counts silence only from its first list of the leases`() {
+        var health = NodeHealth()
+        for node in ["a", "b"] { health.observe(lease: "1", of: node, now: 1000) }
+        health.awaitLeases()
+        #expect(health.silence(of: "a", now: 60_000) == 0 && health.longestSilence(now: 60_000) == 0)
+        health.leasesWereListed(now: 60_000)
+        health.observe(lease: "2", of: "a", now: 62_000)
+        // A later list, after a lost watch, gives no new grace.
+        health.leasesWereListed(now: 63_000)
+        #expect(health.silence(of: "a", now: 65_000) == 3000 && health.longestSilence(now: 65_000) == 5000)
+        health.forget(seenBefore: 61_000) { _ in true }
+        #expect(health.longestSilence(now: 65_000) == 3000)
+    }
+
     @Test func `a node's silence counts from its last sign of life, or from the beginning of leadership`() {
         var health = NodeHealth()
         health.observe(lease: "1", of: "w1", now: 1000)
@@ -152,7 +166,7 @@ struct NodeLifecycleTests {
         #expect(health.silence(of: "w1", now: 6000) == 5000)
         health.observe(heartbeat: "x", of: "w1", now: 5500)
         #expect(health.silence(of: "w1", now: 6000) == 500)
-        health.leadershipBegan(now: 9000)
+        health.restartGrace(now: 9000)
         #expect(health.silence(of: "w1", now: 10_000) == 1000)
         #expect(health.silence(of: "new", now: 10_000) == 1000)
     }

@@ -94,8 +94,8 @@ struct ServiceLoops: ControllerArea {
             guard let old, let new, old.zone != new.zone else { return }
             for key in caches.services.keys { endpointSlices.enqueue(key) }
         }
-        caches.pods.onChange { [caches] _, old, new in
-            if Self.isIrrelevantUpdate(old, new) { return }
+        caches.pods.onChange { [caches, endpoints, endpointSlices] _, old, new in
+            guard endpoints.isActive || endpointSlices.isActive, !Self.isIrrelevantUpdate(old, new) else { return }
             for pod in [old, new].compactMap({ $0 }) {
                 // `maybeSelecting` is an index lookup by one label, so the full selector must still be checked.
                 for service in caches.services.maybeSelecting(pod.labels, in: pod.namespace)

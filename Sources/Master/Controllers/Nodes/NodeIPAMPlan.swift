@@ -10,12 +10,13 @@ package enum NodeIPAMPlan {
     package static func changes(_ nodes: [NodeView], _ ranges: [PodRange]) -> [Change] {
         var pools = ranges.map { Pool(range: $0) }
         for text in nodes.flatMap(\.podCIDRs) { for i in pools.indices { pools[i].markUsed(text) } }
+        // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
+        let incomplete = nodes.filter { node in
+            !node.podFamilies.contains(nil) && ranges.contains { !node.podFamilies.contains($0.family) }
+        }
         var changes: [Change] = []
-        for node in nodes.sorted(by: { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }) {
-            let families = node.podCIDRs.map { CIDR($0)?.family }
-            let missing = pools.indices.filter { !families.contains(pools[$0].range.family) }
-            // A nil family is a pod CIDR that cannot be parsed. Such a node is left alone.
-            if missing.isEmpty || families.contains(nil) { continue }
+        for node in incomplete.sorted(by: { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }) {
+            let missing = pools.indices.filter { !node.podFamilies.contains(pools[$0].range.family) }
             guard missing.allSatisfy({ pools[$0].advanceToFree() }) else {
                 changes.append(
                     .event(

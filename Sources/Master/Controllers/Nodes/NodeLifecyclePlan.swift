@@ -22,6 +22,8 @@ package struct NodeMemory: Sendable {
 
     package init() {}
 
+    var hasSeenRound: Bool { previousNames != nil }
+
     /// Records a node's readiness. Returns true if the node has become unready and its pods have yet to be marked.
     mutating func recordReadiness(_ node: String, isReady: Bool) -> Bool {
         guard !isReady else {

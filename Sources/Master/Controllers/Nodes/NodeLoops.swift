@@ -1,5 +1,5 @@
 // The node controllers: health and taints, taint-based eviction, pod CIDR allocation, and pod garbage collection. They
-// act only on the leader, but every master observes the heartbeats.
+// act only on the leader.
 
 import API
 import Synchronization
@@ -13,6 +13,9 @@ struct NodeLoops: ControllerArea {
     private static let rolesPeriodMilliseconds: Int64 = 20_000
     private let caches: Caches
     private let health: Locked<NodeHealth>
+    /// Whether the last round of `lifecycle` found all nodes ready and nothing to do, and no Node has changed since in
+    /// a way that matters to it. Rounds are then skipped while the heartbeats come.
+    private let isSettled = Locked(false)
     private let lifecycle: Loop
     private let eviction: Loop
     /// The cluster CIDR of each IP family.
@@ -31,7 +34,7 @@ struct NodeLoops: ControllerArea {
         let health = setup.health
         let missing = Locked(MissingNodes())
         self.health = health
-        lifecycle = Self.lifecycle(setup, health)
+        lifecycle = Self.lifecycle(setup, health, isSettled)
         eviction = Self.eviction(setup)
         ranges = Loop("node-ipam-controller", setup, width: 1, seed: { [Self.allNodesKey] }) { _, leader in
             await leader.perform(apart: NodeIPAMPlan.changes(caches.nodes.all, options.podRanges).map { [$0] })
@@ -67,7 +70,7 @@ struct NodeLoops: ControllerArea {
     }
 
     private static func lifecycle(
-        _ setup: ControllerSetup, _ health: Locked<NodeHealth>
+        _ setup: ControllerSetup, _ health: Locked<NodeHealth>, _ isSettled: Locked<Bool>
     ) -> Loop {
         let caches = setup.caches
         let options = setup.options
@@ -76,26 +79,39 @@ struct NodeLoops: ControllerArea {
         return Loop(
             "node-controller", setup,
             seed: {
-                health.withLock { $0.leadershipBegan(now: MonotonicClock.milliseconds) }
                 memory.withLock { $0 = NodeMemory() }
                 return [Self.allNodesKey]
             }
         ) { _, leader in
-            let nodes = caches.nodes.all
             let (now, steady) = (leader.now(), MonotonicClock.milliseconds)
-            let silences = health.withLock { health in
+            let longestSilence = health.withLock { health in
                 // If the last round was this long ago, this master may have missed heartbeats: restart the grace
                 // period.
                 health.detectStall(now: steady, late: settings.gracePeriodMilliseconds / 2)
-                return Dictionary(
+                return health.longestSilence(now: steady)
+            }
+            // Set before the cache is read, so that any later change clears it.
+            let wasSettled = isSettled.withLock { exchange(&$0, with: true) }
+            if wasSettled, longestSilence <= settings.gracePeriodMilliseconds, memory.withLock({ $0.hasSeenRound }) {
+                return ReconcileResult(requeueAfter: settings.monitorPeriodMilliseconds)
+            }
+            let nodes = caches.nodes.all
+            let silences = health.withLock { health in
+                let silences = Dictionary(
                     nodes.map { ($0.name, health.silence(of: $0.name, now: steady)) }, uniquingKeysWith: { $1 })
+                // A Lease may outlive its Node.
+                health.forget(seenBefore: steady - settings.gracePeriodMilliseconds) { silences[$0] == nil }
+                return silences
             }
             let round = memory.withLock { memory in
                 NodeLifecyclePlan(settings, now: now).round(
                     nodes, &memory, silence: { silences[$0] ?? 0 }, pods: { caches.pods.values("node:\($0)") })
             }
+            if !round.nodes.isEmpty || nodes.contains(where: { $0.ready != "True" }) {
+                isSettled.withLock { $0 = false }
+            }
             // A node is ready again after none was, so all nodes get a new grace period, as under a new leader.
-            if round.restartsGrace { health.withLock { $0.leadershipBegan(now: steady) } }
+            if round.restartsGrace { health.withLock { $0.restartGrace(now: steady) } }
             var total = ReconcileResult()
             for (node, nodeResult) in zip(round.nodes, await leader.performEach(round.nodes.map(\.changes))) {
                 if nodeResult.failures.isEmpty { memory.withLock { $0.podsWereMarked(node.node) } }
@@ -132,14 +148,33 @@ struct NodeLoops: ControllerArea {
         }
     }
 
-    func registerHandlers() {
-        caches.nodeLeases.onChange { [health] _, old, new in
-            guard let name = (new ?? old)?.name else { return }
-            if let new {
-                health.withLock { $0.observe(lease: new.renewTime, of: name, now: MonotonicClock.milliseconds) }
+    /// Follows the nodes' Leases. In a large cluster they are most of all changes, so other masters do not parse them.
+    func lead() async {
+        let scope = InformerScope(.leases, namespace: "kube-node-lease")
+        let follower = Follower(caches.client, scope, item: { LeaseView($0) }) { [health] event in
+            let now = MonotonicClock.milliseconds
+            switch event {
+            case .listed(let leases, _):
+                health.withLock { health in
+                    for lease in leases { health.observe(lease: lease.renewTime, of: lease.name, now: now) }
+                    health.leasesWereListed(now: now)
+                }
+            case .changed(.added(let object)), .changed(.modified(let object)):
+                let lease = LeaseView(object)
+                health.withLock { $0.observe(lease: lease.renewTime, of: lease.name, now: now) }
+            case .changed(.deleted), .changed(.bookmark), .failed: break
             }
         }
-        caches.nodes.onChange { [health, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
+        await follower.run()
+    }
+
+    func registerHandlers() {
+        caches.nodes.onChange { [health, isSettled, lifecycle, eviction, ranges, roles, podRanges] key, old, new in
+            let hasNewState =
+                old?.unschedulable != new?.unschedulable || Self.conditionStatuses(old) != Self.conditionStatuses(new)
+            if hasNewState || old?.uid != new?.uid || old?.taints != new?.taints || old?.labels != new?.labels {
+                isSettled.withLock { $0 = false }
+            }
             guard let new else { return health.withLock { $0.forget(key) } }
             health.withLock {
                 $0.observe(
@@ -147,11 +182,7 @@ struct NodeLoops: ControllerArea {
             }
             if NodeIPAMPlan.isIncomplete(new, podRanges) { ranges.enqueue(Self.allNodesKey) }
             if old == nil { roles.enqueue(Self.allNodesKey) }
-            if old?.ready != new.ready || old?.unschedulable != new.unschedulable
-                || Self.conditionStatuses(old) != Self.conditionStatuses(new)
-            {
-                lifecycle.enqueue(Self.allNodesKey)
-            }
+            if hasNewState { lifecycle.enqueue(Self.allNodesKey) }
             if old?.taints != new.taints { eviction.enqueue(key) }
         }
         caches.pods.onChange { [caches, eviction, podGC] _, old, new in

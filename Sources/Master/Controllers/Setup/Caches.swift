@@ -10,9 +10,10 @@ package final class Caches: Sendable {
     /// The signer name of the ClusterTrustBundles that contain the API server's CA.
     static let servingSigner = "kubernetes.io/kube-apiserver-serving"
 
+    /// The client that fills the caches.
+    let client: any ObjectClient
     package let pods: IndexedCache<PodView>
     package let nodes: IndexedCache<NodeView>
-    let nodeLeases: IndexedCache<LeaseView>
     package let deployments: IndexedCache<JSON>
     package let replicaSets: IndexedCache<JSON>
     package let replicationControllers: IndexedCache<JSON>
@@ -55,6 +56,7 @@ package final class Caches: Sendable {
     private let byResource: [GroupVersionResource: any AnyIndexedCache]
 
     package init(_ client: any ObjectClient) {
+        self.client = client
         let registry = CacheRegistry(client)
         pods = IndexedCache(
             registry, InformerScope(.pods), transform: { PodView($0) }, identity: { ($0.uid, $0.isBeingDeleted) }
@@ -64,9 +66,6 @@ package final class Caches: Sendable {
         ) {
             $0.addresses.map { "ip:\($0)" }
         }
-        nodeLeases = IndexedCache(
-            registry, InformerScope(.leases, namespace: "kube-node-lease"), transform: { LeaseView($0) },
-            identity: { ($0.uid, false) })
         deployments = .wholeObjects(registry, InformerScope(.deployments))
         replicaSets = .indexedBySelector(registry, InformerScope(.replicaSets))
         replicationControllers = .indexedBySelector(registry, InformerScope(.replicationControllers), isLabelMap: true)
@@ -138,8 +137,8 @@ package final class Caches: Sendable {
     func isMet(_ expectation: ExpectedWrite) -> Bool {
         switch expectation {
         case .revision(let resource, let revision):
-            // Only some ConfigMaps, Leases and Secrets are cached, so their caches may never see the write.
-            guard resource != .configMaps, resource != .leases, resource != .secrets, let cache = byResource[resource]
+            // Only some ConfigMaps and Secrets are cached, so their caches may never see the write.
+            guard resource != .configMaps, resource != .secrets, let cache = byResource[resource]
             else { return true }
             return cache.revision >= revision
         case .gone(let resource, let target): return !(byResource[resource]?.containsLiveObject(target) ?? false)

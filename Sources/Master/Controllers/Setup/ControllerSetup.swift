@@ -30,4 +30,10 @@ protocol ControllerArea: Sendable {
     /// Adds the handlers that enqueue keys when objects change. Handlers run under an informer's lock: they look into
     /// the caches and enqueue, nothing else.
     func registerHandlers()
+    /// Work beside the loops while this master leads. It starts after them, and is cancelled with them.
+    func lead() async
+}
+
+extension ControllerArea {
+    func lead() async {}
 }

@@ -61,6 +61,9 @@ package final class Loop: Sendable {
         }
     }
 
+    /// Whether the loop takes keys. A handler may skip its work otherwise, because activation enqueues all keys.
+    var isActive: Bool { state.withLock { $0.leader != nil } }
+
     package func enqueue(_ key: String) {
         state.withLock { state in
             guard state.leader != nil else { return }
@@ -92,7 +95,9 @@ package final class Loop: Sendable {
         guard let leader = state.leader else { return }
         let term = state.term
         while state.queue.runningCount < workersMax, let key = state.take() {
-            Task { await self.handle(key, leader, term) }
+            // Each task priority has threads of its own. On those of the informers and the scheduler, every step of a
+            // write would wait behind their backlog.
+            Task(priority: .high) { await self.handle(key, leader, term) }
         }
     }
 

@@ -1,5 +1,5 @@
 // Records when each node last sent a heartbeat (a Lease renewal or a status update). Only this master's clock is used,
-// never a worker's. Every master keeps these records, so a new leader has them at once. No I/O.
+// never a worker's. Only the leader follows the Leases, because all nodes get a new grace period with it. No I/O.
 
 /// The last heartbeat of each node.
 package struct NodeHealth: Sendable {
@@ -15,11 +15,21 @@ package struct NodeHealth: Sendable {
     /// cannot renew their Leases without a leader.
     private var graceStartedAt: Int64 = 0
     private var lastCheckAt: Int64?
+    /// Whether a new leader has yet to read the Leases. No node counts as silent meanwhile.
+    private var awaitsLeases = false
 
     package init() {}
 
     /// Restarts the grace period of all nodes. Here and below, `now` is in milliseconds of the monotonic clock.
-    package mutating func leadershipBegan(now: Int64) { graceStartedAt = now }
+    package mutating func restartGrace(now: Int64) { graceStartedAt = now }
+
+    /// Call this when leadership begins.
+    package mutating func awaitLeases() { awaitsLeases = true }
+
+    /// Starts a new leader's grace period, because it sees renewals from now on.
+    package mutating func leasesWereListed(now: Int64) {
+        if awaitsLeases { (awaitsLeases, graceStartedAt) = (false, now) }
+    }
 
     /// Call this before each use of `silence`. If the previous call was at least `late` milliseconds ago, this master
     /// was stalled and may have missed heartbeats, so all nodes get a new grace period.
@@ -42,8 +52,19 @@ package struct NodeHealth: Sendable {
 
     package mutating func forget(_ node: String) { heartbeats[node] = nil }
 
+    /// Forgets those of the names without a recent heartbeat for which `isGone` returns true.
+    package mutating func forget(seenBefore time: Int64, where isGone: (String) -> Bool) {
+        let names = heartbeats.compactMap { $1.seenAt < time && isGone($0) ? $0 : nil }
+        for name in names { forget(name) }
+    }
+
     /// Milliseconds since the node's last heartbeat.
     package func silence(of node: String, now: Int64) -> Int64 {
-        now &- max(heartbeats[node]?.seenAt ?? graceStartedAt, graceStartedAt)
+        awaitsLeases ? 0 : now &- max(heartbeats[node]?.seenAt ?? graceStartedAt, graceStartedAt)
+    }
+
+    /// The longest `silence` among the nodes that were observed.
+    package func longestSilence(now: Int64) -> Int64 {
+        awaitsLeases ? 0 : now &- max(heartbeats.values.reduce(now) { min($0, $1.seenAt) }, graceStartedAt)
     }
 }

@@ -1,4 +1,4 @@
-// The controllers' cached views of a Node and of its Lease: only the fields that they read.
+// The controllers' views of a Node and of its Lease: only the fields that they read.
 
 import API
 
@@ -57,6 +57,8 @@ package final class NodeView: Sendable {
     package let taints: [TimedTaint]
     package let unschedulable: Bool
     package let podCIDRs: [String]
+    /// The IP family of each of `podCIDRs`; nil for one that cannot be parsed.
+    let podFamilies: [IPFamily?]
     /// The machine's ID at the cloud provider; "" if it has none.
     package let providerID: String
     /// The conditions by type.
@@ -78,6 +80,7 @@ package final class NodeView: Sendable {
         unschedulable = json["spec", "unschedulable"]?.bool ?? false
         let ranges = (json["spec", "podCIDRs"]?.elements ?? []).compactMap(\.string)
         podCIDRs = ranges.isEmpty ? [json["spec", "podCIDR"]?.string].compactMap { $0 }.filter { !$0.isEmpty } : ranges
+        podFamilies = podCIDRs.map { CIDR($0)?.family }
         providerID = json["spec", "providerID"]?.string ?? ""
         var conditions: [String: NodeCondition] = [:]
         for condition in json["status", "conditions"]?.elements ?? [] {
@@ -113,12 +116,10 @@ package final class NodeView: Sendable {
 /// A kubelet's heartbeat Lease.
 struct LeaseView: Sendable, Hashable {
     var name: String
-    var uid: String
     var renewTime: String
 
     init(_ json: JSON) {
         name = json.name
-        uid = json.uid
         renewTime = json["spec", "renewTime"]?.string ?? ""
     }
 }

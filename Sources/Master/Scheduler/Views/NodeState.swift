@@ -57,6 +57,8 @@ struct NodeTotals: Sendable {
     private(set) var zone = -1
     /// Whether the node exists and has no hard taint, cordon or nominated pod.
     private(set) var isUnrestricted = false
+    /// A hash of the node's cordon and taints; nil if it has none.
+    private(set) var barrier: Int?
     /// Whether the node has a taint with the effect PreferNoSchedule.
     private(set) var hasPreferNoScheduleTaint = false
 
@@ -71,6 +73,10 @@ struct NodeTotals: Sendable {
         isUnrestricted =
             node.exists && !view.unschedulable && node.nominatedPods.isEmpty
             && view.taints.allSatisfy { $0.effect == "PreferNoSchedule" }
+        var hasher = Hasher()
+        hasher.combine(view.unschedulable)
+        hasher.combine(view.taints)
+        barrier = view.unschedulable || !view.taints.isEmpty ? hasher.finalize() : nil
         hasPreferNoScheduleTaint = view.taints.contains { $0.effect == "PreferNoSchedule" }
     }
 
