@@ -1,6 +1,7 @@
 // The duties of the leading master as values of one list: each gets its terms in order, whatever the others do.
 import API
 import Glibc
+import Logging
 import Master
 import Raft
 import Synchronization
@@ -95,5 +96,35 @@ private final class NotedDuty: LeaderTask {
         // The loops of the first term must not go on in its name until the second one has begun its work.
         #expect(slow.notes.withLock { $0 } == ["begin 1", "end", "begin 2"])
         await duties.close()
+    }
+
+    @Test func `a leader with empty caches tries each master with filled ones once`() async throws {
+        let status = CacheStatus()
+        let transfers = Mutex<[String]>([])
+        let successors = Mutex(["m2", "m3"])
+        let (filling, fill) = AsyncStream<Void>.makeStream()
+        let cluster = HandoverTask.Cluster {
+            for await _ in filling {}
+        } findSuccessors: {
+            successors.withLock { $0 }
+        } transfer: { name in
+            transfers.withLock { $0.append(name) }
+            // The first one does not take over.
+            if name == "m2" { try await Task.sleep(for: .seconds(3600)) }
+        }
+        let duties = LeaderTasks([HandoverTask(status, cluster, pause: .milliseconds(1), logger: Logger(label: "test"))]
+        )
+        duties.prepare()
+        duties.begin(term(1))
+        try await eventually { transfers.withLock { $0 } == ["m2", "m3"] }
+        duties.end()
+        fill.finish()
+        try await eventually { status.isFilled }
+        // With filled caches it keeps the leadership.
+        successors.withLock { $0 = ["m4"] }
+        duties.begin(term(2))
+        try await Task.sleep(for: .milliseconds(50))
+        await duties.close()
+        #expect(transfers.withLock { $0 } == ["m2", "m3"])
     }
 }

@@ -2,8 +2,10 @@
 // lost the others.
 import API
 import Master
+import NIOCore
 import NetHTTP
 import NetPKI
+import TestSupport
 import Testing
 
 @Suite(.serialized) struct MasterServiceTests {
@@ -22,6 +24,10 @@ import Testing
             #expect(refused.status == 401, "\(method) \(path)")
         }
         #expect(try await administrator.send(masters.request(0, "GET", "/tern/status")).status == 200)
+        try await eventually("filled caches") {
+            let status = try await administrator.send(masters.request(0, "GET", "/tern/status"))
+            return try JSON.parse(Array(status.body.readableBytesView))[CacheStatus.field] == true
+        }
         for client in [stranger, administrator] { await client.shutdown() }
         await masters.stop(0)
         masters.remove()

@@ -19,23 +19,26 @@ struct LeaderTaskFactory {
     let schedulerMetrics: SchedulerMetrics
     /// The encryption of stored values; nil if they are stored unencrypted.
     let encryption: ValueEncryption?
+    let cacheStatus: CacheStatus
+    let peers: MasterPeers
     let group: any EventLoopGroup
     let logger: Logger
 
     /// Creates all leader tasks of this master, in starting order.
     func all() throws -> [any LeaderTask] {
-        try LeaderTaskName.allCases.compactMap { name in
-            guard let leaderTask = try make(name) else { return nil }
+        let scheduler = makeScheduler()
+        return try LeaderTaskName.allCases.compactMap { name in
+            guard let leaderTask = try make(name, scheduler) else { return nil }
             precondition(type(of: leaderTask).taskName == name, "\(name) was created as \(type(of: leaderTask))")
             return leaderTask
         }
     }
 
     /// Creates a leader task; nil if this master is configured without it.
-    private func make(_ name: LeaderTaskName) throws -> (any LeaderTask)? {
+    private func make(_ name: LeaderTaskName, _ scheduler: SchedulerLoop) throws -> (any LeaderTask)? {
         switch name {
         case .controllers: controllers
-        case .scheduler: makeScheduler()
+        case .scheduler: scheduler
         case .remoteAPIs: RemoteAPITask(server: server)
         case .bootstrap:
             BootstrapTask(
@@ -47,6 +50,7 @@ struct LeaderTaskFactory {
                 version: version, replica: replica,
                 caches: controllers.caches, group: group, logger: logger)
         case .encryption: encryption
+        case .handover: makeHandover(scheduler)
         }
     }
 }
@@ -56,6 +60,24 @@ extension LeaderTaskFactory {
         var options = SchedulerOptions(identity: configuration.name)
         options.measure = { [schedulerMetrics] in schedulerMetrics.record($0) }
         return SchedulerLoop(client: server.client(), options: options)
+    }
+
+    private func makeHandover(_ scheduler: SchedulerLoop) -> HandoverTask {
+        let cluster = HandoverTask.Cluster { [controllers] in
+            await controllers.waitForCaches()
+            await scheduler.waitForCaches()
+        } findSuccessors: { [peers, ownName = configuration.name] in
+            let statuses = await peers.query("/tern/status")
+            return peers.members.filter { $0.role == .voter }.map(\.name).filter { name in
+                guard let status = statuses[name] else { return false }
+                return status[CacheStatus.field] == true && status["leader"]?.string == ownName
+                    && status["isBehind"] == false
+            }
+        } transfer: { [replica, peers] name in
+            guard let member = peers.members.first(where: { $0.name == name }) else { return }
+            try await replica.transferLeadership(to: member.id)
+        }
+        return HandoverTask(cacheStatus, cluster, logger: logger)
     }
 }
 

@@ -39,7 +39,7 @@ package final class MasterNode: Sendable {
     private let componentServers = Mutex<[HTTPServer]>([])
     private let leaderTasks: LeaderTasks
     private let recordUpdater: ClusterRecordUpdater
-    /// Queries the other masters for the dashboard.
+    /// Queries the other masters.
     private let peers: MasterPeers
     /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
@@ -47,6 +47,7 @@ package final class MasterNode: Sendable {
     private let encryption: ValueEncryption?
     /// Keeps this master from serving while it lacks the key of a stored value.
     private let keyCheck = KeyCheck()
+    private let cacheStatus = CacheStatus()
     /// Asks clients to reconnect while this master knows no leader.
     private let clientDisconnector: ClientDisconnector
     /// An HTTP client of this master's own API, through which the controllers reach aggregated APIs.
@@ -120,7 +121,7 @@ package final class MasterNode: Sendable {
             configuration, serving,
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
-                configuration: configuration, keys: keys, keyCheck: keyCheck), group, logger)
+                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus), group, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
@@ -134,7 +135,8 @@ package final class MasterNode: Sendable {
             try LeaderTaskFactory(
                 configuration: configuration, identity: identity, replica: replica, server: server,
                 version: settings.gitVersion, controllers: controllers,
-                schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, group: group, logger: logger
+                schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
+                peers: peers, group: group, logger: logger
             ).all())
         recordUpdater = ClusterRecordUpdater(
             directory: configuration.identityDirectory, replica: replica, logger: logger)

@@ -24,6 +24,7 @@ struct MasterService: HTTPService {
     let keys: KeyService
     /// Knows whether this master has the keys that decrypt the stored values.
     let keyCheck: KeyCheck
+    let cacheStatus: CacheStatus
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -104,6 +105,7 @@ struct MasterService: HTTPService {
     private func status() -> JSON {
         var status = MasterStatus.json(replica.status)
         status["startedAt"] = .string(startedAt)
+        status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         return status
     }
 

@@ -8,7 +8,7 @@ package final class UrgentLoop: TaskExecutor {
     package let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let eventLoop: any EventLoop
     /// The thread's niceness. It takes precedence over threads with the usual 0, in this process and others.
-    private static let niceness: Int32 = -10
+    package static let niceness: Int32 = -10
 
     package init() {
         eventLoop = group.next()
@@ -17,7 +17,7 @@ package final class UrgentLoop: TaskExecutor {
 
     /// Raises the priority of the calling thread only (ID 0 on Linux), not of threads that it creates. Without
     /// permission it has no effect.
-    package static func raiseThreadPriority() {
+    package static func raiseThreadPriority(toNiceness niceness: Int32 = niceness) {
         let resetsOnFork: Int32 = 0x4000_0000  // SCHED_RESET_ON_FORK
         var defaultParameters = sched_param()
         guard sched_setscheduler(0, SCHED_OTHER | resetsOnFork, &defaultParameters) == 0 else { return }

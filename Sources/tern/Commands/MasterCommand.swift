@@ -199,14 +199,7 @@ struct MasterCommand: AsyncParsableCommand {
     /// threads which plan writes and build lists. So under overload, health checks and Leases still get through.
     private static func makeEventLoops() -> MultiThreadedEventLoopGroup {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: threadCount)
-        let niceness: Int32 = -5
-        for loop in group.makeIterator() {
-            loop.execute {
-                // Also keeps new threads from inheriting the priority. Without permission, both calls have no effect.
-                UrgentLoop.raiseThreadPriority()
-                _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
-            }
-        }
+        for loop in group.makeIterator() { loop.execute { UrgentLoop.raiseThreadPriority(toNiceness: -5) } }
         return group
     }
 

@@ -1,5 +1,5 @@
-// Queries the other masters for the dashboard: their Raft log position, and the pod writes that they handled. The
-// queries run concurrently with a one-second timeout; a master that does not respond is left out.
+// Queries the other masters, for example for their status or the pod writes that they handled. The queries run
+// concurrently with a one-second timeout; a master that does not respond is left out.
 import API
 import KVReplica
 import Logging
