@@ -13,9 +13,11 @@ struct ScaleBench: ParsableCommand {
     @Option(help: "Simulated nodes.") var nodes = 5000
     @Option(help: "Pods. [default: 30 for each node]") var pods: Int?
     @Option(help: "Seconds of load without kills, after all pods have started.") var calmSeconds = 60
-    @Option(help: "Seconds of load with kills, after that.") var seconds = 180
-    @Option(help: "Pods that are deleted, created and read each second of both phases.") var rate = 10.0
+    @Option(help: "Seconds of each of the two phases with kills.") var seconds = 180
+    @Option(help: "Pods that are deleted, created and read each second after the fill.") var rate = 10.0
     @Option(help: "Seconds between kills of the leader, the first after half of them; 0: none.") var killEvery = 60
+    @Option(help: "Handshakes at a time for watches, in the first phase with kills; the second has no limit.")
+    var handshakes = 32
     @Option(help: "The folder for the masters' data while they run.") var folder = "/tmp"
 
     var podCount: Int { pods ?? nodes * 30 }
@@ -25,15 +27,19 @@ struct ScaleBench: ParsableCommand {
         guard nodes > 0, podCount >= 10, podCount <= nodes * 100 else {
             throw ValidationError("--pods is at least 10, and at most 100 for each of --nodes")
         }
-        guard seconds > 0, calmSeconds > 0, rate > 0, killEvery == 0 || killEvery >= 10 else {
+        guard seconds > 0, calmSeconds > 0, rate > 0, handshakes > 0, killEvery == 0 || killEvery >= 10 else {
             throw ValidationError(
-                "--seconds, --calm-seconds and --rate are above 0, and --kill-every is 0 or at least 10")
+                "--seconds, --calm-seconds, --rate and --handshakes are above 0, and --kill-every is 0 or at least 10")
         }
     }
 
     func run() throws {
         // The grace is the default of Kubernetes, which fits renewals every 10 s.
         try ControlPlane.withTern(tern, in: folder, graceSeconds: 50) { servers, admin in
+            // Real nodes have their own CPUs. Behind the masters' urgent threads, the simulated ones would read their
+            // responses late and all at once, and then renew their Leases all at once too.
+            let isUrgent = admin.loop.submit { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -15) == 0 }
+            if try !isUrgent.wait() { say("The load runs without priority, so its delays include its own waits.") }
             let cluster = ScaleCluster(try servers.account(madeBy: admin), nodes: nodes, pods: podCount)
             defer { admin.loop.execute { cluster.end() } }
             var run = ScaleRun(self, servers, admin, cluster)
@@ -51,6 +57,8 @@ private struct ScaleRun {
     private let cluster: ScaleCluster
     /// The CPU time of the masters that were killed.
     private var killedSeconds = 0.0
+    /// The requests that they had answered.
+    private var servedByKilled = ServedRequests()
     private var kills = 0
     private var bytesMax = (all: 0, one: 0)
     private var lastWord = Clock.seconds()
@@ -75,12 +83,18 @@ private struct ScaleRun {
             let end = Clock.seconds() + Double(run.options.calmSeconds)
             while Clock.seconds() < end { try run.pause() }
         }
-        try replacePods { try $0.killLeaders() }
+        for limit in [options.handshakes, nil] {
+            say("\nWatches reconnect \(limit.map { "with \($0) handshakes at a time" } ?? "all at once")")
+            admin.loop.execute { [cluster] in cluster.tally.reconnections.handshakesMax = limit }
+            try replacePods { try $0.killLeaders() }
+        }
         say("\nKubernetes' objectives: p99 of writes and gets 1,000 ms, of pod starts 5,000 ms")
     }
 
     /// Replaces pods while `phase` runs, and reports it.
     private mutating func replacePods(during phase: (inout ScaleRun) throws -> Void) throws {
+        let servedBefore = try served()
+        kills = 0
         let (cluster, rate, before) = (cluster, options.rate, usage)
         let startedBefore = try look { $0.startedCount }
         admin.loop.execute { cluster.replacePods(perSecond: rate) }
@@ -89,6 +103,18 @@ private struct ScaleRun {
         try wait { $0.waiting.count }
         let replaced = try look { $0.startedCount - startedBefore }
         try report("\(replaced) pods replaced, leader killed \(kills) times", count: replaced, since: before)
+        var served = try served()
+        served.add(servedBefore, times: -1)
+        say("  timed by the masters: \(served.slow) of \(served.all) writes and gets took more than 1 s")
+    }
+
+    private func served() throws -> ServedRequests {
+        var total = servedByKilled
+        for server in servers.members.indices {
+            try admin.askUntilRight(APIRequest(path: "/livez"), server: server)
+            total.add(try ServedRequests(of: server, askedBy: admin))
+        }
+        return total
     }
 
     private var usage: Usage {
@@ -135,6 +161,7 @@ private struct ScaleRun {
             try pause()
             guard Clock.seconds() >= next, let leader = try servers.leader(askedBy: admin) else { continue }
             next = Clock.seconds() + Double(options.killEvery)
+            servedByKilled.add(try ServedRequests(of: leader, askedBy: admin))
             killedSeconds += Proc.cpuSeconds(servers.members[leader].pid)
             servers.kill(leader)
             kills += 1

@@ -52,6 +52,7 @@ final class ScaleCluster: @unchecked Sendable {
     }
 
     private func step() {
+        tally.reconnections.step()
         while nodes.count < min(nodeCount, tally.nodes + Self.registeringMax) {
             nodes.append(SimulatedNode(nodes.count, client, tally))
             nodes.last?.register()

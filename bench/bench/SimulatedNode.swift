@@ -17,6 +17,7 @@ final class ScaleTally: @unchecked Sendable {
     /// When each pod that does not run yet was created, by name.
     var waiting: [String: UInt64] = [:]
     var isRunning = true
+    let reconnections = Reconnections()
     private(set) var fault: String?
 
     func fail(_ text: String) { fault = fault ?? text }
@@ -49,6 +50,7 @@ final class Caller: @unchecked Sendable {
         if current != nil { server += Int.random(in: 1...2) }
         let new = client.dial(server)
         current = new
+        tally.reconnections.count(new)
         return new
     }
 
@@ -85,6 +87,8 @@ final class Caller: @unchecked Sendable {
 
 final class SimulatedNode: @unchecked Sendable {
     private static let renewalMilliseconds: Int64 = 10_000
+    /// A kubelet adds up to 4 % to each pause between renewals.
+    private static let jitterMilliseconds: Int64 = 400
     private static let reportMilliseconds: Int64 = 300_000
     private let name: String
     private let tally: ScaleTally
@@ -93,6 +97,8 @@ final class SimulatedNode: @unchecked Sendable {
     private var reported: Set<String> = []
     /// Where the watch goes on; nil: after a new list.
     private var version: String?
+    /// Whether the watch has ended and waits for its turn to connect.
+    private var isWatchWaiting = false
 
     init(_ number: Int, _ client: APIClient, _ tally: ScaleTally) {
         name = "node-\(number)"
@@ -122,8 +128,9 @@ final class SimulatedNode: @unchecked Sendable {
         caller.call(request, repeated: 409) { [self] answer in
             guard answer.status != 409 else { return write(lease.reading, lease, next: milliseconds) }
             try lease.take(answer)
+            resumeWatch()
             caller.after(milliseconds: milliseconds) { [self] in
-                write(lease.renewal, lease, next: Self.renewalMilliseconds)
+                write(lease.renewal, lease, next: Self.renewalMilliseconds + .random(in: 0...Self.jitterMilliseconds))
             }
         }
     }
@@ -137,13 +144,22 @@ final class SimulatedNode: @unchecked Sendable {
 
     // MARK: Pods
 
+    private func resumeWatch() {
+        guard isWatchWaiting else { return }
+        isWatchWaiting = false
+        follow()
+    }
+
     private func follow() {
         guard let version else { return list() }
         let path = "\(podsPath)&watch=true&allowWatchBookmarks=true&resourceVersion=\(version)"
         let watch = Exchange(APIRequest.list(path, as: .protobuf).with { $0.keepsBody = true }) { [self] watch in
             if watch.status == 410 || watch.status == 504 { self.version = nil }
             if (400..<410).contains(watch.status) { tally.fail(watch.fault ?? path) }
-            caller.after(milliseconds: .random(in: 0...1000)) { [self] in follow() }
+            caller.after(milliseconds: .random(in: 0...1000)) { [self] in
+                isWatchWaiting = true
+                tally.reconnections.enqueue { [self] in resumeWatch() }
+            }
         }
         watch.onBytes = { [self] watch in
             do {
