@@ -57,9 +57,10 @@ func module(_ name: String, in folder: String, _ dependencies: [Target.Dependenc
         exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: strict)
 }
 
-/// Test targets that wait for servers instead of computing: optimizing them would only make the build longer.
+/// Test targets that compute little themselves: optimizing them would only make the build longer.
 let unoptimized: Set<String> = [
-    "APIServerTests", "ClusterTests", "ControllersTests", "KVEtcdTests", "KVReplicaTests", "NetTests", "WorkerTests"
+    "APIServerTests", "APITests", "CELTests", "ClusterTests", "ControllersTests", "DurabilityTests", "KVCoreTests",
+    "KVDiskTests", "KVEtcdTests", "KVReplicaTests", "NetTests", "WorkerTests"
 ]
 
 /// A test target at `Tests/<folder>`.
