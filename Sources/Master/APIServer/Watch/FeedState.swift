@@ -64,7 +64,7 @@ final class Watcher {
 final class ResourceHub {
     /// The number of events that a hub retains. Older events must be replayed from the store for each watcher
     /// separately. The number grows with the watchers, because all kubelets of a failed master resume from their last
-    /// bookmarks at once. `WatchFeed` drops older events than these.
+    /// bookmarks at once. `WatchFeed` also drops events after two minutes.
     private var eventsMax: Int { min(max(Self.eventsMin, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
     private static let eventsMin = 128
     /// The number of watchers that may come from a failed master, also if this one has none yet.
