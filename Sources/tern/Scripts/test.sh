@@ -1,7 +1,8 @@
 #!/bin/sh
-# Everything that `make test` means: the packages that tests use, the format, one release build, the package on a Debian
-# machine, every test, the runner's summary last. With arguments for `swift test`, the Debian machine is left out.
+# Everything that `make test` means: the packages that tests use, the format, one release build, every test in the lanes
+# of lanes.sh, the runner's summaries last. With arguments, `swift test` runs the tests that they select.
 set -eu
+began=$(date +%s)
 cd "$(dirname "$0")/../../.."
 PATH=$PATH:/usr/sbin:/sbin
 want=
@@ -35,35 +36,39 @@ sh Sources/tern/Scripts/clients.sh .build/tools
 PATH=$PATH:$PWD/.build/tools
 # The format first: that takes seconds.
 make -s lint
+prepared=$(date +%s)
 swift build -c release --build-tests
-# A user's first hour with the package, on a machine with systemd and a firewall. A failure does not stop the other tests.
-first_hour=.build/test-install.log
-first_hour_failed=
-if [ $# = 0 ] && [ "$(id -u)" = 0 ] && [ -n "$tools" ]; then
-  echo "the package on a Debian machine: $first_hour"
-  began=$(date +%s)
-  timeout -k 60 900 sh Tests/Install/run.sh debian13 nftables </dev/null >"$first_hour" 2>&1 &
-  trap 'kill $!; wait; exit 1' INT TERM                  # Ctrl-C does not reach the process group of `timeout`
-  wait $! || first_hour_failed=yes
-  trap - INT TERM
-  echo "$(tail -n 1 "$first_hour") ($(($(date +%s) - began)) s)"
-elif [ $# = 0 ]; then echo "the package on a Debian machine is left out: it needs root and kubectl"; fi
-# One after another: the tests start servers and measure time-outs of their own, and two cores are few.
-# Failed tests are listed once more at the end, above the runner's summary, where a reader of a long output looks first.
-log=.build/test.log
-status=.build/test.status
-rm -f "$status"
-{ swift test -c release --skip-build --no-parallel --disable-testable-imports "$@" || echo "$?" >"$status"; } 2>&1 | tee "$log"
-[ -e "$status" ] || [ -n "$first_hour_failed" ] || exit 0
+built=$(date +%s)
+results=.build/test
+rm -rf $results; mkdir -p $results
+if [ $# = 0 ]; then
+  lanes="logic machine servers"
+  sh Sources/tern/Scripts/lanes.sh || : >$results/lanes.failed
+else
+  lanes=selected
+  { swift test -c release --skip-build --no-parallel --disable-testable-imports "$@" || : >$results/selected.failed; } 2>&1 \
+    | tee $results/selected.log
+  echo $(($(date +%s) - built)) >$results/selected.seconds
+fi
+cat $results/*.log >.build/test.log
+# Failed tests are listed once more at the end, above the runner's summaries, where a reader of a long output looks first.
+failed=$(find $results -name '*.failed')
+if [ -n "$failed" ]; then
+  echo
+  echo "What failed:"
+  grep -a -A 12 '✘' .build/test.log | grep -av '^[✔◇➜-]\|Test run with' | cut -c1-500 | grep -a . || echo "no test of the runner"
+fi
+if [ -e $results/install.failed ]; then
+  tail -n 40 .build/test-install.log | cut -c1-500
+  echo '✘ make test-install WHAT="debian13 nftables" failed. The summaries below do not count it.'
+fi
 echo
-echo "What failed:"
-if [ -e "$status" ]; then
-  grep -a -A 12 '✘' "$log" | grep -av '^[✔◇➜-]\|Test run with' | cut -c1-500 | grep -a . || echo "no test; the runner ended early, see above"
-fi
-if [ -n "$first_hour_failed" ]; then
-  tail -n 40 "$first_hour" | cut -c1-500
-  echo '✘ make test-install WHAT="debian13 nftables" failed. The summary below does not count it.'
-  [ -e "$status" ] || echo 1 >"$status"
-fi
-grep -a 'Test run with' "$log" | tail -n 1
-exit "$(cat "$status")"
+echo "packages and format $((prepared - began)) s, build $((built - prepared)) s, tests $(($(date +%s) - built)) s"
+for lane in $lanes; do
+  [ ! -e "$results/$lane.seconds" ] || echo "$lane, $(cat "$results/$lane.seconds") s:"
+  grep -as 'Test run with' "$results/$lane.log" | tail -n 1 | grep -a . || {
+    tail -n 20 "$results/$lane.log" | cut -c1-500
+    echo "✘ the runner of $lane ended early"
+  }
+done
+[ -z "$failed" ]
