@@ -98,7 +98,7 @@ private final class NotedDuty: LeaderTask {
         await duties.close()
     }
 
-    @Test func `a leader with empty caches tries each master with filled ones once`() async throws {
+    @Test func `a leader with empty caches tries each master with filled ones three times`() async throws {
         let status = CacheStatus()
         let transfers = Mutex<[String]>([])
         let successors = Mutex(["m2", "m3"])
@@ -116,7 +116,8 @@ private final class NotedDuty: LeaderTask {
         )
         duties.prepare()
         duties.begin(term(1))
-        try await eventually { transfers.withLock { $0 } == ["m2", "m3"] }
+        let inTurn = ["m2", "m3", "m2", "m3", "m2", "m3"]
+        try await eventually { transfers.withLock { $0 } == inTurn }
         duties.end()
         fill.finish()
         try await eventually { status.isFilled }
@@ -125,6 +126,6 @@ private final class NotedDuty: LeaderTask {
         duties.begin(term(2))
         try await Task.sleep(for: .milliseconds(50))
         await duties.close()
-        #expect(transfers.withLock { $0 } == ["m2", "m3"])
+        #expect(transfers.withLock { $0 } == inTurn)
     }
 }

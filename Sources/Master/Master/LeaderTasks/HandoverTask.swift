@@ -40,8 +40,14 @@ package final class HandoverTask: LeaderTask {
     private let pause: Duration
     private let logger: Logger
     private let task = RestartableTask()
-    /// Each master is tried only once: a transfer holds up writes, and a master in trouble may pass leadership back.
-    private let tried = Mutex<Set<String>>([])
+    /// The transfers to each master. They are limited: each holds up writes, and a master in trouble may pass
+    /// leadership back.
+    private let attempts = Mutex<[String: Int]>([:])
+    private static let attemptsMax = 3
+
+    private struct TransferTimeout: Error, CustomStringConvertible {
+        let description = "the other master did not take over in time"
+    }
 
     /// `pause` precedes each attempt, and limits its duration. A small cluster fills its caches within the first one,
     /// and keeps its leader.
@@ -65,9 +71,21 @@ package final class HandoverTask: LeaderTask {
             guard !status.isFilled else { return }
             let names = await cluster.findSuccessors()
             guard !status.isFilled, !Task.isCancelled else { return }
-            guard let name = tried.withLock({ tried in names.first { tried.insert($0).inserted } }) else { continue }
+            guard let name = chooseSuccessor(among: names) else { continue }
             logger.info("handing leadership to a master whose caches are filled", metadata: ["name": "\(name)"])
             await transfer(to: name)
+        }
+    }
+
+    /// Returns the master that was tried least often, and counts the attempt.
+    private func chooseSuccessor(among names: [String]) -> String? {
+        attempts.withLock { attempts in
+            let counts = names.map { (name: $0, count: attempts[$0] ?? 0) }
+            guard let least = counts.min(by: { $0.count < $1.count }), least.count < Self.attemptsMax else {
+                return nil
+            }
+            attempts[least.name] = least.count + 1
+            return least.name
         }
     }
 
@@ -75,7 +93,10 @@ package final class HandoverTask: LeaderTask {
         do {
             try await withThrowingTaskGroup { group in
                 group.addTask { try await self.cluster.transfer(name) }
-                group.addTask { try await Task.sleep(for: self.pause) }
+                group.addTask {
+                    try await Task.sleep(for: self.pause)
+                    throw TransferTimeout()
+                }
                 try await group.next()
                 group.cancelAll()
             }
