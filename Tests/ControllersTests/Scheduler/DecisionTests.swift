@@ -61,6 +61,20 @@ struct DecisionTests {
         #expect(message(decide(pod("p"), [])) == "no nodes available to schedule pods")
     }
 
+    @Test func `a taint that refuses a pod on many nodes leaves it the nodes whose taints it tolerates`() {
+        func tainted(_ name: String, _ value: String) -> JSON {
+            node(name, taints: [["key": "pool", "value": .string(value), "effect": "NoSchedule"]])
+        }
+        let spec: JSON = ["tolerations": [["key": "pool", "operator": "Equal", "value": "b", "effect": "NoSchedule"]]]
+        let others = (1...5).map { tainted("a\($0)", "a") } + (1...5).map { tainted("c\($0)", "c") }
+        let pool = [tainted("b1", "b"), tainted("b2", "b")]
+        // The first node of the pool is full, which says nothing about the second.
+        let decision = decide(pod("p", cpu: "3", spec: spec), others + pool, [pod("large", on: "b1", cpu: "3")])
+        #expect(decision == .bind(node: "b2"))
+        let text = message(decide(pod("p", cpu: "100", spec: spec), others + pool))
+        #expect(text.hasPrefix("0/12 nodes are available: 10 node(s) had untolerated taint(s), 2 Insufficient cpu."))
+    }
+
     @Test func `two resources that lack are two reasons`() {
         let text = message(
             decide(pod("p", cpu: "3", memory: "7Gi"), [node("w1")], [pod("a", on: "w1", cpu: "2", memory: "2Gi")]))
