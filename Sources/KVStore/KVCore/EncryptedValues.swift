@@ -38,6 +38,13 @@ extension KVView {
         try tree.forEach(range, body)
     }
 
+    /// Like `forEachStored`, but only for the records that were modified after a revision. It does not read the others.
+    package func forEachStored(_ range: KeyRange, modifiedAfter revision: Revision, _ body: (KeyValue) -> Bool) {
+        tree.forEachLeaf(range, modifiedAfter: revision) { leaf, positions in
+            positions.allSatisfy { leaf.records[$0].modRevision <= revision || body(leaf.records[$0]) }
+        }
+    }
+
     /// Whether the key's value should be rewritten only to encrypt it with the current key.
     package func isStale(_ key: Key) -> Bool {
         guard allowsEncryptedValues, let opener, let record = tree.get(key) else { return false }

@@ -127,6 +127,9 @@ private func ring(
         #expect(Self.stored(server, "b").hasPrefix("k8s:enc:secretbox:v1:old:"))
         // As the leading master does.
         #expect(StoredKeys.stale(store.view(), limit: 10) == [Self.key("b")])
+        let written = try #require(store.view().get(Self.key("b"))).modRevision
+        #expect(StoredKeys.stale(store.view(), modifiedAfter: Revision(written.rawValue - 1), limit: 10).count == 1)
+        #expect(StoredKeys.stale(store.view(), modifiedAfter: written, limit: 10) == [])
         #expect(try await StoredKeys.reencrypt(Self.key("b"), in: store, fence: nil))
         #expect(StoredKeys.stale(store.view(), limit: 10) == [])
         store.use(try ring("[secrets]", ["new"]))

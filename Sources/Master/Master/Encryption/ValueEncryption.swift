@@ -29,6 +29,8 @@ final class ValueEncryption: Sendable {
         var fence: Term?
         /// The storage keys of values that could not be decrypted, and so are skipped when values are rewritten.
         var unreadable: Set<Key> = []
+        /// No value up to this revision needs rewriting for the keys in use.
+        var checkedRevision = Revision.zero
         var rewrittenCount = 0
         var task: Task<Void, Never>?
     }
@@ -106,6 +108,7 @@ final class ValueEncryption: Sendable {
                     plugin: sealer))
         let isNew = state.withLock { state in
             defer { (state.configuration, state.plugins, state.missingKeys) = (configuration, plugins, missingKeys) }
+            state.checkedRevision = .zero
             return state.missingKeys != missingKeys
         }
         if isNew && !missingKeys.isEmpty {
@@ -179,6 +182,7 @@ final class ValueEncryption: Sendable {
         state.withLock { state in
             state.fence = fence
             state.unreadable = []
+            state.checkedRevision = .zero
         }
     }
 
@@ -271,9 +275,16 @@ final class ValueEncryption: Sendable {
     private func rewriteStaleValues() async {
         guard KeyAgreement.mastersWithoutRecord(otherMasters, replica.view()).isEmpty else { return }
         while let fence = state.withLock({ $0.fence }), !Task.isCancelled {
-            let unreadable = state.withLock { $0.unreadable }
-            let stale = StoredKeys.stale(store.view(), limit: Self.rewriteBatchSize, except: unreadable)
-            if stale.isEmpty { break }
+            let (unreadable, checked) = state.withLock { ($0.unreadable, $0.checkedRevision) }
+            let view = store.view()
+            let stale = StoredKeys.stale(view, modifiedAfter: checked, limit: Self.rewriteBatchSize, except: unreadable)
+            if stale.isEmpty {
+                // A KMS plugin may change its key at any time, so with a plugin every search reads all values.
+                state.withLock { state in
+                    if view.allowsEncryptedValues && state.plugins.isEmpty { state.checkedRevision = view.revision }
+                }
+                break
+            }
             for key in stale {
                 do throws(StatusError) {
                     let isReadable = try await StoredKeys.reencrypt(key, in: store, fence: fence)

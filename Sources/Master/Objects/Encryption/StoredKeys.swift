@@ -35,10 +35,13 @@ package enum StoredKeys {
     }
 
     /// Returns the storage keys of up to `limit` values that are not encrypted as the current configuration demands.
-    package static func stale(_ view: KVView, limit: Int, except skipped: Set<Key> = []) -> [Key] {
+    /// Only values that were modified after `revision` are read.
+    package static func stale(
+        _ view: KVView, modifiedAfter revision: Revision = .zero, limit: Int, except skipped: Set<Key> = []
+    ) -> [Key] {
         guard view.allowsEncryptedValues, let opener = view.opener else { return [] }
         var keys: [Key] = []
-        view.forEachStored(range) { record in
+        view.forEachStored(range, modifiedAfter: revision) { record in
             if opener.isStale(record), !skipped.contains(record.key) { keys.append(record.key) }
             return keys.count < limit
         }
