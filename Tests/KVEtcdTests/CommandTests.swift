@@ -16,6 +16,7 @@ struct CommandTests {
     private func startAll(_ members: Members) throws {
         for name in members.names { members.start(name) }
         for name in members.names { try #require(members.isServing(name), "\(members.log(name))") }
+        try #require(members.knowEachOther)
     }
 
     private func count(_ members: Members, _ name: String, _ prefix: String) -> Int {

@@ -18,6 +18,7 @@ struct EmptiedDiskTests {
         defer { members.end() }
         for name in Self.names { members.start(name) }
         for name in Self.names { try #require(members.isServing(name), "\(members.log(name))") }
+        try #require(members.knowEachOther)
         for i in 0..<5 { _ = members.etcdctl("a", "put k/\(i) v\(i)") }
         try await body(members)
     }

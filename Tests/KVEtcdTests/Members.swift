@@ -63,6 +63,17 @@ final class Members {
             "etcdctl --endpoints=\(client(name)) --command-timeout=5s get serving", environment: ["ETCDCTL_API": "3"])
     }
 
+    /// Whether each member lists the client URLs of all. A new cluster serves before its directory has every member,
+    /// and a member that is killed by then does not know who took part.
+    var knowEachOther: Bool {
+        names.allSatisfy { name in
+            let listed = "etcdctl --endpoints=\(client(name)) --command-timeout=5s member list"
+            let patterns = names.map { "-e \(client($0))" }.joined(separator: " ")
+            return Shell.succeeds(
+                "[ $(\(listed) | grep -cF \(patterns)) = \(names.count) ]", environment: ["ETCDCTL_API": "3"])
+        }
+    }
+
     func etcdctl(_ name: String, _ arguments: String) -> String {
         let patience = arguments.contains("--command-timeout") ? "" : "--command-timeout=60s"
         return Shell.run(
