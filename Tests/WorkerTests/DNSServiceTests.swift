@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import NetDNS
 import Synchronization
+import TestSupport
 import Testing
 
 /// A DNS server over UDP and TCP that answers as it is told, and counts.
@@ -26,7 +27,7 @@ final class UpstreamServer: Sendable {
                 ]), key: "x/\(name)")
         }
         service = DNSService(
-            configuration: DNSConfiguration(host: host, port: 0, upstreams: []),
+            configuration: DNSConfiguration(host: host, port: FreePort.take(), upstreams: []),
             zone: SharedZone(zone, isComplete: true), group: group, logger: Logger(label: "upstream"))
         try await service.start()
     }
@@ -43,7 +44,8 @@ final class UpstreamServer: Sendable {
     func server(_ zone: SharedZone, _ upstreams: [String]) async throws -> (DNSService, MultiThreadedEventLoopGroup) {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let service = DNSService(
-            configuration: DNSConfiguration(host: "127.0.0.1", port: 0, upstreams: upstreams), zone: zone, group: group,
+            configuration: DNSConfiguration(host: "127.0.0.1", port: FreePort.take(), upstreams: upstreams), zone: zone,
+            group: group,
             logger: Logger(label: "dns"))
         try await service.start()
         return (service, group)
