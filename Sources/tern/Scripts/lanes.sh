@@ -17,7 +17,7 @@ can_part() { apart true 2>/dev/null; }
 
 # A user's first hour with the package, on a machine with systemd and a firewall. A failure does not stop the other tests.
 first_hour() {
-  if [ "$(id -u)" != 0 ] || ! command -v kubectl >/dev/null; then
+  if [ "$(id -u)" != 0 ] || ! sh Sources/tern/Scripts/kubectl.sh .build/tools >/dev/null 2>&1; then
     echo "the package on a Debian machine is left out: it needs root and kubectl"
     return
   fi
