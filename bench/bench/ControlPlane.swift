@@ -27,7 +27,8 @@ final class ControlPlane {
 
     /// Runs `body` with three ready masters in a network of their own and with their administrator, then ends them.
     static func withTern(
-        _ program: String, in folder: String, graceSeconds: Int, _ body: (ControlPlane, APIClient) throws -> Void
+        _ program: String, in folder: String, graceSeconds: Int, from data: KeptData? = nil,
+        _ body: (ControlPlane, APIClient) throws -> Void
     ) throws {
         let hosts = try OwnNetwork.enter()
         let scratch = try Leftovers.begin(in: folder)
@@ -35,6 +36,7 @@ final class ControlPlane {
         Process.raiseFileLimit()
         let servers = try ControlPlane(in: scratch, hosts: hosts)
         do {
+            try data?.restore(to: servers.folder)
             try servers.startTern(program, graceSeconds: graceSeconds)
             let admin = try servers.administrator(on: MultiThreadedEventLoopGroup(numberOfThreads: 1).next())
             say("processes \(servers.pids.map(String.init).joined(separator: ","))")
@@ -49,9 +51,23 @@ final class ControlPlane {
         Process.remove(folder)
     }
 
+    /// Ends the servers.
+    func save(to data: KeptData) throws {
+        for index in members.indices { kill(index) }
+        try data.save(from: folder)
+    }
+
+    /// The data of the masters names their ports, so a copy of it must run on the same ones.
+    private func rememberedPort(_ name: String) throws -> Int {
+        let file = "\(folder)/\(name)"
+        if !Files.exists(file) { try Files.writeInPlace(Array("\(try Process.freePort())".utf8), to: file) }
+        guard let port = Int(try Files.text(file)) else { throw BenchError.failed("\(file) does not hold a port") }
+        return port
+    }
+
     /// `graceSeconds`: for how long a node counts as ready without a renewal of its lease.
     func startTern(_ program: String, graceSeconds: Int) throws {
-        let (port, peerPort) = (try Process.freePort(), try Process.freePort())
+        let (port, peerPort) = (try rememberedPort("port"), try rememberedPort("peer-port"))
         let cluster = hosts.enumerated().map { "m\($0 + 1)=https://\($1):\(peerPort)" }.joined(separator: ",")
         endpoints = hosts.map { Endpoint(host: $0, port: port) }
         for (index, place) in endpoints.enumerated() {
@@ -121,12 +137,14 @@ final class ControlPlane {
         return APIClient(endpoints: endpoints, credentials: credentials, loop: loop)
     }
 
-    /// A client with the token of a new ServiceAccount, whose rights come from RBAC.
+    /// A client with the token of a ServiceAccount, whose rights come from RBAC.
     func account(madeBy admin: APIClient) throws -> APIClient {
         let (accounts, rbac) = ("/api/v1/namespaces/default/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1")
-        try admin.ask(.create(accounts, Manifests.named("bench")))
-        try admin.ask(.create("\(rbac)/clusterroles", Manifests.role))
-        try admin.ask(.create("\(rbac)/clusterrolebindings", Manifests.binding))
+        if try admin.ask(APIRequest(path: "\(accounts)/bench", status: nil)).status != 200 {
+            try admin.ask(.create(accounts, Manifests.named("bench")))
+            try admin.ask(.create("\(rbac)/clusterroles", Manifests.role))
+            try admin.ask(.create("\(rbac)/clusterrolebindings", Manifests.binding))
+        }
         let answer = try admin.ask(.create("\(accounts)/bench/token", #"{"spec":{"expirationSeconds":86400}}"#))
         let credentials = try Credentials(authority: "\(folder)/pki/ca.crt", token: try answer.string("token"))
         let client = APIClient(endpoints: endpoints, credentials: credentials, loop: admin.loop)

@@ -19,6 +19,9 @@ struct ScaleBench: ParsableCommand {
     @Option(help: "Handshakes at a time for watches, in the first phase with kills; the second has no limit.")
     var handshakes = 32
     @Option(help: "The folder for the masters' data while they run.") var folder = "/tmp"
+    @Option(help: "A folder to start from in place of the fill. If it does not exist, only fill and save there.")
+    var keep: String?
+    @Option(help: "Seconds that masters which start from --keep get before the first phase.") var settleSeconds = 60
 
     var podCount: Int { pods ?? nodes * 30 }
 
@@ -34,23 +37,36 @@ struct ScaleBench: ParsableCommand {
     }
 
     func run() throws {
-        // The grace is the default of Kubernetes, which fits renewals every 10 s.
-        try ControlPlane.withTern(tern, in: folder, graceSeconds: 50) { servers, admin in
+        let data = keep.map { KeptData(in: $0, nodes: nodes, pods: podCount) }
+        if let data, try !data.exists() {
+            // Rare renewals leave the cores to the pods.
+            return try withRun(renewalSeconds: 600, from: nil) { try $0.fill(savingTo: data) }
+        }
+        try withRun(renewalSeconds: 10, from: data) { run in
+            try data == nil ? run.fill() : run.resume()
+            try run.measure()
+        }
+    }
+
+    private func withRun(renewalSeconds: Int, from data: KeptData?, _ body: (inout ScaleRun) throws -> Void) throws {
+        // Five renewals, as with the defaults of Kubernetes.
+        try ControlPlane.withTern(tern, in: folder, graceSeconds: 5 * renewalSeconds, from: data) { servers, admin in
             // Real nodes have their own CPUs. Behind the masters' urgent threads, the simulated ones would read their
             // responses late and all at once, and then renew their Leases all at once too.
             let isUrgent = admin.loop.submit { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -15) == 0 }
             if try !isUrgent.wait() { say("The load runs without priority, so its delays include its own waits.") }
-            let cluster = ScaleCluster(try servers.account(madeBy: admin), nodes: nodes, pods: podCount)
+            let account = try servers.account(madeBy: admin)
+            let cluster = ScaleCluster(account, nodes: nodes, pods: podCount, renewalSeconds: renewalSeconds)
             defer { admin.loop.execute { cluster.end() } }
             var run = ScaleRun(self, servers, admin, cluster)
-            try run.all()
+            try body(&run)
         }
     }
 }
 
 /// The phases of one run, on the main thread.
 private struct ScaleRun {
-    private static let restartSeconds = 5.0
+    private static let restartSeconds = 5
     private let options: ScaleBench
     private let servers: ControlPlane
     private let admin: APIClient
@@ -70,7 +86,7 @@ private struct ScaleRun {
         self.cluster = cluster
     }
 
-    mutating func all() throws {
+    mutating func fill(savingTo data: KeptData? = nil) throws {
         let (nodes, pods) = (options.nodes, options.podCount)
         try cluster.start()
         var before = usage
@@ -79,10 +95,23 @@ private struct ScaleRun {
         before = usage
         try wait { pods - $0.startedCount }
         try report("\(pods) pods started", count: pods, since: before)
-        try replacePods { run in
-            let end = Clock.seconds() + Double(run.options.calmSeconds)
-            while Clock.seconds() < end { try run.pause() }
-        }
+        guard let data else { return }
+        try admin.loop.submit { [cluster] in cluster.end() }.wait()
+        try servers.save(to: data)
+        say("\nSaved the data. The same command now measures with it.")
+    }
+
+    /// Connects the nodes to masters that have just started with all pods, and lets the masters settle.
+    mutating func resume() throws {
+        let (nodes, before) = (options.nodes, usage)
+        try cluster.resume()
+        try wait { nodes - $0.nodes }
+        try pause(seconds: options.settleSeconds)
+        try report("\(nodes) nodes came back", count: nodes, since: before)
+    }
+
+    mutating func measure() throws {
+        try replacePods { try $0.pause(seconds: $0.options.calmSeconds) }
         for limit in [options.handshakes, nil] {
             say("\nWatches reconnect \(limit.map { "with \($0) handshakes at a time" } ?? "all at once")")
             admin.loop.execute { [cluster] in cluster.tally.reconnections.handshakesMax = limit }
@@ -142,6 +171,11 @@ private struct ScaleRun {
         say("  \(state), \(bytes.reduce(0, +) >> 20) MiB")
     }
 
+    private mutating func pause(seconds: Int) throws {
+        let end = Clock.seconds() + Double(seconds)
+        while Clock.seconds() < end { try pause() }
+    }
+
     /// Until nothing is missing; fails when the number has not changed for two minutes.
     private mutating func wait(_ missing: @escaping @Sendable (ScaleTally) -> Int) throws {
         var last = (count: Int.max, at: Clock.seconds())
@@ -166,8 +200,7 @@ private struct ScaleRun {
             servers.kill(leader)
             kills += 1
             say("  killed the leader \(servers.members[leader].name)")
-            let restart = Clock.seconds() + Self.restartSeconds
-            while Clock.seconds() < restart { try pause() }
+            try pause(seconds: Self.restartSeconds)
             try servers.start(leader)
         }
     }

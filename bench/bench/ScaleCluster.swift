@@ -12,6 +12,7 @@ final class ScaleCluster: @unchecked Sendable {
     private let client: APIClient
     private let nodeCount: Int
     private let podCount: Int
+    private let renewalSeconds: Int
     private let users: [Caller]
     private var nodes: [SimulatedNode] = []
     private var created = 0
@@ -20,8 +21,9 @@ final class ScaleCluster: @unchecked Sendable {
     /// The pod that was last created and is known to exist.
     private var newest = 0
 
-    init(_ client: APIClient, nodes: Int, pods: Int) {
+    init(_ client: APIClient, nodes: Int, pods: Int, renewalSeconds: Int) {
         self.client = client
+        self.renewalSeconds = renewalSeconds
         nodeCount = nodes
         podCount = pods
         users = (0..<12).map { [tally] in Caller(client, server: $0, tally) }
@@ -37,8 +39,25 @@ final class ScaleCluster: @unchecked Sendable {
         try client.sendAll(namespaceCount) {
             .create("/api/v1/namespaces/scale-\($0)/serviceaccounts", Manifests.named("bench"))
         }
+        run { $0.register() }
+    }
+
+    /// In place of `start`, if the masters have all nodes and pods. On the main thread.
+    func resume() throws {
+        let list = try client.ask(APIRequest(path: "/api/v1/nodes?limit=1"))
+        let version = try list.string("resourceVersion")
+        (created, newest) = (podCount, podCount - 1)
+        run { $0.resume(watchingFrom: version) }
+    }
+
+    private func run(beginning begin: @escaping @Sendable (SimulatedNode) -> Void) {
         client.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(5)) { [self] task in
             guard tally.isRunning else { return task.cancel() }
+            while nodes.count < min(nodeCount, tally.nodes + Self.registeringMax) {
+                let node = SimulatedNode(nodes.count, client, tally, renewalSeconds: renewalSeconds)
+                nodes.append(node)
+                begin(node)
+            }
             step()
         }
     }
@@ -53,10 +72,6 @@ final class ScaleCluster: @unchecked Sendable {
 
     private func step() {
         tally.reconnections.step()
-        while nodes.count < min(nodeCount, tally.nodes + Self.registeringMax) {
-            nodes.append(SimulatedNode(nodes.count, client, tally))
-            nodes.last?.register()
-        }
         while tally.nodes == nodeCount, created < podCount, tally.waiting.count < Self.waitingMax { create() }
         guard let replacing else { return }
         // A pod is deleted only after it has started, and never the one that is read.

@@ -86,12 +86,12 @@ final class Caller: @unchecked Sendable {
 }
 
 final class SimulatedNode: @unchecked Sendable {
-    private static let renewalMilliseconds: Int64 = 10_000
     /// A kubelet adds up to 4 % to each pause between renewals.
     private static let jitterMilliseconds: Int64 = 400
     private static let reportMilliseconds: Int64 = 300_000
     private let name: String
     private let tally: ScaleTally
+    private let renewalMilliseconds: Int64
     let caller: Caller
     /// The pods that were reported as running.
     private var reported: Set<String> = []
@@ -100,8 +100,9 @@ final class SimulatedNode: @unchecked Sendable {
     /// Whether the watch has ended and waits for its turn to connect.
     private var isWatchWaiting = false
 
-    init(_ number: Int, _ client: APIClient, _ tally: ScaleTally) {
+    init(_ number: Int, _ client: APIClient, _ tally: ScaleTally, renewalSeconds: Int) {
         name = "node-\(number)"
+        renewalMilliseconds = Int64(renewalSeconds) * 1000
         self.tally = tally
         caller = Caller(client, server: number, tally)
     }
@@ -114,12 +115,26 @@ final class SimulatedNode: @unchecked Sendable {
             [self] _ in
             caller.call(APIRequest(path: path, keepsBody: true)) { [self] node in
                 let lease = NodeLease(name, namespace: "kube-node-lease", nodeUID: try node.string("uid"))
-                write(lease.creation, lease, next: .random(in: 0...Self.renewalMilliseconds))
-                caller.after(milliseconds: .random(in: 0...Self.reportMilliseconds)) { [self] in report() }
-                tally.nodes += 1
-                follow()
+                begin(with: lease.creation, lease)
             }
         }
+    }
+
+    /// For a node that is registered, and whose pods all run.
+    func resume(watchingFrom version: String) {
+        self.version = version
+        let lease = NodeLease(name, namespace: "kube-node-lease")
+        caller.call(lease.reading) { [self] answer in
+            try lease.take(answer)
+            begin(with: lease.renewal, lease)
+        }
+    }
+
+    private func begin(with request: APIRequest, _ lease: NodeLease) {
+        write(request, lease, next: .random(in: 0...renewalMilliseconds))
+        caller.after(milliseconds: .random(in: 0...Self.reportMilliseconds)) { [self] in report() }
+        tally.nodes += 1
+        follow()
     }
 
     // MARK: Signs of life
@@ -130,7 +145,7 @@ final class SimulatedNode: @unchecked Sendable {
             try lease.take(answer)
             resumeWatch()
             caller.after(milliseconds: milliseconds) { [self] in
-                write(lease.renewal, lease, next: Self.renewalMilliseconds + .random(in: 0...Self.jitterMilliseconds))
+                write(lease.renewal, lease, next: renewalMilliseconds + .random(in: 0...Self.jitterMilliseconds))
             }
         }
     }
@@ -198,7 +213,8 @@ final class SimulatedNode: @unchecked Sendable {
         let node = try text(10, of: try Envelope.field(2, of: pod))
         guard node == name else { throw BenchError.failed("the pod \(podName) belongs to the node '\(node)'") }
         guard !isDeleted else { return _ = reported.remove(podName) }
-        guard reported.insert(podName).inserted else { return }
+        let phase = try text(1, of: try Envelope.field(3, of: pod))
+        guard phase != "Running", reported.insert(podName).inserted else { return }
         let path = "/api/v1/namespaces/\(namespace)/pods/\(podName)/status"
         let patch = APIRequest.patch(path, Manifests.runningStatus, as: .strategicPatch).with { $0.accept = .protobuf }
         caller.call(patch) { [tally] _ in tally.countStart(podName) }
