@@ -35,6 +35,43 @@ struct LeadershipTests {
         await cluster.stop()
     }
 
+    @Test func `a new leader serves the pods that came while no master led`() async throws {
+        try await withCluster(lag: .zero) { cluster in
+            let client = cluster.client
+            try await cluster.wait("the account") {
+                try await client.get(.serviceAccounts, namespace: "default", name: "default")
+            }
+            try await cluster.deactivate()
+            let devices: JSON = ["requests": [["name": "r", "exactly": ["deviceClassName": "gpu"]]]]
+            let template: JSON = [
+                "apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaimTemplate", "metadata": ["name": "one"],
+                "spec": ["spec": ["devices": devices]]
+            ]
+            _ = try await cluster.make(.resourceClaimTemplates, template)
+            func make(_ name: String, _ path: [String], _ value: JSON) async throws {
+                var pod: JSON = ["apiVersion": "v1", "kind": "Pod", "metadata": ["name": .string(name)]]
+                pod["spec", "containers"] = [["name": "c", "image": "web:1"]]
+                pod.setValue(value, at: path)
+                _ = try await cluster.make(.pods, pod)
+            }
+            let claim: JSON = ["accessModes": ["ReadWriteOnce"], "resources": ["requests": ["storage": "1Gi"]]]
+            let volume: JSON = ["name": "v", "ephemeral": ["volumeClaimTemplate": ["spec": claim]]]
+            try await make("disk", ["spec", "volumes"], [volume])
+            try await make("gpu", ["spec", "resourceClaims"], [["name": "gpu", "resourceClaimTemplateName": "one"]])
+            try await make("stray", ["metadata", "finalizers"], ["batch.kubernetes.io/job-tracking"])
+            cluster.activate()
+            try await cluster.wait("the claim of the volume") {
+                try await client.get(.persistentVolumeClaims, namespace: "default", name: "disk-v")
+            }
+            try await cluster.until("the claim of the device") {
+                try await client.list(.resourceClaims, namespace: "default", ListOptions()).items.count == 1
+            }
+            try await cluster.until("the finalizer is gone") {
+                try await client.get(.pods, namespace: "default", name: "stray").finalizers.isEmpty
+            }
+        }
+    }
+
     @Test func `a new leader whose caches are late creates no pod twice`() async throws {
         try await withCluster(lag: .seconds(1)) { cluster in
             let client = cluster.client

@@ -39,7 +39,7 @@ struct DeviceLoops: ControllerArea {
     }
 
     private static func keysOfPodsWithClaims(_ caches: Caches) -> [String] {
-        caches.pods.all { !$0.deviceClaims.isEmpty && $0.isActive }.map(\.key)
+        caches.pods.all(.hasDeviceClaims).filter(\.isActive).map(\.key)
     }
 
     func registerHandlers() {

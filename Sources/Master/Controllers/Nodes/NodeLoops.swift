@@ -137,6 +137,9 @@ struct NodeLoops: ControllerArea {
                 memories.withLock { $0[key] = nil }
                 return ReconcileResult()
             }
+            // A new leader checks every node, and most have no reason to evict. Their pods are not read.
+            let isTainted = node.taints.contains { $0.taint.effect == "NoExecute" }
+            guard isTainted || memories.withLock({ $0[key] != nil }) else { return ReconcileResult() }
             let pods = caches.pods.values("node:\(key)")
             let changes = memories.withLock { memories in
                 var memory = memories[key] ?? TaintMemory()

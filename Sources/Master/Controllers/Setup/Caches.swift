@@ -119,13 +119,14 @@ package final class Caches: Sendable {
         byResource = Dictionary(all.map { ($0.resource, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// A pod is indexed by its namespace, node, controller, labels, volume claims and device claims.
+    /// A pod is indexed by its namespace, node, controller, labels, volume claims, device claims and traits.
     private static func indexEntries(of pod: PodView) -> [String] {
         return ["ns:\(pod.namespace)", "node:\(pod.nodeName)"]
             + [pod.owner.map { "owner:\($0.uid)" }].compactMap { $0 }
             + LabelIndex.entries(pod.labels, in: pod.namespace)
             + pod.claims.all.map { "claim:\(pod.namespace)/\($0)" }
             + pod.deviceClaims.indexes.map { "\($0.kind):\(pod.namespace)/\($0.name)" }
+            + PodTrait.entries(of: pod)
     }
 
     func start() { for cache in all { cache.start() } }

@@ -124,7 +124,7 @@ extension StorageLoops {
     }
 
     private static func keysOfPodsWithEphemeralVolumes(_ caches: Caches) -> [String] {
-        caches.pods.all { !$0.claims.ephemeral.isEmpty && $0.isActive }.map(\.key)
+        caches.pods.all(.hasEphemeralVolumes).filter(\.isActive).map(\.key)
     }
 
     private static func makeClaims(_ key: String, _ caches: Caches, _ leader: ActingLeader) async -> ReconcileResult {

@@ -1,7 +1,29 @@
-// Queries on the pod cache: pods by selector, and pods by owner.
+// Queries on the pod cache: pods by selector, by owner and by trait.
 import API
 
+/// The traits by which a new leader finds the pods that its loops must check. It is busy with the clients of the
+/// failed master then, and a scan of 150,000 pods takes about 0.1 s for each loop.
+enum PodTrait: String, CaseIterable {
+    case trackedByJob, hasEphemeralVolumes, hasDeviceClaims
+
+    fileprivate var entry: String { "trait:\(rawValue)" }
+
+    /// The index entries for the traits of a pod.
+    static func entries(of pod: PodView) -> [String] {
+        allCases.filter { trait in
+            switch trait {
+            case .trackedByJob: pod.isTracked
+            case .hasEphemeralVolumes: !pod.claims.ephemeral.isEmpty
+            case .hasDeviceClaims: !pod.deviceClaims.isEmpty
+            }
+        }.map(\.entry)
+    }
+}
+
 extension IndexedCache where Value == PodView {
+    /// The pods with a trait, ordered by key.
+    func all(_ trait: PodTrait) -> [PodView] { values(trait.entry) }
+
     /// The pods of a namespace that match a selector, ordered by key.
     func selected(by selector: MatchSelector, in namespace: String) -> [PodView] {
         guard let requirements = selector.requirements else { return [] }

@@ -108,8 +108,8 @@ package final class SchedulingPod: Sendable {
 
     /// Appends `:latest` to an image name without a tag, because a node's status lists images with their tags.
     private static func withDefaultTag(_ image: String) -> String {
-        let last = image.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
-        return last.contains(":") ? image : "\(image):latest"
+        let lastSeparator = image.utf8.last { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "/") }
+        return lastSeparator == UInt8(ascii: ":") ? image : "\(image):latest"
     }
 
     /// Whether the pod uses resources on a node: it is bound and has not finished.

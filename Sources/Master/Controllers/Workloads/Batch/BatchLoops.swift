@@ -114,7 +114,7 @@ struct BatchLoops: ControllerArea {
     private static func strays(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
         let seed = { @Sendable () -> [String] in
-            caches.pods.all(where: \.isTracked).filter { mayBeStray($0, caches) }.map(\.key)
+            caches.pods.all(.trackedByJob).filter { mayBeStray($0, caches) }.map(\.key)
         }
         return Loop("job-pod-controller", setup, seed: seed) { key, leader in
             guard let pod = caches.pods.get(key), mayBeStray(pod, caches) else { return ReconcileResult() }
