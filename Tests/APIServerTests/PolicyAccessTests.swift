@@ -184,7 +184,7 @@ import Testing
         #expect(try refusal(Fixture.request(node, "list", .endpointSlices), reader) == nil)
     }
 
-    @Test func `a kubelet reads the secrets that volumes of its pods name for the node`() throws {
+    @Test func `a kubelet reads the volumes of its pods, and the secrets that they name for the node`() throws {
         var reader = MemoryReader.cluster
         let volume: JSON = ["persistentVolumeClaim": ["claimName": "c"]]
         reader.add(
@@ -210,10 +210,13 @@ import Testing
         #expect(try refusal("n1", "disk", in: "oracle") != nil)
         #expect(try refusal("n1", "root") != nil)
         #expect(try refusal("n2", "disk") != nil)
+        let volumeRead = Fixture.request(Fixture.node("n1"), "get", .persistentVolumes, name: "pv")
+        #expect(try self.refusal(volumeRead, reader) == nil)
         // The volume belongs to another claim.
         owner["namespace"] = "other"
         share()
         #expect(try refusal("n1", "disk") != nil)
+        #expect(try self.refusal(volumeRead, reader) != nil)
     }
 
     @Test func `users grant no more than they hold`() throws {

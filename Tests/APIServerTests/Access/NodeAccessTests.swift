@@ -81,6 +81,35 @@ private func serverWithNodes() async throws -> TestServer {
         await server.stop()
     }
 
+    @Test func `a node reports the resizing of a claim, and changes nothing else in it`() async throws {
+        let server = try await serverWithNodes()
+        let spec: JSON = ["accessModes": ["ReadWriteOnce"], "resources": ["requests": ["storage": "1Gi"]]]
+        _ = try await server.client.create(
+            .persistentVolumeClaims, namespace: "default",
+            ["apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": ["name": "data"], "spec": spec])
+        let volumes: JSON = [["name": "v", "persistentVolumeClaim": ["claimName": "data"]]]
+        _ = try await server.client.create(.pods, namespace: "default", pod("user", on: "n1", ["volumes": volumes]))
+        let path = "/api/v1/namespaces/default/persistentvolumeclaims/data"
+        func patch(_ body: JSON, as type: PatchType = .merge) throws -> Int {
+            try server.json("PATCH", "\(path)/status", body: body, contentType: type.rawValue, user: "n1").status
+        }
+        let resized: JSON = [
+            "capacity": ["storage": "2Gi"], "allocatedResourceStatuses": ["storage": .null],
+            "conditions": [["type": "Resizing", "status": "True"]]
+        ]
+        #expect(try patch(["status": resized]) == 200)
+        #expect(try patch(["status": ["capacity": ["storage": "3Gi"], "conditions": .null]], as: .strategic) == 200)
+        var claim = try server.json("GET", path, user: "n1").body
+        claim["status", "capacity", "storage"] = "4Gi"
+        #expect(try server.json("PUT", "\(path)/status", body: claim, user: "n1").status == 200)
+        #expect(try patch(["status": ["phase": "Lost"]]) == 403)
+        #expect(try patch(["status": ["accessModes": ["ReadWriteMany"]]]) == 403)
+        #expect(try patch(["metadata": ["labels": ["backup": "never"]]]) == 403)
+        let stored = try await server.client.get(.persistentVolumeClaims, namespace: "default", name: "data")
+        #expect(stored["status"] == claim["status"] && stored.labels.isEmpty)
+        await server.stop()
+    }
+
     @Test func `a node removes the devices of no other node`() async throws {
         let server = try await serverWithNodes()
         for name in ["n1", "n2"] {

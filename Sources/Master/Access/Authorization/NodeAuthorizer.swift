@@ -120,13 +120,7 @@ extension NodeAuthorizer {
             let certificateRequest = reader.get(.podCertificateRequests, namespace: request.namespace, name: name)
             return certificateRequest?["spec", "nodeName"]?.string == node
         case "resourceclaims" where isGeneratedForPodOnNode(request, node, reader): return true
-        case "persistentvolumes":
-            return podReferences(node, nil, reader).contains { use in
-                use.references.claims.contains { claim in
-                    reader.get(Self.claims, namespace: use.namespace, name: claim)?["spec", "volumeName"]?.string
-                        == name
-                }
-            }
+        case "persistentvolumes": return usesVolume(node, reader) { $0.name == name }
         default: break
         }
         let isReferenced = podReferences(node, request.namespace, reader).contains { use in
@@ -160,20 +154,25 @@ extension NodeAuthorizer {
     private func isCSISecretOfUsedVolume(
         _ request: RequestAttributes, _ node: String, _ reader: any ObjectReader
     ) -> Bool {
+        usesVolume(node, reader) { volume in
+            ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"].contains { member in
+                let secret = volume["spec", "csi", member]
+                return secret?["name"]?.string == request.name && secret?["namespace"]?.string == request.namespace
+            }
+        }
+    }
+
+    /// Whether a pod on the node uses a PersistentVolume for which `isWanted` holds.
+    private func usesVolume(_ node: String, _ reader: any ObjectReader, where isWanted: (JSON) -> Bool) -> Bool {
         podReferences(node, nil, reader).contains { use in
             use.references.claims.contains { claim in
                 let claimObject = reader.get(Self.claims, namespace: use.namespace, name: claim)
                 guard let name = claimObject?["spec", "volumeName"]?.string,
-                    let volume = reader.get(.persistentVolumes, namespace: nil, name: name),
-                    let source = volume["spec", "csi"],
-                    // A claim can name any volume, so the volume's own claim reference decides.
-                    volume["spec", "claimRef", "namespace"]?.string == use.namespace,
-                    volume["spec", "claimRef", "name"]?.string == claim
+                    let volume = reader.get(.persistentVolumes, namespace: nil, name: name)
                 else { return false }
-                return ["nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef"].contains { member in
-                    source[member]?["name"]?.string == request.name
-                        && source[member]?["namespace"]?.string == request.namespace
-                }
+                // A claim can name any volume, so the volume's own claim reference decides.
+                return volume["spec", "claimRef", "namespace"]?.string == use.namespace
+                    && volume["spec", "claimRef", "name"]?.string == claim && isWanted(volume)
             }
         }
     }

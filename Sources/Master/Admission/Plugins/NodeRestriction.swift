@@ -1,5 +1,6 @@
-// The admission plugin NodeRestriction. A kubelet may write only its own Node, Lease and certificate requests, and the
-// pods bound to it, which limits the harm of a stolen node certificate. The rules for tokens are in `NodeTokens.swift`.
+// The admission plugin NodeRestriction. A kubelet may write only its own Node, Lease and certificate requests, the
+// pods bound to it and the sizes of their claims, which limits the harm of a stolen node certificate. The rules for
+// tokens are in `NodeTokens.swift`.
 import API
 import Access
 import Kinds
@@ -22,6 +23,7 @@ package struct NodeRestriction: AdmissionPlugin {
         case ("", "pods", let other):
             throw write.forbidden(
                 "unexpected pod subresource \(Go.quote(other)), only 'status' and 'eviction' are allowed")
+        case ("", "persistentvolumeclaims", "status"): try checkClaimStatus(write, node)
         case ("", "nodes", _): try checkNode(write, node)
         case ("", "serviceaccounts", "token"):
             try NodeTokens(authorizer: authorizer, reader: reader).check(write, node)
@@ -124,6 +126,21 @@ package struct NodeRestriction: AdmissionPlugin {
         if let pod, pod["spec", "nodeName"]?.string != node {
             throw write.forbidden("node \(node) can only evict pods with spec.nodeName set to itself")
         }
+    }
+
+    /// A kubelet reports only how far the resizing of a volume has come.
+    private func checkClaimStatus(_ write: WriteRequest, _ node: String) throws(StatusError) {
+        func protectedPart(_ claim: JSON) -> [JSON?] {
+            var claim = claim
+            for member in ["resourceVersion", "managedFields"] { claim["metadata", member] = nil }
+            for member in ["capacity", "conditions", "allocatedResources", "allocatedResourceStatuses"] {
+                claim["status", member] = nil
+            }
+            return [claim["metadata"], claim["spec"], claim["status"]]
+        }
+        guard let old = write.old, protectedPart(old) != protectedPart(write.object) else { return }
+        throw write.forbidden(
+            "node \(Go.quote(node)) is not allowed to update fields other than status.quantity and status.conditions")
     }
 
     /// Allows a node to request kubelet certificates only for its own name.
