@@ -42,7 +42,10 @@ package struct TrustBundle: Sendable {
         _ path: [Certificate], _ intermediates: [Certificate], _ now: Int64
     ) throws(PKIError) -> Int64 {
         let child = path[path.count - 1]
-        for root in roots where isIssuer(root, child) { return try checkAuthority(root, above: path, now) }
+        // A certificate of version 1 cannot say whether it is a CA. A trusted one that is no CA stands only for itself.
+        for root in roots where root.version == .v1 || isCertificateAuthority(root) || root == child {
+            if isIssuer(root, child) { return try checkAuthority(root, above: path, now) }
+        }
         guard path.count <= Self.depthMax else { throw .untrusted("x509: certificate signed by unknown authority") }
         for parent in intermediates where isCertificateAuthority(parent) && isIssuer(parent, child) {
             let end = try checkAuthority(parent, above: path, now)

@@ -52,6 +52,19 @@ struct AuthorityLimitTests {
         }
     }
 
+    @Test func `a trusted certificate that is no authority stands for itself, and signs for nobody`() async throws {
+        try await withFolder { folder in
+            let bench = Bench(folder: folder)
+            guard try await bench.make("root", subject: "/CN=alice", "basicConstraints=CA:FALSE"),
+                try await bench.make("forged", by: "root", subject: "/O=system:masters/CN=bob", Self.client)
+            else { return }
+            #expect(try bench.verify("root").commonName == "alice")
+            #expect(throws: PKIError.untrusted("x509: certificate signed by unknown authority")) {
+                try bench.verify("forged")
+            }
+        }
+    }
+
     @Test func `a certificate that names no purpose serves a client, as openssl makes it by default`() async throws {
         try await withFolder { folder in
             let bench = Bench(folder: folder)
