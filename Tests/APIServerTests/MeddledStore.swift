@@ -9,12 +9,18 @@ final class MeddledStore: ReplicatedStore {
     private let replica: Replica
     private let before = Mutex<(@Sendable () async -> Void)?>(nil)
     private let watches = Mutex<[WatchID: @Sendable (WatchDelivery) -> Void]>([:])
+    private let held = Mutex<[@Sendable () -> Void]?>(nil)
 
     init(_ replica: Replica) { self.replica = replica }
 
     func beforeNextProposal(_ f: @escaping @Sendable () async -> Void) { before.withLock { $0 = f } }
 
     var watchCount: Int { watches.withLock { $0.count } }
+
+    /// Keeps back the deliveries of all watches until `releaseDeliveries`.
+    func holdDeliveries() { held.withLock { $0 = [] } }
+
+    func releaseDeliveries() { held.withLock { for deliver in $0.take() ?? [] { deliver() } } }
 
     /// Ends all watches, as when a snapshot replaces the state.
     func reset() {
@@ -40,7 +46,10 @@ final class MeddledStore: ReplicatedStore {
     func view() -> KVView { replica.view() }
     func view(at revision: Revision) throws(ReadError) -> KVView { try replica.view(at: revision) }
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID {
-        let watch = replica.watch(range, after: after, deliver)
+        let watch = replica.watch(range, after: after) { [self] delivery in
+            let isHeld = held.withLock { $0?.append { deliver(delivery) } != nil }
+            if !isHeld { deliver(delivery) }
+        }
         watches.withLock { $0[watch] = deliver }
         return watch
     }

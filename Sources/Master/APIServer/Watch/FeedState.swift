@@ -22,7 +22,7 @@ final class Watcher {
     /// Every event up to this revision was sent or did not match.
     var processedRevision: Revision
     var nextBookmark: NIODeadline
-    /// The watcher's own subscription to the store, if it started before the hub's oldest event.
+    /// The watcher's own subscription to the store, if it started before all that the hub can retain.
     var catchUpWatch: WatchID?
     /// Converts the objects of events first, when the watched version needs that.
     var conversion: WatchConversion?
@@ -65,12 +65,10 @@ final class ResourceHub {
     /// The number of events that a hub retains. Older events must be replayed from the store for each watcher
     /// separately. The number grows with the watchers, because all kubelets of a failed master resume from their last
     /// bookmarks at once. `WatchFeed` also drops events after two minutes.
-    private var eventsMax: Int { min(max(Self.eventsMin, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
+    var eventsMax: Int { min(max(Self.eventsMin, 16 * max(watchers.all.count, expectedWatchers)), 65_536) }
     private static let eventsMin = 128
     /// The number of watchers that may come from a failed master, also if this one has none yet.
     var expectedWatchers = 0
-    /// The size limit of the retained events' objects.
-    private var bytesMax: Int { max(2 << 20, eventsMax * 2048) }
     /// The resource without a version, because the watchers of all its versions share the hub.
     let resource: GroupVersionResource
     /// The common beginning of the resource's store keys.
@@ -78,97 +76,43 @@ final class ResourceHub {
     let isNamespaced: Bool
     /// Identifies the state of a custom resource's CRD. When it changes, watches end, and clients restart them.
     let edition: String?
-    /// Events after this revision are all in `recent`.
-    private(set) var historyStart: Revision = .zero
-    private var recent: [FeedEvent] = []
-    /// The subject of each event in `recent`.
-    private var subjects: [Subject] = []
-    private var recentBytes = 0
-    private let hasNodes: Bool
+    private(set) var recent: RecentEvents
     var watchers = WatcherTable()
-    /// The watchers that began before `historyStart`, and still read from their own subscription to the store.
+    /// The watchers that began before `recent`. Those without a subscription of their own wait for `backfill`.
     var catchingUp: [WatcherID: Watcher] = [:]
-
-    /// The hashes of an event's object name and, for a pod, of its nodes. They are plain numbers in one array, so that
-    /// a kubelet that resumes finds its few events among many thousands in microseconds.
-    private struct Subject {
-        var name: Int
-        var node = 0
-        var previousNode = 0
-    }
+    var backfill: Backfill?
 
     init(_ schema: ResourceSchema) {
         resource = schema.resource.stored
-        hasNodes = schema.resource == .pods
+        recent = RecentEvents(after: .zero, hasNodes: schema.resource == .pods)
         prefix = StoreKey.prefix(schema.resource.stored)
         isNamespaced = schema.isNamespaced
         edition = schema.custom?.traits.edition
     }
 
-    func reset(at revision: Revision) {
-        recent = []
-        subjects = []
-        recentBytes = 0
-        historyStart = revision
-    }
+    /// Whether `recent` may grow.
+    var hasRoom: Bool { recent.isBelow(eventsMax) }
+
+    func reset(at revision: Revision) { recent = RecentEvents(after: revision, hasNodes: recent.hasNodes) }
 
     /// Sends a watcher the retained events that it has not seen, and then adds it. A watcher whose sink closes is not
     /// added.
     func add(_ id: WatcherID, _ watcher: Watcher) {
-        // The node of a watch that selects pods by `spec.nodeName`; nil for other watches.
-        let node = watcher.subscription.filter.onlyNode?.hashValue
-        let name = watcher.subscription.filter.onlyName?.hashValue
-        for index in firstIndex(after: watcher.processedRevision)..<recent.count {
-            let subject = subjects[index]
-            if let node, subject.node != node, subject.previousNode != node { continue }
-            if let name, subject.name != name { continue }
-            let event = recent[index]
-            defer { event.dropCaches() }
-            guard watcher.receive(event) else { return }
-        }
-        watchers.add(id, watcher)
+        if recent.replay(to: watcher) { watchers.add(id, watcher) }
     }
 
-    /// Retains an event. Old events are dropped in bulk, once the history has twice its limit.
-    func record(_ event: FeedEvent) {
-        let (eventsMax, bytesMax) = (eventsMax, bytesMax)
-        recent.append(event)
-        subjects.append(subject(of: event))
-        recentBytes += event.storedBytes
-        guard recent.count >= 2 * eventsMax || recentBytes >= 2 * bytesMax else { return }
-        var dropCount = max(0, recent.count - eventsMax)
-        var keptBytes = recent[dropCount...].reduce(0) { $0 + $1.storedBytes }
-        while keptBytes > bytesMax, dropCount < recent.count {
-            keptBytes -= recent[dropCount].storedBytes
-            dropCount += 1
-        }
-        dropOldest(dropCount)
+    /// Nil if the event has no valid object.
+    func change(_ event: KVEvent) -> FeedEvent? {
+        FeedEvent(event, resourcePrefixCount: prefix.utf8.count, isNamespaced: isNamespaced)
     }
+
+    func record(_ event: FeedEvent) { recent.record(event, keeping: eventsMax) }
 
     /// Drops the events up to a revision, except for the latest `eventsMin`.
-    func dropEvents(through revision: Revision) {
-        dropOldest(min(firstIndex(after: revision), recent.count - Self.eventsMin))
-    }
+    func dropEvents(through revision: Revision) { recent.drop(through: revision, keeping: Self.eventsMin) }
 
-    private func dropOldest(_ dropCount: Int) {
-        guard dropCount > 0 else { return }
-        let last = recent[dropCount - 1].revision
-        recent.removeFirst(dropCount)
-        // All events of one revision are kept or dropped together.
-        let sameRevisionCount = recent.prefix { $0.revision == last }.count
-        recent.removeFirst(sameRevisionCount)
-        subjects.removeFirst(dropCount + sameRevisionCount)
-        recentBytes = recent.reduce(0) { $0 + $1.storedBytes }
-        historyStart = last
-    }
-
-    private func subject(of event: FeedEvent) -> Subject {
-        let name = (event.current ?? event.previous)?.name.hashValue ?? 0
-        guard hasNodes else { return Subject(name: name) }
-        return Subject(
-            name: name, node: event.current?.nodeName.hashValue ?? 0,
-            previousNode: event.previous?.nodeName.hashValue ?? 0)
-    }
+    /// Retains the events that came right before the retained ones.
+    func prepend(_ earlier: RecentEvents) { recent.prepend(earlier) }
 
     func removeWatchers() -> [Watcher] {
         let all = Array(watchers.all.values) + Array(catchingUp.values)
@@ -183,17 +127,6 @@ final class ResourceHub {
         for (id, watcher) in watchers.all where !watcher.subscription.isInProcess { watchers.remove(id) }
         catchingUp = catchingUp.filter(\.value.subscription.isInProcess)
         return all.filter { !$0.subscription.isInProcess }
-    }
-
-    /// The index of the first retained event after `revision`, found by binary search.
-    private func firstIndex(after revision: Revision) -> Int {
-        var low = 0
-        var high = recent.count
-        while low < high {
-            let middle = (low + high) / 2
-            if recent[middle].revision > revision { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }
 
@@ -258,9 +191,5 @@ struct FeedState {
             if slashes == 4 { return hubsByPrefix[String(decoding: key.bytes[...i], as: UTF8.self)] }
         }
         return nil
-    }
-
-    func removeAllWatchers() -> [Watcher] {
-        hubsByPrefix.values.flatMap { $0.removeWatchers() }
     }
 }

@@ -3,7 +3,6 @@
 // thread only hands over batches. The feed never waits for a watcher: a slow watch is ended, and its client resumes
 // from its last resourceVersion.
 import API
-import Access
 import KVCore
 import KVReplica
 import Logging
@@ -46,8 +45,8 @@ final class WatchFeed: Sendable {
     let eventLoop: any EventLoop
     /// Collects the events that go to HTTP clients.
     let batch: ResponseBatch
-    private let store: any ReplicatedStore
-    private let state: NIOLoopBoundBox<FeedState>
+    let store: any ReplicatedStore
+    let state: NIOLoopBoundBox<FeedState>
     private let logger: Logger
 
     init(store: any ReplicatedStore, resources: [ResourceSchema], eventLoop: any EventLoop, logger: Logger) {
@@ -94,7 +93,7 @@ final class WatchFeed: Sendable {
     /// Sets the served resources. Watches of all other resources end.
     func serve(_ resources: [ResourceSchema]) {
         eventLoop.execute {
-            for hub in self.state.value.serve(resources) { self.end(hub.removeWatchers()) }
+            for hub in self.state.value.serve(resources) { self.endWatches(of: hub) }
         }
     }
 
@@ -119,7 +118,12 @@ final class WatchFeed: Sendable {
     /// Ends all watches. New ones also end at once until the store is followed again, and their clients restart them.
     private func endAll() {
         state.value.isFollowing = false
-        end(state.value.removeAllWatchers())
+        for hub in state.value.hubsByPrefix.values { endWatches(of: hub) }
+    }
+
+    private func endWatches(of hub: ResourceHub) {
+        if let watch = hub.backfill.take()?.watch { store.cancel(watch) }
+        end(hub.removeWatchers())
     }
 
     private func end(_ watchers: [Watcher]) {
@@ -137,10 +141,9 @@ final class WatchFeed: Sendable {
             // The event cannot be decrypted, and must not be skipped silently. So all watches of the resource end. A
             // client that resumes from before the event gets an error in `handleCatchUpDelivery`.
             hub.reset(at: event.current.modRevision)
-            return end(hub.removeWatchers())
+            return endWatches(of: hub)
         }
-        guard let change = FeedEvent(event, resourcePrefixCount: hub.prefix.utf8.count, isNamespaced: hub.isNamespaced)
-        else { return }
+        guard let change = hub.change(event) else { return }
         hub.record(change)
         // `publish` returns the watchers that accept no more events.
         for id in hub.watchers.publish(change) { remove(id, from: hub) }
@@ -171,9 +174,7 @@ extension WatchFeed {
     func leave(_ id: WatcherID, _ resource: GroupVersionResource) {
         eventLoop.execute {
             guard let hub = self.state.value.hub(resource) else { return }
-            if let watcher = hub.catchingUp.removeValue(forKey: id) {
-                if let watchID = watcher.catchUpWatch { self.store.cancel(watchID) }
-            }
+            self.endCatchUp(id, hub)
             self.remove(id, from: hub)
         }
     }
@@ -189,11 +190,7 @@ extension WatchFeed {
         if let objects = subscription.converting, subscription.resource.custom?.traits.webhook != nil {
             watcher.conversion = makeConversion(id, watcher, objects)
         }
-        guard subscription.after >= hub.historyStart else {
-            catchUp(id, watcher, hub)
-            return
-        }
-        hub.add(id, watcher)
+        resume(id, watcher, in: hub)
     }
 
     private func makeConversion(_ id: WatcherID, _ watcher: Watcher, _ objects: ResourceStore) -> WatchConversion {
@@ -206,58 +203,6 @@ extension WatchFeed {
             watcher?.sink.fail(error)
             self.leave(id, resource)
         }
-    }
-
-    /// Serves a watch that begins before the hub's retained events. The watcher gets its own subscription to the store
-    /// until it has reached those events.
-    private func catchUp(_ id: WatcherID, _ watcher: Watcher, _ hub: ResourceHub) {
-        hub.catchingUp[id] = watcher
-        let resource = hub.resource
-        let subscription = watcher.subscription
-        let prefix = StoreKey.prefix(resource, namespace: subscription.namespace)
-        let name = subscription.namespace != nil || !hub.isNamespaced ? subscription.filter.onlyName : nil
-        let range = name.map { KeyRange.only(Key(prefix + $0)) } ?? .prefix(Key(prefix))
-        watcher.catchUpWatch = store.watch(range, after: subscription.after) { delivery in
-            self.eventLoop.execute { self.handleCatchUpDelivery(id, resource, delivery) }
-        }
-    }
-
-    private func handleCatchUpDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
-        guard let hub = state.value.hub(resource), let watcher = hub.catchingUp[id] else { return }
-        switch delivery {
-        case .events(let revision, let events):
-            for event in events.map({ store.opened($0) }) {
-                if event.isEncrypted {
-                    let record = event.previous.flatMap { $0.isEncrypted ? $0 : nil } ?? event.current
-                    watcher.sink.fail(Refusals.unreadable(record, store.opener))
-                    return endCatchUp(id, hub)
-                }
-                guard
-                    let change = FeedEvent(
-                        event, resourcePrefixCount: hub.prefix.utf8.count, isNamespaced: hub.isNamespaced)
-                else { continue }
-                if !watcher.receive(change) { return endCatchUp(id, hub) }
-            }
-            watcher.processedRevision = max(watcher.processedRevision, revision)
-        case .progress(let revision): watcher.processedRevision = max(watcher.processedRevision, revision)
-        case .compacted(let oldest):
-            watcher.sink.fail(Status.expired(requested: "\(watcher.subscription.after)", oldest: "\(oldest)"))
-            endCatchUp(id, hub)
-        // The store has refused or ended the subscription. The client may watch again.
-        case .tooMany, .reset, .ended:
-            watcher.sink.finish()
-            endCatchUp(id, hub)
-        }
-        // Moves the watcher to the shared hub as soon as it has caught up, because its own subscription duplicates the
-        // work.
-        guard hub.catchingUp[id] != nil, watcher.processedRevision >= hub.historyStart else { return }
-        endCatchUp(id, hub)
-        watcher.catchUpWatch = nil
-        hub.add(id, watcher)
-    }
-
-    private func endCatchUp(_ id: WatcherID, _ hub: ResourceHub) {
-        if let watchID = hub.catchingUp.removeValue(forKey: id)?.catchUpWatch { store.cancel(watchID) }
     }
 }
 
