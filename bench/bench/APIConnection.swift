@@ -61,7 +61,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         authorization = credentials.token.map { "Bearer \($0)" }
         self.loop = loop
         output.writePreface()
-        ClientBootstrap(group: loop).connectTimeout(.seconds(10))
+        let bootstrap = ClientBootstrap(group: loop).connectTimeout(.seconds(10))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -70,7 +70,11 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
                     try channel.pipeline.syncOperations.addHandlers(tls, self)
                 }
             }
-            .connect(host: place.host, port: place.port).whenFailure { self.lose("\($0)") }
+        // Asking the resolver for an address would cost a thread's work for each connection.
+        let address = try? SocketAddress(ipAddress: place.host, port: place.port)
+        let connected =
+            address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: place.host, port: place.port)
+        connected.whenFailure { self.lose("\($0)") }
     }
 
     func close() { lose("the client closed the connection") }

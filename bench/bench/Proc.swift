@@ -5,12 +5,12 @@ import System
 enum Proc {
     static let ticksPerSecond = Double(sysconf(Int32(_SC_CLK_TCK)))
 
-    static func text(_ path: String) -> String? {
+    static func text(_ path: String, bytesMax: Int = .max) -> String? {
         guard let file = fopen(path, "r") else { return nil }
         defer { fclose(file) }
         var text: [UInt8] = []
         var piece = [UInt8](repeating: 0, count: 16_384)
-        while true {
+        while text.count < bytesMax {
             let count = fread(&piece, 1, piece.count, file)
             guard count > 0 else { break }
             text += piece[..<count]
@@ -28,7 +28,9 @@ enum Proc {
 
     /// Whether this process has the socket that listens on an IPv4 address.
     static func listens(_ pid: pid_t, on place: Endpoint) -> Bool {
-        let sockets = (text("/proc/\(pid)/net/tcp") ?? "").split(separator: "\n").compactMap { line -> String? in
+        // Listening sockets come first. Thousands of connections may follow, which would take a second to read.
+        let table = text("/proc/\(pid)/net/tcp", bytesMax: 65_536) ?? ""
+        let sockets = table.split(separator: "\n").compactMap { line -> String? in
             let fields = line.split(separator: " ")
             guard fields.count > 9, fields[3] == "0A" else { return nil }
             let local = fields[1].split(separator: ":").map { Int($0, radix: 16) }

@@ -2,6 +2,8 @@
 // started here is ended and the folder is removed in any case: also after a failure, Ctrl-C or the death of this
 // program.
 import Glibc
+import NIOCore
+import NIOPosix
 import Synchronization
 
 enum BenchError: Error, CustomStringConvertible {
@@ -142,19 +144,13 @@ enum Process {
     }
 
     static func freePort() throws -> Int {
-        let socket = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        defer { close(socket) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
-        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let code = withUnsafeMutablePointer(to: &address) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(socket, $0, length) == 0 ? getsockname(socket, $0, &length) : -1
-            }
-        }
-        guard code == 0 else { throw BenchError.failed("no free port: errno \(errno)") }
-        return Int(UInt16(bigEndian: address.sin_port))
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let listener = try ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).wait()
+        let port = listener.localAddress?.port
+        try listener.close().wait()
+        try group.syncShutdownGracefully()
+        guard let port else { throw BenchError.failed("no free port") }
+        return port
     }
 }
 
