@@ -20,6 +20,28 @@ struct IdentityTests {
         try Subprocess.run(["rm", "-rf", directory])
     }
 
+    @Test func `a master's certificates stay valid when its clock is set back after the start`() throws {
+        var template = Array("/tmp/tern-identity-XXXXXX".utf8CString)
+        let directory = String(cString: try #require(mkdtemp(&template)))
+        defer { do { try Subprocess.run(["rm", "-rf", directory]) } catch { Issue.record("\(error)") } }
+        let authority = try CertificateAuthority.make(commonName: "old", now: wallClockSeconds() - 400 * 86_400)
+        _ = try ClusterIdentity(directory: directory)
+        for name in ["ca", "store-ca", "front-proxy-ca"] {
+            try PrivateFile.write(authority.certificatePEM, to: "\(directory)/\(name).crt")
+            try PrivateFile.write(authority.keyPEM, to: "\(directory)/\(name).key")
+        }
+        let identity = try ClusterIdentity(directory: directory)
+        let own = [
+            try identity.servingCertificate(name: "m1", addresses: [], serviceAddress: "10.96.0.1", clusterDomain: "a"),
+            try identity.peerCertificate(name: "m1", addresses: []), try identity.masterCertificate(),
+            try identity.kubeletClientCertificate(), try identity.frontProxyCertificate()
+        ]
+        let lifetime = try ClientCertificate(pem: authority.certificatePEM)
+        for certificate in try own.map({ try ClientCertificate(pem: $0.certificatePEM) }) {
+            #expect(certificate.notBefore == lifetime.notBefore && certificate.notAfter == lifetime.notAfter)
+        }
+    }
+
     @Test func `a copy taken before the identity was whole is refused, an operator's own authority is completed`()
         throws
     {

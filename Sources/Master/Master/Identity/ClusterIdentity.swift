@@ -41,6 +41,18 @@ package struct ClusterIdentity: Sendable {
     /// start and never renewed while the master runs.
     private static let masterValiditySeconds: Int64 = 10 * 365 * 86_400
 
+    /// Issues one of a master's own certificates. It is valid from the beginning of its CA, because the clock may be
+    /// ahead while a machine boots, and be corrected when the master already runs.
+    private static func issue(
+        _ spec: CertificateSpec, by authority: CertificateAuthority
+    ) throws(PKIError) -> IssuedCertificate {
+        let now = wallClockSeconds()
+        let began = try ClientCertificate(pem: authority.ownPEM).notBefore + CertificateAuthority.clockSkewSeconds
+        var spec = spec
+        spec.validitySeconds = max(0, now - began) + masterValiditySeconds
+        return try authority.issue(spec, now: min(now, began))
+    }
+
     /// Issues the API server's certificate, with every name by which clients reach this master. `sharedNames` holds the
     /// names that all masters share.
     package func servingCertificate(
@@ -50,13 +62,13 @@ package struct ClusterIdentity: Sendable {
         let service = [
             "kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.\(clusterDomain)"
         ]
-        var issued = try clusterCA.issue(
+        var issued = try Self.issue(
             CertificateSpec(
                 commonName: "kube-apiserver",
                 dnsNames: Self.unique(service + ["localhost", name] + sharedNames.dnsNames),
                 ipAddresses: Self.unique([serviceAddress, "127.0.0.1"] + addresses + sharedNames.addresses),
-                usages: [.server],
-                validitySeconds: Self.masterValiditySeconds))
+                usages: [.server]),
+            by: clusterCA)
         issued.certificatePEM += bridgesPEM
         return issued
     }
@@ -86,25 +98,22 @@ package struct ClusterIdentity: Sendable {
     private func masterClientCertificate(
         _ name: String, organizations: [String] = []
     ) throws(PKIError) -> IssuedCertificate {
-        try clusterCA.issue(
-            CertificateSpec(
-                commonName: name, organizations: organizations, usages: [.client],
-                validitySeconds: Self.masterValiditySeconds))
+        try Self.issue(
+            CertificateSpec(commonName: name, organizations: organizations, usages: [.client]), by: clusterCA)
     }
 
     /// The certificate with which a master passes requests on to aggregated servers.
     package func frontProxyCertificate() throws(PKIError) -> IssuedCertificate {
-        try frontProxyCA.issue(
-            CertificateSpec(
-                commonName: Bootstrap.frontProxyName, usages: [.client], validitySeconds: Self.masterValiditySeconds))
+        try Self.issue(CertificateSpec(commonName: Bootstrap.frontProxyName, usages: [.client]), by: frontProxyCA)
     }
 
     /// The certificate with which a master's store authenticates to its peers and clients.
     package func peerCertificate(name: String, addresses: [String]) throws(PKIError) -> IssuedCertificate {
-        try storeCA.issue(
+        try Self.issue(
             CertificateSpec(
                 commonName: name, dnsNames: ["localhost", name], ipAddresses: Self.unique(["127.0.0.1"] + addresses),
-                usages: [.server, .client], validitySeconds: Self.masterValiditySeconds))
+                usages: [.server, .client]),
+            by: storeCA)
     }
 
     /// The certificate of a client of the store, such as etcdctl or `tern member`.
