@@ -39,6 +39,12 @@ import Testing
         #expect(rounds.allSatisfy { $0.count == 1 || $0.contains { !$0.kind.stopsHost } })
         #expect(rounds.allSatisfy { $0.count { $0.kind.usesWire } < 2 })
     }
+
+    @Test func `leadership is not moved while no majority may be left`() throws {
+        var plan = try #require(FaultPlan(words: ["all"], seed: 640_400))
+        let moves = (0..<2000).map { _ in plan.next() }.filter { $0.count == 2 && $0[1].kind == .leadership }
+        #expect(!moves.isEmpty && !moves.contains { $0[0].mayStopCluster })
+    }
 }
 
 @Suite struct MeasureTests {

@@ -215,7 +215,9 @@ package struct FaultPlan: Sendable {
         }
         guard let first = deck.popLast() else { return [] }
         let fits = { (other: FaultKind) in
-            !other.stopsHost && other != first.kind && !(other.usesWire && first.kind.usesWire)
+            // Without a majority, no master leads or can take over.
+            if other == .leadership, first.mayStopCluster { return false }
+            return !other.stopsHost && other != first.kind && !(other.usesWire && first.kind.usesWire)
         }
         guard round % 4 == 3, let second = deck.lastIndex(where: { fits($0.kind) }) else { return [first] }
         return [first, deck.remove(at: second)]
