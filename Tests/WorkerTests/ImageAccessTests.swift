@@ -176,14 +176,15 @@ struct ImageUseTests {
         }
     }
 
-    @Test func `no more pulls run at a time than the node allows`() async {
+    /// No pull ends before two have run together, so that the scheduler cannot run them one after another.
+    @Test(.timeLimit(.minutes(1))) func `no more pulls run at a time than the node allows`() async {
         let (places, counter) = (AsyncSemaphore(2), Counter())
         await withTaskGroup(of: Void.self) { group in
             for _ in 0..<20 {
                 group.addTask {
                     await places.withPermit {
                         counter.begin()
-                        await Task.yield()
+                        repeat { await Task.yield() } while counter.most < 2 && !Task.isCancelled
                         counter.end()
                     }
                 }
