@@ -176,4 +176,28 @@ struct CertificateRotationTests {
             #expect(node.request != nil)
         }
     }
+
+    @Test(arguments: [false, true])
+    func `a node starts with a matching key after a renewal that stopped between its files`(
+        isServing: Bool
+    ) async throws {
+        try await inScratch { directory in
+            let node = try Node(directory, address: "10.0.0.1")
+            let spec = CertificateSpec(commonName: "system:node:n", validitySeconds: 86_400)
+            let (old, new) = (try node.authority.issue(spec), try node.authority.issue(spec))
+            try node.files.write(old, isServing: isServing)
+            // A directory in the certificate's place makes the second write fail.
+            let path = isServing ? node.files.servingCertificate : node.files.certificate
+            try Files.rename(path, to: path + ".aside")
+            try Files.makeDirectory(path)
+            #expect(throws: PKIError.self) { try node.files.write(new, isServing: isServing) }
+            try Files.removeTree(path)
+            try Files.rename(path + ".aside", to: path)
+            // TLS refuses a key that does not belong to the certificate.
+            #expect(throws: Never.self) { try node.rotation("10.0.0.1") }
+            try node.files.write(new, isServing: isServing)
+            #expect(try PrivateFile.read(path) == new.certificatePEM)
+            #expect(try PrivateFile.read(path.dropLast("crt".count) + "key") == new.keyPEM)
+        }
+    }
 }

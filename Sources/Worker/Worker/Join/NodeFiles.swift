@@ -36,14 +36,13 @@ package struct NodeFiles: Sendable {
 
     /// The client certificate and key for the API.
     package func clientIdentity() throws(PKIError) -> TLSIdentity {
-        try TLSIdentity(certificatePEM: try PrivateFile.read(certificate), keyPEM: try PrivateFile.read(key))
+        try TLSIdentity(try read(isServing: false))
     }
 
     /// The certificate and key of the kubelet's server.
     package func servingIdentity() throws(PKIError) -> TLSIdentity {
         guard PrivateFile.exists(servingCertificate) else { return try clientIdentity() }
-        return try TLSIdentity(
-            certificatePEM: try PrivateFile.read(servingCertificate), keyPEM: try PrivateFile.read(servingKey))
+        return try TLSIdentity(try read(isServing: true))
     }
 
     /// Whether the client certificate also serves as the serving certificate.
@@ -52,9 +51,7 @@ package struct NodeFiles: Sendable {
     /// Saves a dual-purpose certificate as the serving certificate. Call this before replacing the client certificate.
     func saveDualPurposeAsServing() throws(PKIError) {
         guard hasDualPurposeCertificate else { return }
-        let current = IssuedCertificate(
-            certificatePEM: try PrivateFile.read(certificate), keyPEM: try PrivateFile.read(key))
-        try write(current, isServing: true)
+        try write(try read(isServing: false), isServing: true)
     }
 
     /// Removes the node's certificates if the client certificate has expired, so that the node joins again. `now` is in
@@ -67,10 +64,24 @@ package struct NodeFiles: Sendable {
         return true
     }
 
-    /// Saves a certificate and its key. The key is written first, so that a certificate never exists without a key.
-    func write(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
-        try PrivateFile.write(issued.keyPEM, to: isServing ? servingKey : key)
+    /// Saves a certificate and its key. Two files cannot be replaced at once, so the key's file also holds the new
+    /// certificate until the certificate's file has it. After a crash at any point, `read` finds a matching pair.
+    package func write(_ issued: IssuedCertificate, isServing: Bool) throws(PKIError) {
+        let keyFile = isServing ? servingKey : key
+        try PrivateFile.write("\(issued.keyPEM)\n\(issued.certificatePEM)", to: keyFile)
         try PrivateFile.write(issued.certificatePEM, to: isServing ? servingCertificate : certificate, mode: 0o644)
+        try PrivateFile.write(issued.keyPEM, to: keyFile)
+    }
+
+    private func read(isServing: Bool) throws(PKIError) -> IssuedCertificate {
+        let text = try PrivateFile.read(isServing ? servingKey : key)
+        if let start = text.firstRange(of: "\n-----BEGIN CERTIFICATE-----") {
+            return IssuedCertificate(
+                certificatePEM: String(text[start.lowerBound...].dropFirst()), keyPEM: String(text[..<start.lowerBound])
+            )
+        }
+        return IssuedCertificate(
+            certificatePEM: try PrivateFile.read(isServing ? servingCertificate : certificate), keyPEM: text)
     }
 }
 
