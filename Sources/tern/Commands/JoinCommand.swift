@@ -121,13 +121,13 @@ struct JoinCommand: AsyncParsableCommand {
         guard missing.isEmpty else {
             throw CommandFailure("a worker needs more programs: apt-get install \(missing.joined(separator: " "))")
         }
-        let join = NodeJoin(
+        var join = NodeJoin(
             node: name, address: address, servers: backends, token: token, authorityHash: caHash,
             files: NodeFiles(dataDirectory: directory))
         let existing = try machine.settings(.worker)
         if let existing { try requireSameJoin(existing, join, directory) }
-        let removedExpiredCertificates =
-            try existing != nil && join.files.removeExpiredCertificates(now: Timestamp.nowSeconds())
+        join.replacesCertificates = try existing != nil && join.files.hasExpiredCertificate(now: Timestamp.nowSeconds())
+        let formerCertificates = try join.files.certificateTexts()
         if let master = try machine.settings(.master) {
             try await issueCertificateLocally(join, directory, InstalledMaster(master).identity)
         } else {
@@ -139,7 +139,8 @@ struct JoinCommand: AsyncParsableCommand {
         } else {
             settings = try await createWorkerSettings(join, directory, group, logger)
         }
-        try start(settings, hasNewCertificates: removedExpiredCertificates)
+        try start(
+            settings, hasNewCertificates: try existing != nil && join.files.certificateTexts() != formerCertificates)
     }
 
     /// Throws unless the existing settings have this command's cluster, name and flags. An interrupted or repeated join
@@ -163,6 +164,7 @@ struct JoinCommand: AsyncParsableCommand {
         let connection = try ClusterAccess(identity: identity, servers: join.servers.map(\.description)).open()
         try await connection.requireNodeNameAvailable(join.node, for: join.address)
         await connection.client.shutdown()
+        if join.replacesCertificates { try join.files.removeCertificates() }
         try NodeCertificate.ensure(
             name: join.node, address: join.address, dataDirectory: directory, identityDirectory: identity)
     }

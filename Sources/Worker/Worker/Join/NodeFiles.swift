@@ -54,14 +54,20 @@ package struct NodeFiles: Sendable {
         try write(try read(isServing: false), isServing: true)
     }
 
-    /// Removes the node's certificates if the client certificate has expired, so that the node joins again. `now` is in
-    /// seconds since 1970. Returns whether they were removed.
-    package func removeExpiredCertificates(now: Double) throws -> Bool {
-        guard Files.exists(certificate),
-            Double(try ClientCertificate(pem: try PrivateFile.read(certificate)).notAfter) < now
-        else { return false }
+    /// Whether there is a client certificate and it has expired. `now` is in seconds since 1970.
+    package func hasExpiredCertificate(now: Double) throws(PKIError) -> Bool {
+        guard Files.exists(certificate) else { return false }
+        return Double(try ClientCertificate(pem: try PrivateFile.read(certificate)).notAfter) < now
+    }
+
+    /// Removes both certificates and their keys.
+    package func removeCertificates() throws {
         for file in [certificate, key, servingCertificate, servingKey] { try Files.remove(file) }
-        return true
+    }
+
+    /// The text of the certificates that exist, to tell later whether they have changed.
+    package func certificateTexts() throws -> [String] {
+        try [certificate, servingCertificate].filter(Files.exists).map { try PrivateFile.read($0) }
     }
 
     /// Saves a certificate and its key. Two files cannot be replaced at once, so the key's file also holds the new

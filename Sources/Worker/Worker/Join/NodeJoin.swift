@@ -31,6 +31,8 @@ package struct NodeJoin: Sendable {
     package var files: NodeFiles
     /// Whether to keep waiting if a request is denied or not approved in time, as a worker that runs as a service does.
     package var waitsForAdministrator = false
+    /// Whether to request new certificates although the node has some. The old ones stay if the masters refuse.
+    package var replacesCertificates = false
 
     package init(
         node: String, address: String, servers: [Backend], token: String, authorityHash: String, files: NodeFiles
@@ -115,7 +117,7 @@ package struct NodeJoin: Sendable {
             throw WorkerError(
                 "\(files.authority) does not have the hash that was given; remove it to join another cluster")
         }
-        if !Files.exists(files.certificate) {
+        if replacesCertificates || !Files.exists(files.certificate) {
             // The API client reads the token from this file.
             try Files.write(token, to: files.token, mode: 0o600)
             let client = try makeClient(authority, identity: nil, group, logger)
@@ -126,6 +128,7 @@ package struct NodeJoin: Sendable {
             } catch let error as StatusError where error.code == 401 || error.code == 403 {
                 throw WorkerError(Self.rejectedTokenMessage(error))
             }
+            if replacesCertificates { try files.removeCertificates() }
             try files.write(issued, isServing: false)
             await client.shutdown()
             logger.notice("the cluster has signed the node's certificate", metadata: ["node": "\(node)"])

@@ -50,7 +50,7 @@ extension NodeFiles {
         let commonName = try ClientCertificate(pem: try PrivateFile.read(certificate)).commonName
         let expected = "system:node:\(node)"
         guard commonName != expected, commonName.lowercased() == expected else { return false }
-        try Subprocess.run(["rm", "-f", certificate, key, servingCertificate, servingKey])
+        try removeCertificates()
         return true
     }
 }
