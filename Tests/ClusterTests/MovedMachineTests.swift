@@ -53,6 +53,22 @@ struct MovedMachineTests {
         #expect(joins(cluster.tern(2, "init @")).count == 2, "\(cluster.log(2))")
     }
 
+    @Test func `a master that listened on one address is restored at another and listens there`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        _ = cluster.tern(1, "init --name m1 --advertise-address 10.99.0.1 @ -- --bind-address 10.99.0.1")
+        cluster.start(1)
+        #expect(joins(cluster.tern(1, "init @")).count == 2, "\(cluster.log(1))")
+        let saved = cluster.tern(1, "backup \(cluster.folder)/backups @")
+        let file = try #require(saved.split(separator: " ").last).filter { $0 != "\n" }
+        cluster.stop(1)
+        let restored = cluster.tern(2, "restore \(file) --advertise-address 10.99.0.2 @")
+        let settings = Shell.run("cat \(cluster.folder)/2/etc/master.env")
+        try #require(settings.contains("--bind-address 10.99.0.2"), "\(restored) \(settings)")
+        cluster.start(2)
+        #expect(joins(cluster.tern(2, "init @")).count == 2, "\(cluster.log(2))")
+    }
+
     /// Does on a worker what the master's operator is told.
     private func followHint(_ printed: String, on cluster: InstalledCluster) throws {
         let lines = printed.split(separator: "\n").map { $0.drop { $0 == " " } }
