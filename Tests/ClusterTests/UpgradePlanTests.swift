@@ -34,6 +34,13 @@ import Testing
         #expect(plan.text.contains("systemctl restart tern-worker"))
     }
 
+    @Test func `a master's step waits at that master's own port`() throws {
+        var facts = MasterFacts(name: "m1", host: "fd00::1")
+        (facts.port, facts.version) = (7443, Self.old)
+        let text = try plan([MemberVersion(master: facts, isLeader: true), master(2, Self.old)]).text
+        #expect(text.contains("--server https://[fd00::1]:7443 ") && text.contains("--server https://10.0.0.2:6443 "))
+    }
+
     @Test func `members with the new version are left out, and the last plan says so`() throws {
         let half = [master(1, Self.old, leads: true), master(2, Self.new), master(3, Self.new)]
         #expect(try plan(half).steps.map(\.name) == ["m1"])

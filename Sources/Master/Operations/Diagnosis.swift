@@ -23,6 +23,8 @@ package struct Finding: Hashable, Sendable {
 package struct MasterFacts: Sendable {
     package var name: String
     package var host: String
+    /// The master's API port.
+    package var port = 6443
     /// The master's metrics; nil if it does not answer.
     package var metrics: MetricsText?
     /// The body of `/readyz` when that is not 200.

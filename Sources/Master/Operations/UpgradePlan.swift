@@ -8,6 +8,8 @@ package struct MemberVersion: Hashable, Sendable {
     package var role: Role
     package var name: String
     package var host: String
+    /// A master's API port.
+    package var port = 6443
     /// The member's version; nil if it does not answer.
     package var version: ProgramVersion?
     /// The member's build; nil if it does not answer or reports no commit.
@@ -26,6 +28,11 @@ package struct MemberVersion: Hashable, Sendable {
         self.host = host
         self.version = version.flatMap { ProgramVersion($0) }
         self.isLeader = isLeader
+    }
+
+    package init(master facts: MasterFacts, isLeader: Bool) {
+        self.init(.master, facts.name, facts.host, facts.version, build: facts.metrics?.build, isLeader: isLeader)
+        port = facts.port
     }
 
     /// Reads a worker's version from its Node.
@@ -209,9 +216,8 @@ package struct UpgradePlan: Sendable {
         guard step.role == .master else {
             return [restart, "kubectl wait node/\(step.name) --for=condition=Ready --timeout=60s"]
         }
-        return [
-            restart, "until kubectl --server https://\(step.host.bracketed):6443 get --raw /readyz; do sleep 1; done"
-        ]
+        let server = "https://\(step.host.bracketed):\(step.port)"
+        return [restart, "until kubectl --server \(server) get --raw /readyz; do sleep 1; done"]
     }
 
     private var irreversibleChanges: [String] {

@@ -41,11 +41,7 @@ struct UpgradeCommand: ParsableCommand {
             let workers = await Self.workers(nodes, target: target, cluster.connection.client)
             await cluster.connection.client.shutdown()
             let leader = status["leader"]?.string
-            let members =
-                masters.map {
-                    MemberVersion(
-                        .master, $0.name, $0.host, $0.version, build: $0.metrics?.build, isLeader: $0.name == leader)
-                } + workers
+            let members = masters.map { MemberVersion(master: $0, isLeader: $0.name == leader) } + workers
             let now = Timestamp.nowSeconds()
             // Masters of the first release report no log entry format; they write format 1. Only encryption raises the
             // format above 2.

@@ -74,9 +74,11 @@ extension ClusterAccess.Connection {
         for master in settings.masters.compactMap({ Backend($0) }) { ports[master.host] = master.port }
         var masters: [MasterFacts] = []
         for member in try await members() where !member.name.isEmpty && member.name != excludedName {
-            let server = "\(member.host.bracketed):\(ports[member.host] ?? 6443)"
+            var facts = MasterFacts(name: member.name, host: member.host)
+            if let port = ports[member.host] { facts.port = port }
+            let server = "\(facts.host.bracketed):\(facts.port)"
             let connection = try ClusterAccess(identity: identity, servers: [server]).open()
-            masters.append(await connection.fetchFacts(MasterFacts(name: member.name, host: member.host)))
+            masters.append(await connection.fetchFacts(facts))
             await connection.client.shutdown()
         }
         return masters
