@@ -52,4 +52,18 @@ import Testing
         await masters.stop(0)
         masters.remove()
     }
+
+    @Test(.timeLimit(.minutes(5))) func `a single master says why it keeps the leadership`() async throws {
+        let masters = try await OwnMasters(1)
+        let client = try masters.client(try masters.identity.administratorCertificate(name: "admin"))
+        try await eventually("a leader") {
+            try await client.send(masters.request(0, "GET", "/livez")).header("tern-leader") == "known"
+        }
+        let answer = try await client.send(masters.request(0, "POST", "/tern/transfer"))
+        #expect(answer.status == 503)
+        #expect(String(buffer: answer.body).contains("there is no other master that can lead"))
+        await client.shutdown()
+        await masters.stop(0)
+        masters.remove()
+    }
 }

@@ -150,13 +150,26 @@ struct MasterService: HTTPService {
         let target = name.flatMap { name in replica.status.members.first { $0.name == name }?.id }
         if name != nil && target == nil { return sendJSON(response, 404, ["error": "no such member"]) }
         Task {
-            do {
+            do throws(ProposeError) {
                 try await replica.transferLeadership(to: target)
                 sendJSON(response, 200, ["ok": true])
             } catch {
-                sendJSON(response, 503, ["error": .string("\(error)")])
+                sendJSON(response, 503, ["error": .string(transferFailure(error, to: name))])
             }
         }
+    }
+
+    /// Says why leadership did not move to the member `name`, or to any member if that is nil.
+    private func transferFailure(_ error: ProposeError, to name: String?) -> String {
+        let others = replica.status.members.filter { $0.role == .voter && !$0.isWitness && !$0.isLeader }
+        if let name, !others.contains(where: { $0.name == name }) {
+            return "\(name) cannot lead: only a master that votes and stores data can"
+        }
+        if others.isEmpty { return "there is no other master that can lead" }
+        let who = name ?? "another master"
+        return error == .unknownOutcome
+            ? "\(who) has not taken over in time: see 'tern status'"
+            : "leadership cannot move to \(who) now: see 'tern status'"
     }
 
     private func sendJSON(_ response: HTTPResponseWriter, _ code: Int, _ body: JSON) {
