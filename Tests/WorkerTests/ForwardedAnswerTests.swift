@@ -37,6 +37,16 @@ struct ForwardedAnswerTests {
             ForwardedAnswer(decoding: try answer(name, records, code: code, authority: authority), to: question))
     }
 
+    @Test func `the target of an SRV record is written in full`() throws {
+        let name = "_sql._tcp.db.example.org"
+        let target = try #require(DNSName("a.db.example.org"))
+        let response = DNSResponse(answers: [
+            try Self.record(name, .srv(priority: 0, weight: 1, port: 2, target: target))
+        ])
+        let bytes = response.encoded(for: try DNSQuery(decoding: try Self.query(name, DNSType.srv)), bytesMax: 512)
+        #expect(Array(bytes.suffix(20)) == Array("\0\u{2}\u{1}a\u{2}db\u{7}example\u{3}org\0".utf8))
+    }
+
     @Test func `an answer has the question in the client's upper and lower case`() throws {
         let bytes = try Self.query("wEb.Example.org")
         let query = try DNSQuery(decoding: bytes)

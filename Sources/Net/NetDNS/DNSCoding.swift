@@ -119,12 +119,12 @@ struct DNSWriter {
         u16(UInt16(value & 0xffff))
     }
 
-    /// Writes a name, using a compression pointer for the longest suffix that was written before.
-    mutating func name(_ name: DNSName) {
+    /// Writes a name. If `isCompressed`, a pointer stands for the longest suffix that was written before.
+    mutating func name(_ name: DNSName, isCompressed: Bool = true) {
         var rest = name.labels
         while !rest.isEmpty {
             guard let suffix = DNSName(labels: rest) else { break }
-            if let offset = offsets[suffix] {
+            if isCompressed, let offset = offsets[suffix] {
                 u16((UInt16(Pointer.markerBits) << 8) | UInt16(offset))
                 return
             }
@@ -166,7 +166,8 @@ struct DNSWriter {
         case .other(_, let content): bytes += content
         case .srv(let priority, let weight, let port, let target):
             for value in [priority, weight, port] { u16(value) }
-            name(target)
+            // RFC 2782 forbids compression here, and resolvers such as that of older Go programs reject the answer.
+            name(target, isCompressed: false)
         case .txt(let text):
             // One length byte limits the text.
             let content = Array(text.utf8.prefix(255))
