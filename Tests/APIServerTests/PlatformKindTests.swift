@@ -125,4 +125,27 @@ import Testing
         #expect(try server.json("POST", "/api/v1/namespaces/default/pods", body: pod).status == 403)
         await server.stop()
     }
+
+    @Test func `an update cannot bring in what a create refuses`() async throws {
+        let server = try await TestServer()
+        let rows: [(path: String, object: JSON, patch: JSON)] = [
+            ("node.k8s.io/v1/runtimeclasses", ["handler": "kata"], ["overhead": ["podFixed": ["cpu": "-1"]]]),
+            (
+                "storage.k8s.io/v1/storageclasses", ["provisioner": "example.org/disk"],
+                ["allowedTopologies": [["matchLabelExpressions": [["key": "zone"]]]]]
+            ),
+            ("storage.k8s.io/v1/namespaces/default/csistoragecapacities", ["storageClassName": "a"], ["capacity": "-1"])
+        ]
+        for (path, var object, patch) in rows {
+            object["metadata"] = ["name": "a"]
+            #expect(try server.json("POST", "/apis/\(path)", body: object).status == 201, "\(path)")
+            func status(_ patch: JSON) throws -> Int {
+                try server.json("PATCH", "/apis/\(path)/a", body: patch, contentType: "application/merge-patch+json")
+                    .status
+            }
+            #expect(try status(patch) == 422, "\(path)")
+            #expect(try status(["metadata": ["labels": ["a": "b"]]]) == 200, "\(path)")
+        }
+        await server.stop()
+    }
 }

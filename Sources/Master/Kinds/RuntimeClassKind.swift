@@ -32,6 +32,7 @@ struct RuntimeClassKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
+        check(new, &issues)
         issues.immutable("handler", new["handler"], old["handler"])
     }
 }

@@ -36,6 +36,7 @@ struct StorageClassKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
+        check(new, &issues)
         for field in ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] {
             issues.immutable(FieldPath(field), new[field], old[field])
         }

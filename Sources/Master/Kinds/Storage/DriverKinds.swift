@@ -123,6 +123,7 @@ struct CSIStorageCapacityKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
+        check(new, &issues)
         for field in ["nodeTopology", "storageClassName"] {
             issues.immutable(FieldPath(field), new[field], old[field])
         }
