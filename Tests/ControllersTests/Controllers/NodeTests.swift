@@ -353,6 +353,19 @@ struct PodGarbageTests {
         #expect(changes.summaries == ["require no nodes gone", "patch pods a/status", "delete pods a"])
     }
 
+    @Test func `of the system pods on a master, only its components outlive its Node`() {
+        let pods = [
+            ("etcd-m1", "m1", "control-plane"), ("kube-proxy-m1", "m1", "node"), ("etcd-m9", "m9", "control-plane")
+        ]
+        .map { name, node, tier in
+            var system = pod(name, on: node)
+            system["metadata", "namespace"] = "kube-system"
+            system["metadata", "labels"] = ["tier": .string(tier)]
+            return PodView(system)
+        }
+        #expect(PodGarbagePlan.candidates(among: pods, masters: ["m1"]).map(\.name) == ["kube-proxy-m1", "etcd-m9"])
+    }
+
     @Test func `unscheduled ending pods and too many finished ones go`() {
         var ending = pod("ending")
         ending["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z"

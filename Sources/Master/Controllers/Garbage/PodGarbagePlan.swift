@@ -11,6 +11,15 @@ package struct PodGarbagePlan: Sendable {
 
     package init() {}
 
+    /// Leaves out the pods that represent a master's components. They name the master as their node, which need not be
+    /// a Node.
+    package static func candidates(among pods: [PodView], masters: Set<String>) -> [PodView] {
+        pods.filter { pod in
+            pod.namespace != ComponentPod.namespace || pod.labels[ComponentPod.label] != ComponentPod.masterTier
+                || !masters.contains(pod.nodeName)
+        }
+    }
+
     /// Returns one list of changes for each pod to delete. The changes of a list run in order and stop at the first
     /// failure, which does not affect the other lists. `missingSince` holds, by node name, the time at which each
     /// missing node was first noticed. All times are wall-clock milliseconds.

@@ -50,9 +50,7 @@ struct NodeLoops: ControllerArea {
             // A running pod on an existing node is never collected.
             let pods = caches.pods.all { $0.isFinished || $0.isBeingDeleted || !existing.contains($0.nodeName) }
             let (now, steady) = (leader.now(), MonotonicClock.milliseconds)
-            let masters = options.masters()
-            // Pods that represent a master's components name the master as their node, which need not be a Node.
-            let candidates = pods.filter { $0.namespace != ComponentPod.namespace || !masters.contains($0.nodeName) }
+            let candidates = PodGarbagePlan.candidates(among: pods, masters: Set(options.masters()))
             // Absence is measured by the monotonic clock (`steady`), and converted to wall-clock times for the plan.
             let since = missing.withLock { missing in
                 missing.update(named: Set(candidates.map(\.nodeName)), existing: existing, now: steady)
