@@ -33,6 +33,8 @@ struct ExpiredWorkerTests {
         try PrivateFile.write(expired.keyPEM, to: files.key)
         try PrivateFile.write(expired.certificatePEM, to: files.certificate)
         if machine == 2 {
+            // After so long the first request is gone. A recent one would keep the name taken.
+            #expect(cluster.run("kubectl delete csr --all").contains("deleted"))
             let refused = cluster.tern(
                 machine, join.replacing(#/--token \S+/#, with: "--token abcdef.0123456789abcdef"))
             #expect(refused.contains("the token is wrong"), "\(refused)")
