@@ -161,11 +161,11 @@ struct MasterService: HTTPService {
 
     /// Says why leadership did not move to the member `name`, or to any member if that is nil.
     private func transferFailure(_ error: ProposeError, to name: String?) -> String {
-        let others = replica.status.members.filter { $0.role == .voter && !$0.isWitness && !$0.isLeader }
-        if let name, !others.contains(where: { $0.name == name }) {
+        let able = replica.status.members.filter { $0.role == .voter && !$0.isWitness }
+        if let name, !able.contains(where: { $0.name == name }) {
             return "\(name) cannot lead: only a master that votes and stores data can"
         }
-        if others.isEmpty { return "there is no other master that can lead" }
+        if able.count < 2 { return "there is no other master that can lead" }
         let who = name ?? "another master"
         return error == .unknownOutcome
             ? "\(who) has not taken over in time: see 'tern status'"
