@@ -177,6 +177,18 @@ struct CertificateRotationTests {
         }
     }
 
+    @Test func `a key file may begin with the certificate and its issuer`() async throws {
+        try await inScratch { directory in
+            let node = try Node(directory, address: "10.0.0.1")
+            let parts = [
+                try PrivateFile.read(node.files.certificate), node.authority.certificatePEM,
+                try PrivateFile.read(node.files.key)
+            ]
+            try PrivateFile.write(parts.joined(separator: "\n"), to: node.files.key)
+            #expect(throws: Never.self) { try node.rotation("10.0.0.1") }
+        }
+    }
+
     @Test(arguments: [false, true])
     func `a node starts with a matching key after a renewal that stopped between its files`(
         isServing: Bool

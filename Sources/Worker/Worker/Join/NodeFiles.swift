@@ -81,7 +81,9 @@ package struct NodeFiles: Sendable {
 
     private func read(isServing: Bool) throws(PKIError) -> IssuedCertificate {
         let text = try PrivateFile.read(isServing ? servingKey : key)
-        if let start = text.firstRange(of: "\n-----BEGIN CERTIFICATE-----") {
+        if let start = text.firstRange(of: "\n-----BEGIN CERTIFICATE-----"),
+            text[..<start.lowerBound].contains("PRIVATE KEY-----")
+        {
             return IssuedCertificate(
                 certificatePEM: String(text[start.lowerBound...].dropFirst()), keyPEM: String(text[..<start.lowerBound])
             )
