@@ -102,10 +102,12 @@ struct ClusterTests {
                 return reasons.isSuperset(of: ["ScalingReplicaSet", "SuccessfulCreate", "Scheduled", "FailedScheduling"]
                 )
             }
-            let condition = try await cluster.client.get(.pods, namespace: "default", name: "big")[
-                "status", "conditions"]?.elements.first { $0["type"] == "PodScheduled" }
-            #expect(condition?["reason"] == "Unschedulable")
-            #expect(condition?["message"]?.string?.hasPrefix("0/2 nodes are available: 2 Insufficient cpu.") == true)
+            let condition = try await cluster.wait("the condition") { () async throws -> JSON? in
+                let big = try await cluster.client.get(.pods, namespace: "default", name: "big")
+                return big["status", "conditions"]?.elements.first { $0["type"] == "PodScheduled" }
+            }
+            #expect(condition["reason"] == "Unschedulable")
+            #expect(condition["message"]?.string?.hasPrefix("0/2 nodes are available: 2 Insufficient cpu.") == true)
         }
     }
 
@@ -128,8 +130,11 @@ struct ClusterTests {
                 }
             }
             try await cluster.until("three endpoints") { try await ready() == 3 }
-            let endpoints = try await client.get(.endpoints, namespace: "default", name: "web")
-            #expect(endpoints["subsets"]?[0]?["addresses"]?.elements.count == 3)
+            // Another controller writes the Endpoints, at its own pace.
+            let endpoints = try await cluster.wait("three addresses") { () async throws -> JSON? in
+                let found = try await client.get(.endpoints, namespace: "default", name: "web")
+                return found["subsets"]?[0]?["addresses"]?.elements.count == 3 ? found : nil
+            }
             #expect(endpoints["subsets"]?[0]?["ports"]?[0]?["port"] == 8080)
             _ = try await client.patch(
                 .deployments, namespace: "default", name: "web", subresource: nil, type: .merge,
@@ -275,8 +280,11 @@ struct ClusterTests {
             try await cluster.until("pods on nodes") {
                 try await cluster.pods("app=web").count { $0["spec", "nodeName"]?.string != nil } == 2
             }
-            let lease = try await cluster.client.get(.leases, namespace: "kube-system", name: "kube-controller-manager")
-            #expect(lease["spec", "holderIdentity"] == "m1")
+            try await cluster.until("m1 holds the lease") {
+                let name = "kube-controller-manager"
+                let lease = try await cluster.client.get(.leases, namespace: "kube-system", name: name)
+                return lease["spec", "holderIdentity"] == "m1"
+            }
         }
     }
 
