@@ -141,16 +141,12 @@ struct InitCommand: AsyncParsableCommand {
     /// Returns the settings with this master's address replaced in every flag that contains it.
     private func changingAddress(_ existing: ServiceFlags, to address: String) throws -> ServiceFlags {
         var settings = existing
-        settings["--advertise-address"] = address
+        settings.moveMaster(to: address)
         let members = (InitialMember.parse(settings["--initial-cluster"] ?? "") ?? []).map { member in
             let host = member.name == settings["--name"] ? address : member.host
             return "\(member.name)=https://\(host.bracketed):\(member.port)"
         }
         settings["--initial-cluster"] = members.joined(separator: ",")
-        // Moves `--bind-address` too, because the master could not bind to the old address.
-        if let current = existing["--advertise-address"], existing["--bind-address"] == current {
-            settings["--bind-address"] = address
-        }
         guard settings["--advertise-address"] == address else {
             throw CommandFailure(
                 "\(machine.settingsFile(.master)) names another address in TERN_MASTER_OPTIONS: change it there")

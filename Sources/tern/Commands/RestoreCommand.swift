@@ -103,19 +103,11 @@ struct RestoreCommand: AsyncParsableCommand {
     private func replaceAddress(_ settings: inout ServiceFlags) throws {
         guard let saved = settings["--advertise-address"], try !MachineAddress.isLocal(saved) else { return }
         let ownAddress = try MachineAddress.resolve(nil, family: IPAddress(saved)?.family ?? .v4)
-        Self.move(&settings, to: ownAddress)
+        settings.moveMaster(to: ownAddress)
         printLine("This master's address is \(ownAddress): the backup's, \(saved), is not this machine's.")
         printLine(
             MasterAddressChange.workerUpdateInstructions(
                 "\(ownAddress.bracketed):\(settings["--secure-port"] ?? "6443")"))
-    }
-
-    /// Sets the master's address. A master that listened only on its former address listens on the new one.
-    private static func move(_ settings: inout ServiceFlags, to address: String) {
-        if let former = settings["--advertise-address"], settings["--bind-address"] == former {
-            settings["--bind-address"] = address
-        }
-        settings["--advertise-address"] = address
     }
 
     /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.
@@ -138,7 +130,7 @@ struct RestoreCommand: AsyncParsableCommand {
             }
         }
         if let name { settings["--name"] = try NodeName.normalized(name) }
-        if let advertiseAddress { Self.move(&settings, to: try MachineAddress.resolve(advertiseAddress)) }
+        if let advertiseAddress { settings.moveMaster(to: try MachineAddress.resolve(advertiseAddress)) }
         settings["--data-dir"] = machine.dataDir
         guard let name = settings["--name"], let address = settings["--advertise-address"] else {
             throw CommandFailure("the settings name no master: use --name and --advertise-address")

@@ -122,3 +122,13 @@ extension MachineAddress {
         )
     }
 }
+
+extension ServiceFlags {
+    /// Sets a master's address. A master that listened only on its former address listens on the new one.
+    mutating func moveMaster(to address: String) {
+        if let former = self["--advertise-address"], self["--bind-address"] == former {
+            self["--bind-address"] = address
+        }
+        self["--advertise-address"] = address
+    }
+}
