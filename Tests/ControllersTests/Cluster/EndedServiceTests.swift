@@ -47,15 +47,34 @@ struct EndedServiceTests {
         }
     }
 
-    @Test func `a new leader removes the Endpoints of a Service that ended while nobody led`() async throws {
+    @Test func `the Endpoints end with their Service also when no controller sees it`() async throws {
         try await withCluster { cluster in
+            try await cluster.deactivate()
+            cluster.controllers.stop()
             for name in ["db", "state"] { _ = try await cluster.make(.endpoints, endpoints(name)) }
             _ = try await cluster.make(.services, service("db"))
+            try await cluster.client.delete(.services, namespace: "default", name: "db", DeleteOptions())
+            #expect(try await names(cluster).filter { $0 != "kubernetes" } == ["state"])
+        }
+    }
+
+    @Test func `a new leader deletes the Endpoints that a finalizer kept while nobody led`() async throws {
+        try await withCluster { cluster in
+            var guarded = endpoints("db")
+            guarded["metadata", "finalizers"] = ["example.com/backup"]
+            for object in [guarded, endpoints("state")] { _ = try await cluster.make(.endpoints, object) }
+            var selecting = service("seen")
+            selecting["spec", "selector"] = ["app": "seen"]
+            for object in [service("db"), selecting] { _ = try await cluster.make(.services, object) }
+            try await cluster.until("the controller knows both Services") { try await names(cluster).contains("seen") }
             try await cluster.deactivate()
             try await cluster.client.delete(.services, namespace: "default", name: "db", DeleteOptions())
-            #expect(try await names(cluster).contains("db"))
+            let isDeleted = {
+                try await cluster.client.get(.endpoints, namespace: "default", name: "db").isBeingDeleted
+            }
+            #expect(try await !isDeleted())
             cluster.activate()
-            try await cluster.until("the Endpoints of db are gone") { try await !names(cluster).contains("db") }
+            try await cluster.until("the Endpoints of db are being deleted", isDeleted)
             #expect(try await names(cluster).contains("state"))
         }
     }

@@ -184,6 +184,17 @@ struct ServiceKind: StoredKind {
 
     /// Releases only records that belong to this Service: an address that it merely names belongs to another one.
     func release(_ object: JSON, view: KVView) -> [Op] {
-        ServiceAllocation.release(object, in: view)
+        ServiceAllocation.release(object, in: view) + endpointsDeletion(of: object, in: view)
+    }
+
+    /// Deletes the Service's Endpoints with it, because a controller that starts later cannot know that they had a
+    /// Service. Endpoints with a finalizer are left to the controller, which deletes them through the API.
+    private func endpointsDeletion(of service: JSON, in view: KVView) -> [Op] {
+        let key: Key = StoreKey.object(.endpoints, namespace: service.namespace, name: service.name)
+        guard let record = view.get(key),
+            let stored = StoredObject(view.opened(record).value, revision: record.modRevision),
+            stored.tree(GroupVersionKind("", "v1", "Endpoints"))?.finalizers.isEmpty == true
+        else { return [] }
+        return [.delete(key)]
     }
 }
