@@ -205,7 +205,7 @@ final class TestServer: Sendable {
 /// The lines of an answer that goes on, as JSON, as they come.
 final class CurlWatch: Sendable {
     private struct State {
-        var rest = Data()
+        var rest: [UInt8] = []
         var events: [JSON] = []
         var failure: (any Error)?
     }
@@ -228,10 +228,13 @@ final class CurlWatch: Sendable {
 
     private func take(_ piece: Data) {
         state.withLock { state in
-            state.rest.append(piece)
-            while let end = state.rest.firstIndex(of: 10) {
-                do { state.events.append(try JSON.parse(Array(state.rest[..<end]))) } catch { state.failure = error }
-                state.rest = Data(state.rest[(end + 1)...])
+            // Only the new bytes are searched: a line can have a megabyte, and come in a hundred pieces.
+            for (index, part) in [UInt8](piece).split(separator: 10, omittingEmptySubsequences: false).enumerated() {
+                if index > 0 {
+                    do { state.events.append(try JSON.parse(state.rest)) } catch { state.failure = error }
+                    state.rest = []
+                }
+                state.rest += part
             }
         }
     }

@@ -23,7 +23,10 @@ private func web(_ containers: JSON, replicas: JSON? = nil) -> JSON {
 private func apply(
     _ config: JSON, _ live: ServerSideApply.Result? = nil, as manager: String = "m", force: Bool = false
 ) throws -> ServerSideApply.Result {
-    try rules.apply(config, to: live?.object, live?.managers ?? ManagedFields(), call(manager), force: force)
+    var result = try rules.apply(
+        config, to: live?.object, live?.managers ?? ManagedFields(), call(manager), force: force)
+    result.object = try table.check(result.object, as: deployment).object
+    return result
 }
 
 struct ApplyTests {
@@ -85,7 +88,7 @@ struct ApplyTests {
 
     @Test func `the fields of an object without owners belong to before-first-apply`() throws {
         let live = web([["name": "c", "image": "i"]], replicas: 1)
-        let owners = rules.initialManagedFields(live, hasStatus: true)
+        let owners = rules.initialManagedFields(live, call("m"))
         #expect(owners.managers.map(\.name) == ["before-first-apply"])
         do throws(StatusError) {
             _ = try rules.apply(web([], replicas: 2), to: live, owners, call("m"), force: false)
@@ -98,9 +101,9 @@ struct ApplyTests {
     @Test func `kubectl takes over what it applied by itself before, and nothing else`() throws {
         var live = web([["name": "c", "image": "i"]], replicas: 1)
         live["metadata", "annotations"] = [
-            "kubectl.kubernetes.io/last-applied-configuration": "{\"spec\":{\"replicas\":1}}"
+            "kubectl.kubernetes.io/last-applied-configuration": #"{"apiVersion":"apps/v1","spec":{"replicas":1}}"#
         ]
-        let owners = rules.initialManagedFields(live, hasStatus: true)
+        let owners = rules.initialManagedFields(live, call("m"))
         let taken = try rules.apply(web([], replicas: 2), to: live, owners, call("kubectl"), force: false)
         #expect(taken.object["spec", "replicas"] == 2)
         #expect(throws: StatusError.self) {
@@ -118,7 +121,10 @@ struct ApplyTests {
         #expect(ManagedFields([["operation": "Zzz", "apiVersion": "v1", "fieldsV1": [:]]]) == nil)
         let odd: JSON = ["f:spec": ["k:nonsense": [:], "v:": [:], "i:0": [:], "": [:]]]
         #expect(FieldSet(fieldsV1: odd)?.paths.count == 4)
-        let owners = ManagedFields([["operation": "Apply", "manager": "m", "apiVersion": "apps/v1", "fieldsV1": odd]])
+        let owners = ManagedFields([
+            ["operation": "Apply", "manager": "m", "apiVersion": "apps/v1", "fieldsType": "FieldsV1", "fieldsV1": odd]
+        ])
+        #expect(owners?.managers.count == 1)
         #expect(throws: Never.self) {
             _ = try rules.apply(web([], replicas: 1), to: web([]), owners ?? ManagedFields(), call("m"), force: true)
         }

@@ -104,7 +104,7 @@ import Testing
 }
 
 /// A small seeded generator.
-private struct SplitMix: RandomNumberGenerator {
+struct SplitMix: RandomNumberGenerator {
     var state: UInt64
 
     mutating func next() -> UInt64 {

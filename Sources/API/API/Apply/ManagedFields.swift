@@ -3,9 +3,13 @@
 
 /// One entry of `managedFields`: a field manager and the fields that it owns.
 package struct FieldManager: Sendable, Hashable {
+    package enum Operation: String, Sendable {
+        case apply = "Apply"
+        case update = "Update"
+    }
+
     package var name: String
-    /// `Apply` or `Update`.
-    package var operation: String
+    package var operation: Operation
     package var apiVersion: String
     package var subresource: String
     package var time: String?
@@ -13,7 +17,7 @@ package struct FieldManager: Sendable, Hashable {
     package var fields: FieldSet
 
     package init(
-        name: String, operation: String, apiVersion: String, subresource: String = "", time: String? = nil,
+        name: String, operation: Operation, apiVersion: String, subresource: String = "", time: String? = nil,
         fields: FieldSet = FieldSet()
     ) {
         self.name = name
@@ -26,8 +30,8 @@ package struct FieldManager: Sendable, Hashable {
 
     /// Parses one entry; nil if it is malformed.
     init?(_ entry: JSON) {
-        guard let operation = entry["operation"]?.string, ["Apply", "Update"].contains(operation),
-            let apiVersion = entry["apiVersion"]?.string, let fields = FieldSet(fieldsV1: entry["fieldsV1"] ?? .null)
+        guard let operation = Operation(rawValue: entry["operation"]?.string ?? ""), entry["fieldsType"] == "FieldsV1",
+            let apiVersion = entry["apiVersion"]?.string, let fields = FieldSet(fieldsV1: entry["fieldsV1"] ?? [:])
         else { return nil }
         self.init(
             name: entry["manager"]?.string ?? "", operation: operation, apiVersion: apiVersion,
@@ -36,7 +40,9 @@ package struct FieldManager: Sendable, Hashable {
 
     /// The entry as it is stored in `managedFields`.
     var tree: JSON {
-        var entry: JSON = ["manager": .string(name), "operation": .string(operation), "apiVersion": .string(apiVersion)]
+        var entry: JSON = [
+            "manager": .string(name), "operation": .string(operation.rawValue), "apiVersion": .string(apiVersion)
+        ]
         entry["time"] = time.map { .string($0) }
         entry["fieldsType"] = "FieldsV1"
         entry["fieldsV1"] = fields.fieldsV1
@@ -48,14 +54,14 @@ package struct FieldManager: Sendable, Hashable {
     func isSameManager(_ other: FieldManager) -> Bool {
         // As in Kubernetes, an applying manager stays the same when it moves to another API version.
         name == other.name && operation == other.operation && subresource == other.subresource
-            && (operation == "Apply" || apiVersion == other.apiVersion)
+            && (operation == .apply || apiVersion == other.apiVersion)
     }
 
     /// The manager's name in conflict messages.
     var displayName: String {
         var text = Go.quote(name)
         if !subresource.isEmpty { text += " with subresource \(Go.quote(subresource))" }
-        if operation == "Update" { text += " using \(apiVersion)" }
+        if operation == .update { text += " using \(apiVersion)" }
         return text
     }
 }
@@ -81,27 +87,40 @@ package struct ManagedFields: Sendable, Hashable {
     /// The value of `metadata.managedFields`; nil if no field has an owner.
     package var tree: JSON? {
         let sorted = managers.sorted {
-            ($0.operation, $0.time ?? "", $0.name, $0.apiVersion, $0.subresource)
-                < ($1.operation, $1.time ?? "", $1.name, $1.apiVersion, $1.subresource)
+            ($0.operation.rawValue, $0.time ?? "", $0.name, $0.apiVersion, $0.subresource)
+                < ($1.operation.rawValue, $1.time ?? "", $1.name, $1.apiVersion, $1.subresource)
         }
         return sorted.isEmpty ? nil : .array(sorted.map(\.tree))
     }
 
-    func fields(of manager: FieldManager) -> FieldSet {
-        managers.first { $0.isSameManager(manager) }?.fields ?? FieldSet()
+    /// Whether the same managers own the same fields, whenever they wrote them.
+    package func hasSameOwners(as other: ManagedFields) -> Bool {
+        managers.count == other.managers.count
+            && managers.allSatisfy { manager in
+                let entry = other.entry(of: manager)
+                return entry?.apiVersion == manager.apiVersion && entry?.fields == manager.fields
+            }
     }
+
+    func entry(of manager: FieldManager) -> FieldManager? { managers.first { $0.isSameManager(manager) } }
 
     func others(than manager: FieldManager) -> [FieldManager] { managers.filter { !$0.isSameManager(manager) } }
 
-    /// Replaces the entry of `manager`, and removes the fields in `removedFields` from all other entries.
-    func replacing(_ manager: FieldManager, removingFromOthers removedFields: FieldSet) -> ManagedFields {
-        var result = others(than: manager).compactMap { other -> FieldManager? in
-            var other = other
-            other.fields = other.fields.subtracting(removedFields)
-            return other.fields.isEmpty ? nil : other
-        }
-        if !manager.fields.isEmpty { result.append(manager) }
-        return ManagedFields(result)
+    /// Changes the fields of each entry. An entry without fields is dropped.
+    func mapFields(_ transform: (FieldSet) -> FieldSet) -> ManagedFields {
+        ManagedFields(
+            managers.compactMap { manager in
+                var manager = manager
+                manager.fields = transform(manager.fields)
+                return manager.fields.isEmpty ? nil : manager
+            })
+    }
+
+    func removing(_ fields: FieldSet) -> ManagedFields { mapFields { $0.subtracting(fields) } }
+
+    /// Replaces the entry of `manager`, or drops it if it has no fields.
+    func replacing(_ manager: FieldManager) -> ManagedFields {
+        ManagedFields(others(than: manager) + (manager.fields.isEmpty ? [] : [manager]))
     }
 
     /// The maximum number of entries with the operation `Update`.
@@ -111,7 +130,7 @@ package struct ManagedFields: Sendable, Hashable {
     /// The entries with at most `updateEntriesMax` of operation `Update`. To get there, the oldest `Update` entries of
     /// each API version are merged into one entry named `ancient-changes`, as upstream does.
     var withCappedUpdateEntries: ManagedFields {
-        let updateEntries = managers.filter { $0.operation == "Update" }.sorted {
+        let updateEntries = managers.filter { $0.operation == .update }.sorted {
             ($0.time ?? "", $0.name, $0.subresource) < ($1.time ?? "", $1.name, $1.subresource)
         }
         var excess = updateEntries.count - Self.updateEntriesMax
@@ -124,7 +143,7 @@ package struct ManagedFields: Sendable, Hashable {
                 continue
             }
             let combined = FieldManager(
-                name: Self.combinedEntryName, operation: "Update", apiVersion: updateEntry.apiVersion,
+                name: Self.combinedEntryName, operation: .update, apiVersion: updateEntry.apiVersion,
                 time: updateEntry.time,
                 fields: oldest.fields.union(updateEntry.fields))
             kept.removeAll { $0.isSameManager(oldest) || $0.isSameManager(updateEntry) }

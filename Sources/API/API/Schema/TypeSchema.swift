@@ -89,6 +89,10 @@ package final class TypeSchema: Sendable {
     package let wire: WireNode
     /// For each field, its position in an encoded message; nil for a field without a protobuf number.
     let wireRanks: [Int?]
+    /// Whether server-side apply replaces the struct as a whole.
+    let isAtomic: Bool
+    /// For each field, the value that Go serializes if it is absent.
+    let valuesWhenAbsent: [JSON?]
 
     init(id: TypeID, name: String, fields: [FieldSchema]) {
         self.id = id
@@ -102,6 +106,8 @@ package final class TypeSchema: Sendable {
         let protobufOrder = fields.indices.filter { !fields[$0].protoPath.isEmpty }
             .sorted { fields[$0].protoPath.lexicographicallyPrecedes(fields[$1].protoPath) }
         wireRanks = fields.indices.map(protobufOrder.firstIndex)
+        isAtomic = GoShapes.isAtomic(name, goType: goType)
+        valuesWhenAbsent = fields.map { [goName] in GoShapes.valueWhenAbsent($0, of: goName) }
     }
 
     package func field(_ name: String) -> FieldSchema? { indexByName[name].map { fields[$0] } }

@@ -56,7 +56,7 @@ package struct InProcessClient: ObjectClient {
         return WriteCall(
             attributes: attributes, resource: resource, namespace: scope, name: objectName,
             subresource: subresource ?? "",
-            fieldManager: Self.fieldManager, fence: fence)
+            fieldManager: Self.fieldManager, isInProcess: true, fence: fence)
     }
 
     package func get(

@@ -1,5 +1,4 @@
-// Server-side apply, and the tracking of `managedFields` in ordinary writes. Field managers are tracked only for
-// objects that have been applied, by server-side apply or by `kubectl apply`. Other objects have no `managedFields`.
+// Server-side apply of an object or of one of its subresources.
 import API
 import Admission
 import KVCore
@@ -12,10 +11,6 @@ struct ApplyRequest: Sendable {
 }
 
 extension ResourceStore {
-    /// The field manager of client-side `kubectl apply`. Its writes are tracked, to allow a later switch to server-side
-    /// apply.
-    static let clientSideApply = "kubectl-client-side-apply"
-
     /// Merges a configuration into the object, which is created when it is absent.
     func apply(
         _ original: WriteCall, _ request: ApplyRequest, _ decoder: BodyDecoder
@@ -23,8 +18,8 @@ extension ResourceStore {
         -> WriteOutcome
     {
         let call = await withEventLease(original)
-        if call.subresource == "scale" { throw Status.unsupportedPatchType() }
-        let config = try Self.validatedConfig(request.config, call)
+        if call.subresource == "scale" { return try await applyScale(call, request, decoder) }
+        let config = try Self.validatedConfig(request.config, call, as: call.resource.kind)
         // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
             var call = call
@@ -34,20 +29,22 @@ extension ResourceStore {
             try Self.checkIdentity(config, old, call)
             let result = try merge(config, call, to: old, force: request.isForced)
             let object = try Self.decodePatched(result.object, call.resource.kind, decoder).object
-            call.appliedManagedFields = .some(result.managers)
+            call.appliedManagedFields = result.managers
             return try planUpdate(call, old: old, kv: kv, object, view)
         }
         if call.gvr == .pods && outcome.isCreated && !call.isDryRun { journal.record(.create, outcome.object, call) }
         return outcome
     }
 
-    private static func validatedConfig(_ original: JSON, _ call: WriteCall) throws(StatusError) -> JSON {
+    static func validatedConfig(
+        _ original: JSON, _ call: WriteCall, as expectedKind: GroupVersionKind
+    ) throws(StatusError) -> JSON {
         var config = original
         let kind = GroupVersionKind(apiVersion: config.apiVersion, kind: config.kind)
         if kind.kind.isEmpty || kind.version.isEmpty {
             throw Status.badRequest("invalid object type: \(kind.group)/\(kind.version), Kind=\(kind.kind)")
         }
-        guard kind == call.resource.kind else {
+        guard kind == expectedKind else {
             throw Status.badRequest("\(kind.kind) in version \(Go.quote(kind.version)) does not match the request path")
         }
         if !(config["metadata", "managedFields"]?.elements ?? []).isEmpty {
@@ -58,7 +55,7 @@ extension ResourceStore {
         return config
     }
 
-    private static func checkIdentity(_ config: JSON, _ old: JSON, _ call: WriteCall) throws(StatusError) {
+    static func checkIdentity(_ config: JSON, _ old: JSON, _ call: WriteCall) throws(StatusError) {
         let version = config.resourceVersion
         if !version.isEmpty && version != old.resourceVersion { throw Status.conflict(call.gvr, call.name) }
         if !config.uid.isEmpty && config.uid != old.uid {
@@ -80,47 +77,17 @@ extension ResourceStore {
         }
         let result = try merge(config, original, to: nil, force: false)
         var call = original
-        call.appliedManagedFields = .some(result.managers)
+        call.appliedManagedFields = result.managers
         return try planUpsertCreate(call, try decoder.check(result.object, as: call.resource.kind).object, view)
     }
 
-    private func merge(
+    /// Merges the configuration into the live object. If that has no `managedFields`, they are derived from its content.
+    func merge(
         _ config: JSON, _ call: WriteCall, to live: JSON?, force: Bool
     ) throws(StatusError) -> ServerSideApply.Result {
-        let merger = ServerSideApply(schema, kind: call.resource.kind)
-        let owners = live.map { self.owners(of: $0, call, merger) } ?? ManagedFields()
-        return try merger.apply(config, to: live, owners, fieldManagerCall(call), force: force)
-    }
-
-    /// The field owners of the live object. If it has no `managedFields` yet, they are derived from its content.
-    private func owners(of live: JSON, _ call: WriteCall, _ merger: ServerSideApply) -> ManagedFields {
-        guard let existing = ManagedFields(live["metadata", "managedFields"]), !existing.isEmpty else {
-            return merger.initialManagedFields(live, hasStatus: hasStatus(call))
-        }
-        return existing
-    }
-
-    private func hasStatus(_ call: WriteCall) -> Bool { call.resource.subresource("status") != nil }
-
-    private func fieldManagerCall(_ call: WriteCall) -> ServerSideApply.WriteContext {
-        ServerSideApply.WriteContext(
-            manager: call.fieldManager, subresource: call.fieldSubresource ?? call.subresource,
-            hasStatus: hasStatus(call), now: Timestamp.text(call.consultation.now(now)))
-    }
-
-    /// The `managedFields` after an ordinary write; nil if none are tracked.
-    /// `old` is nil for a creation.
-    func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields? {
-        if let appliedManagedFields = call.appliedManagedFields { return appliedManagedFields }
-        let existing = ManagedFields(old?["metadata", "managedFields"]) ?? ManagedFields()
-        var owners = existing
-        // The client has changed `managedFields` itself. An empty or unreadable value ends the tracking.
-        if let requested = new["metadata", "managedFields"], requested != old?["metadata", "managedFields"] {
-            guard let replacement = ManagedFields(requested), !replacement.isEmpty else { return nil }
-            owners = replacement
-        }
-        guard !owners.isEmpty || call.fieldManager == Self.clientSideApply else { return nil }
-        return ServerSideApply(schema, kind: call.resource.kind).updated(
-            owners, from: old, to: new, fieldManagerCall(call))
+        let (merger, context) = (ServerSideApply(schema, kind: call.resource.kind), fieldManagerCall(call))
+        var owners = ManagedFields(live?["metadata", "managedFields"]) ?? ManagedFields()
+        if let live, owners.isEmpty { owners = merger.initialManagedFields(live, context) }
+        return try merger.apply(config, to: live, owners, context, force: force)
     }
 }

@@ -57,7 +57,7 @@ extension ResourceStore {
         var object = original
         object["metadata", "uid"] = .string(uid)
         object["metadata", "creationTimestamp"] = .string(Timestamp.text(call.consultation.now(now)))
-        for key in ["resourceVersion", "selfLink", "deletionTimestamp", "deletionGracePeriodSeconds", "managedFields"] {
+        for key in ["resourceVersion", "selfLink", "deletionTimestamp", "deletionGracePeriodSeconds"] {
             object["metadata", key] = nil
         }
         object["metadata", "namespace"] = call.namespace.map { .string($0) }
@@ -78,7 +78,9 @@ extension ResourceStore {
         _ originalCall: WriteCall, _ original: JSON, _ view: KVView
     ) throws(StatusError) -> WritePlan {
         let (call, adapted) = try adaptedToDefinition(originalCall, original, view)
-        let (object, duplicateWarnings) = OwnerReferences.unique(adapted, verb: call.attributes.verb)
+        var (object, duplicateWarnings) = OwnerReferences.unique(adapted, verb: call.attributes.verb)
+        let owners = owners(after: call, from: nil, to: object)
+        if object["metadata", "managedFields"] != nil { object["metadata", "managedFields"] = nil }
         let reader = reader(view)
         let behavior = behavior(call)
         var write = WriteRequest(
@@ -97,7 +99,8 @@ extension ResourceStore {
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
-        outcome.object["metadata", "managedFields"] = owners(after: call, from: nil, to: object)?.tree
+        outcome.object["metadata", "managedFields"] = owners.tree
+        let value = encodedWithinLimit(&outcome.object, call, view)
         outcome.isCreated = true
         let charge = try quotaCharge(write, view)
         if call.isDryRun {
@@ -107,9 +110,7 @@ extension ResourceStore {
         }
         let guards = [.absent(call.key)] + namespaceGuard(call, view) + write.guards
         return WritePlan(
-            txn: Txn(
-                compares: guards,
-                success: [.put(call.key, encoded(outcome.object, call, view), lease: call.lease)] + write.effects),
+            txn: Txn(compares: guards, success: [.put(call.key, value, lease: call.lease)] + write.effects),
             outcome: outcome, charge: charge, annotations: admission.annotations,
             unconverted: unconverted(outcome.object, call))
     }

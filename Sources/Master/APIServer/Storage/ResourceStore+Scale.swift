@@ -1,5 +1,6 @@
 // Writes the scale subresource.
 import API
+import Admission
 import KVCore
 import Objects
 
@@ -8,31 +9,65 @@ extension ResourceStore {
     func updateScale(
         _ call: WriteCall, _ transform: @escaping @Sendable (JSON) throws(StatusError) -> JSON
     ) async throws(StatusError) -> WriteOutcome {
-        // The write is an update of the whole object, but `managedFields` attributes it to `scale`.
-        var parentCall = call
-        parentCall.subresource = ""
-        parentCall.fieldSubresource = "scale"
-        let finalCall = parentCall
+        let parentCall = call.onParentOfScale
         var outcome = try await update(parentCall) { (stored) throws(StatusError) in
-            guard var object = stored else { throw Status.notFound(finalCall.gvr, finalCall.name) }
-            let scale = try transform(Scale.of(object, finalCall.resource))
-            try Self.checkName(scale, finalCall)
-            let replicas = scale["spec", "replicas"]?.int ?? 0
-            if replicas < 0 {
-                let cause = StatusCause(
-                    reason: "FieldValueInvalid",
-                    message: "Invalid value: \(replicas): must be greater than or equal to 0", field: "spec.replicas")
-                throw Status.invalid(Scale.kind, finalCall.name, [cause])
-            }
+            guard let object = stored else { throw Status.notFound(call.gvr, call.name) }
+            let scale = try transform(Scale.of(object, call.resource))
+            try Self.checkName(scale, call)
             let version = scale.resourceVersion
-            if !version.isEmpty && version != object.resourceVersion {
-                throw Status.conflict(finalCall.gvr, finalCall.name)
-            }
-            // The path is `spec.replicas`, or a custom resource's `specReplicasPath`.
-            object.setValue(.int(replicas), at: Scale.replicas(finalCall.resource))
-            return BodyDecoder.Decoded(object: object)
+            let scaled = try Self.scaled(object, to: scale["spec", "replicas"]?.int ?? 0, call)
+            if !version.isEmpty && version != object.resourceVersion { throw Status.conflict(call.gvr, call.name) }
+            return BodyDecoder.Decoded(object: scaled)
         }
         outcome.object = Scale.of(outcome.object, call.resource)
         return outcome
+    }
+
+    /// Applies a Scale. Its manager shares the object's number of replicas with the other managers of that field.
+    func applyScale(
+        _ call: WriteCall, _ request: ApplyRequest, _ decoder: BodyDecoder
+    ) async throws(StatusError) -> WriteOutcome {
+        let config = try Self.validatedConfig(request.config, call, as: Scale.kind)
+        _ = try decoder.check(config, as: Scale.kind)
+        let path = Scale.replicas(call.resource)
+        var outcome = try await commit(call.fence, call.consultation, reading: call.onParentOfScale) {
+            (view) throws(StatusError) in
+            var call = call.onParentOfScale
+            guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
+                throw Status.notFound(call.gvr, call.name)
+            }
+            try Self.checkIdentity(config, old, call)
+            var parentConfig: JSON = ["metadata": ["name": .string(call.name)]]
+            if let replicas = config["spec", "replicas"] { parentConfig.setValue(replicas, at: path) }
+            let result = try merge(parentConfig, call, to: old, force: request.isForced)
+            call.appliedManagedFields = result.managers
+            let scaled = try Self.scaled(old, to: result.object.value(at: path)?.int ?? 0, call)
+            return try planUpdate(call, old: old, kv: kv, scaled, view)
+        }
+        outcome.object = Scale.of(outcome.object, call.resource)
+        return outcome
+    }
+
+    private static func scaled(_ original: JSON, to replicas: Int64, _ call: WriteCall) throws(StatusError) -> JSON {
+        if replicas < 0 {
+            let cause = StatusCause(
+                reason: "FieldValueInvalid", message: "Invalid value: \(replicas): must be greater than or equal to 0",
+                field: "spec.replicas")
+            throw Status.invalid(Scale.kind, call.name, [cause])
+        }
+        var object = original
+        // The path is `spec.replicas`, or a custom resource's `specReplicasPath`.
+        object.setValue(.int(replicas), at: Scale.replicas(call.resource))
+        return object
+    }
+}
+
+extension WriteCall {
+    /// A write to `scale` is an update of the whole object, but `managedFields` attributes it to `scale`.
+    fileprivate var onParentOfScale: WriteCall {
+        var call = self
+        call.subresource = ""
+        call.fieldSubresource = "scale"
+        return call
     }
 }

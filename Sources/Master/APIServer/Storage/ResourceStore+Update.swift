@@ -81,8 +81,8 @@ extension ResourceStore {
         // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
-        // The new `managedFields`; nil if they are not tracked for this object.
-        let owners = owners(after: call, from: old, to: requested)
+        // A binding or an eviction leaves `managedFields` unchanged.
+        let owners = owners(after: call, from: old, to: isServerBuilt ? old : object)
         let charge = try quotaCharge(write, view)
         var plan = planSave(call, old: old, kv: kv, write, owners, behavior, view)
         plan.charge = charge
@@ -93,11 +93,12 @@ extension ResourceStore {
     /// Plans how an admitted update is stored: as a put, as no write if nothing has changed, or as a delete if it
     /// removes the last finalizer of an object that is being deleted.
     private func planSave(
-        _ call: WriteCall, old: JSON, kv: KeyValue, _ write: WriteRequest, _ owners: ManagedFields?,
+        _ call: WriteCall, old: JSON, kv: KeyValue, _ write: WriteRequest, _ owners: ManagedFields,
         _ behavior: any KindBehavior, _ view: KVView
     ) -> WritePlan {
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
-        outcome.object["metadata", "managedFields"] = owners?.tree
+        outcome.object["metadata", "managedFields"] = Self.managedFields(owners, of: outcome.object, replacing: old)
+        let value = encodedWithinLimit(&outcome.object, call, view)
         let object = outcome.object
         if call.isDryRun {
             outcome.object["metadata", "resourceVersion"] = .string(old.resourceVersion)
@@ -112,7 +113,6 @@ extension ResourceStore {
                     success: [.delete(call.key)] + behavior.release(object, view: view) + write.effects),
                 outcome: outcome)
         }
-        let value = encoded(object, call, view)
         // The answer if nothing has changed. A custom resource that a webhook must convert is compared again after the
         // conversion (`unconverted`).
         var unchanged = outcome

@@ -118,6 +118,8 @@ package struct WriteCall: Sendable {
     /// Whether the write was started together with others, so that they share a Raft round.
     var isBatched = false
     var fieldManager = ""
+    /// Whether a controller or the scheduler of this master writes, and not a client over the network.
+    var isInProcess = false
     /// The subresource to record in `managedFields`, if it differs from `subresource`.
     var fieldSubresource: String?
     /// The object's `managedFields`, if an apply has computed them.
