@@ -189,4 +189,29 @@ struct DeletionTests {
             try await cluster.until("no slice") { try await slices().isEmpty }
         }
     }
+
+    /// The lag lets the collector see the pod only after the kind of its owner is gone.
+    @Test func `the dependents of custom objects are deleted with the CustomResourceDefinition`() async throws {
+        try await withCluster(lag: .seconds(2)) { cluster in
+            let client = cluster.client
+            let schema: JSON = ["openAPIV3Schema": ["type": "object"]]
+            let version: JSON = ["name": "v1", "served": true, "storage": true, "schema": schema]
+            var definition: JSON = ["apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"]
+            definition["metadata"] = ["name": "shops.example.com"]
+            definition["spec"] = ["group": "example.com", "scope": "Namespaced", "versions": [version]]
+            definition["spec", "names"] = ["plural": "shops", "kind": "Shop"]
+            _ = try await client.create(.customResourceDefinitions, namespace: nil, definition)
+            let shop = try await cluster.wait("the shop") { () async throws -> JSON? in
+                let shop: JSON = ["apiVersion": "example.com/v1", "kind": "Shop", "metadata": ["name": "s"]]
+                return try await cluster.make(GroupVersionResource("example.com", "v1", "shops"), shop)
+            }
+            var dependent = plainPod("till")
+            dependent["metadata", "ownerReferences"] = [
+                ["apiVersion": "example.com/v1", "kind": "Shop", "name": "s", "uid": .string(shop.uid)]
+            ]
+            _ = try await cluster.make(.pods, dependent)
+            try await client.delete(.customResourceDefinitions, namespace: nil, name: definition.name, DeleteOptions())
+            try await cluster.until("the pod's deletion") { try await isGone(client, .pods, "till") }
+        }
+    }
 }

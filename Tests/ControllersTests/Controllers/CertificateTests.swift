@@ -23,6 +23,19 @@ struct CertificateTests {
         }
     }
 
+    @Test func `the lifetime of a request begins anew with its approval, denial or failure`() {
+        let hour = 3600 * second
+        var late: JSON = ["metadata": ["creationTimestamp": .string(Timestamp.seconds(epoch))]]
+        #expect(CertificatePlan.expiry(late) == epoch + 24 * hour)
+        let time = JSON.string(Timestamp.seconds(epoch + 5 * hour))
+        for (type, hours) in [("Denied", 6), ("Failed", 6), ("Approved", 29)] {
+            late["status", "conditions"] = [["type": .string(type), "status": "True", "lastUpdateTime": time]]
+            #expect(CertificatePlan.expiry(late) == epoch + Int64(hours) * hour, "\(type)")
+        }
+        late["status", "certificate"] = "UEVN"
+        #expect(CertificatePlan.expiry(late) == epoch + 6 * hour)
+    }
+
     @Test func `other names, usages and subjects are left to a human`() {
         let usages: [JSON] = ["client auth"]
         let admin = RequestedIdentity(commonName: "admin", organizations: ["system:masters"])

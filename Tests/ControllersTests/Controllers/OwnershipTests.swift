@@ -30,6 +30,18 @@ struct OwnerGraphTests {
         #expect(graph.verdict(pod) == .keep)
     }
 
+    @Test func `a deleted owner is on record, and one whose resource is no longer served is not`() {
+        var graph = OwnerGraph()
+        for owner in ["deleted", "unserved"] {
+            _ = graph.set(object(.replicaSets, owner))
+            _ = graph.set(object(.pods, "of-\(owner)", owners: [(owner, true)]))
+        }
+        #expect(graph.remove("uid-deleted") == ["uid-of-deleted"])
+        #expect(graph.forget("uid-unserved") == ["uid-of-unserved"])
+        #expect(graph.isDeleted(owner: "uid-deleted"))
+        #expect(!graph.isDeleted(owner: "uid-unserved"))
+    }
+
     @Test func `an unknown owner is looked up before anything is deleted`() {
         var graph = OwnerGraph()
         let pod = object(.pods, "a", owners: [("rs", true)])

@@ -60,6 +60,14 @@ struct AttachPlanTests {
         #expect(plan([attachment("w1")], pods: pods, nodes: [place("w1", attached: [key])]) == [])
     }
 
+    @Test func `a volume that is being deleted is still attached for the pods of its claim`() {
+        var ending = volume()
+        ending["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        let pods = [pod("a", on: "w1")]
+        #expect(plan(of: ending, pods: pods, nodes: [place("w1")]).created(AttachedVolume.attachments).count == 1)
+        #expect(plan([attachment("w1")], of: ending, pods: pods, nodes: [place("w1", attached: [key])]) == [])
+    }
+
     @Test func `drivers that attach nothing, and pods that have ended, need no attachment`() {
         let driver: JSON = ["spec": ["attachRequired": false]]
         #expect(plan(driver: driver, pods: [pod("a", on: "w1")], nodes: [place("w1")]) == [])

@@ -71,6 +71,22 @@ struct ClaimTests {
         }
     }
 
+    @Test func `a reserved volume is bound whatever its class, and one that is too small is passed over`() async throws
+    {
+        try await withCluster { cluster in
+            for (name, size) in [("large", "2Gi"), ("small", "1Mi")] {
+                var reserved = volume(name, size)
+                reserved["spec", "claimRef"] = ["namespace": "default", "name": .string(name)]
+                _ = try await cluster.client.create(.persistentVolumes, namespace: nil, reserved)
+            }
+            _ = try await cluster.client.create(.persistentVolumes, namespace: nil, volume("free", "1Gi"))
+            _ = try await cluster.make(.persistentVolumeClaims, claim("large", storageClass: "other"))
+            _ = try await cluster.make(.persistentVolumeClaims, claim("small", storageClass: ""))
+            #expect(try await bound(cluster, "large")["spec", "volumeName"] == "large")
+            #expect(try await bound(cluster, "small")["spec", "volumeName"] == "free")
+        }
+    }
+
     @Test func `a claim takes the smallest volume that suits it, and leaves it Released`() async throws {
         try await withCluster { cluster in
             let client = cluster.client

@@ -218,4 +218,44 @@ private struct SetStage {
         #expect(changes.summaries.prefix(2) == ["require statefulsets web", "patch pods web-0"])
         #expect(changes.summaries.count == 3)
     }
+
+    /// A set with one pod that never gets ready.
+    private func brokenStage(_ management: String, whenDeleted: String, claims: [String: JSON] = [:]) -> SetStage {
+        let template: JSON = ["metadata": ["name": "data"], "spec": ["accessModes": ["ReadWriteOnce"]]]
+        var stage = SetStage([
+            "replicas": 1, "volumeClaimTemplates": [template], "podManagementPolicy": .string(management),
+            "persistentVolumeClaimRetentionPolicy": ["whenDeleted": .string(whenDeleted), "whenScaled": "Retain"]
+        ])
+        stage.claims = claims
+        for _ in 0..<4 { stage.round(ready: false) }
+        return stage
+    }
+
+    @Test(arguments: ["OrderedReady", "Parallel"])
+    func `with Delete, the set owns the new or reused claim of a pod that is never ready`(_ management: String) {
+        let reused: JSON = ["metadata": ["name": "data-web-0", "namespace": "default"]]
+        for claims in [[:], ["data-web-0": reused]] {
+            let stage = brokenStage(management, whenDeleted: "Delete", claims: claims)
+            #expect(stage.claims["data-web-0"]?.controllerReference?["uid"] == "set-uid")
+        }
+    }
+
+    @Test(arguments: ["OrderedReady", "Parallel"])
+    func `a change to Retain releases the claim of a pod that is not ready`(_ management: String) {
+        var stage = brokenStage(management, whenDeleted: "Delete")
+        stage.settle()
+        stage.round()
+        stage.setReady("web-0", false)
+        #expect(stage.claims["data-web-0"]?.ownerReferences.count == 1)
+        stage.set["spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"] = "Retain"
+        stage.round(ready: false)
+        #expect(stage.claims["data-web-0"]?.ownerReferences.count == 0)
+    }
+
+    @Test func `a change to Delete reaches the claim of an unready pod in a parallel set`() {
+        var stage = brokenStage("Parallel", whenDeleted: "Retain")
+        stage.set["spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"] = "Delete"
+        stage.round(ready: false)
+        #expect(stage.claims["data-web-0"]?.controllerReference?["uid"] == "set-uid")
+    }
 }

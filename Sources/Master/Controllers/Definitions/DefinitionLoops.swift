@@ -35,21 +35,23 @@ struct DefinitionLoops: ControllerArea {
     }
 
     private static func finalizerLoop(_ setup: ControllerSetup) -> Loop {
-        let caches = setup.caches
+        let (caches, collector) = (setup.caches, setup.collector)
         return Loop("crd-finalizer", setup, seed: { caches.definitions.keys }) { key, leader in
             guard let definition = caches.definitions.get(key), definition.isBeingDeleted,
                 definition.finalizers.contains(cleanupFinalizer)
             else { return ReconcileResult() }
-            return await finalize(definition, leader)
+            return await finalize(definition, collector, leader)
         }
     }
 
     /// Deletes the objects of a terminating CRD, and removes the cleanup finalizer once none is left.
-    private static func finalize(_ definition: DefinitionView, _ leader: ActingLeader) async -> ReconcileResult {
+    private static func finalize(
+        _ definition: DefinitionView, _ collector: GarbageCollector, _ leader: ActingLeader
+    ) async -> ReconcileResult {
         var completion = (reason: "NeverEstablished", message: "resource was never established")
         if definition.isConditionTrue("Established") {
             do throws(StatusError) {
-                let remainingCount = try await removeObjects(definition, leader)
+                let remainingCount = try await removeObjects(definition, collector, leader)
                 if remainingCount > 0 { return await reportRemainingObjects(definition, leader) }
             } catch {
                 return ReconcileResult(requeueAfter: 500)
@@ -94,11 +96,13 @@ struct DefinitionLoops: ControllerArea {
     }
 
     /// Deletes every object of the kind. Returns how many are left. No new ones are created: the API refuses them while
-    /// the definition is being deleted.
+    /// the definition is being deleted. Once none is left, the garbage collector learns that these owners are gone.
     private static func removeObjects(
-        _ definition: DefinitionView, _ leader: ActingLeader
+        _ definition: DefinitionView, _ collector: GarbageCollector, _ leader: ActingLeader
     ) async throws(StatusError) -> Int {
         let resource = GroupVersionResource(definition.group, definition.storageVersion, definition.accepted.plural)
+        // Read before the lists, so that an empty list proves the deletion of each of them.
+        let owners = collector.owners(ofKind: GroupVersionKind(definition.group, "", definition.accepted.kind))
         do throws(StatusError) {
             let objects = try await leader.client.list(resource, namespace: nil, ListOptions()).items
             let notYetDeleted = objects.filter { !$0.isBeingDeleted }
@@ -106,8 +110,12 @@ struct DefinitionLoops: ControllerArea {
                 try await leader.client.deleteCollection(
                     resource, namespace: namespace.isEmpty ? nil : namespace, ListOptions(), DeleteOptions())
             }
-            if notYetDeleted.isEmpty { return objects.count }
-            return try await leader.client.list(resource, namespace: nil, ListOptions()).items.count
+            var remaining = objects.count
+            if !notYetDeleted.isEmpty {
+                remaining = try await leader.client.list(resource, namespace: nil, ListOptions()).items.count
+            }
+            if remaining == 0 { collector.recordDeletion(of: owners.union(objects.map(\.uid))) }
+            return remaining
         } catch {
             // The resource is not served, because a built-in resource has the same name. The CRD then has no objects.
             if error.isNotFound { return 0 }

@@ -21,12 +21,14 @@ package final class GarbageCollector: Sendable {
     package init(_ client: any ObjectClient, _ served: ServedResources) {
         let (graph, handlers) = (Locked(OwnerGraph()), Locked(Handlers()))
         (self.graph, self.handlers) = (graph, handlers)
-        sources = OwnershipSources(client, served) { change in
+        sources = OwnershipSources(client, served) { report in
             let current = handlers.withLock { $0 }
-            if case .deleted(let key, _) = change, let slash = key.firstIndex(of: "/") {
-                current.onDelete(String(key[..<slash]))
+            switch report {
+            case .change(.deleted(let key, _)), .unserved(let key, _):
+                if let slash = key.firstIndex(of: "/") { current.onDelete(String(key[..<slash])) }
+            case .change: break
             }
-            for uid in Self.apply(change, graph) { current.enqueue(uid) }
+            for uid in Self.apply(report, graph) { current.enqueue(uid) }
         }
     }
 
@@ -52,14 +54,25 @@ package final class GarbageCollector: Sendable {
     /// The UIDs to enqueue when leadership begins: all objects that may need an action.
     var keys: [String] { graph.withLock { $0.unsettled } }
 
-    /// Applies a change to the graph, and returns the UIDs of the objects to recheck.
-    private static func apply(_ change: InformerChange<Ownership>, _ graph: Locked<OwnerGraph>) -> [String] {
+    /// The UIDs of the owners of a kind to which any object refers.
+    func owners(ofKind kind: GroupVersionKind) -> Set<String> { graph.withLock { $0.owners(ofKind: kind) } }
+
+    /// Reports objects that the API server no longer has. Call it before their kind stops being served, because the
+    /// kind's informer may stop before it sees the deletions.
+    func recordDeletion(of owners: Set<String>) {
+        let enqueue = handlers.withLock { $0 }.enqueue
+        for uid in graph.withLock({ $0.recordDeletion(of: owners) }) { enqueue(uid) }
+    }
+
+    /// Applies a report to the graph, and returns the UIDs of the objects to recheck.
+    private static func apply(_ report: OwnershipSources.Report, _ graph: Locked<OwnerGraph>) -> [String] {
         graph.withLock { graph in
-            switch change {
-            case .added(_, let object): graph.set(object)
-            case .updated(_, let old, let new):
+            switch report {
+            case .change(.added(_, let object)): graph.set(object)
+            case .change(.updated(_, let old, let new)):
                 (old.uid == new.uid ? [] : graph.remove(old.uid)) + graph.set(new)
-            case .deleted(_, let object): graph.remove(object.uid)
+            case .change(.deleted(_, let object)): graph.remove(object.uid)
+            case .unserved(_, let object): graph.forget(object.uid)
             }
         }
     }
@@ -108,11 +121,13 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Whether an owner exists; nil if the API server does not respond. An owner of an unserved kind counts as
-    /// existing, so that nothing is deleted wrongly.
+    /// existing unless its deletion is on record, so that nothing is deleted wrongly.
     private func exists(_ owner: OwnedObject.Reference, for object: OwnedObject, _ leader: ActingLeader) async -> Bool?
     {
         let kind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
-        guard let served = sources.resource(of: kind) else { return true }
+        guard let served = sources.resource(of: kind) else {
+            return !graph.withLock { $0.isDeleted(owner: owner.uid) }
+        }
         // A cluster-scoped object cannot have a namespaced owner. As in Kubernetes, such an object is never collected.
         if served.isNamespaced && object.target.namespace.isEmpty { return true }
         do throws(StatusError) {

@@ -12,6 +12,11 @@ package final class OwnedObject: Sendable {
         package var name: String
         package var uid: String
         package var blocksOwnerDeletion: Bool
+
+        /// Whether the owner has this group and kind, in any version.
+        func isOfKind(_ wanted: GroupVersionKind) -> Bool {
+            kind == wanted.kind && GroupVersionKind(apiVersion: apiVersion, kind: kind).group == wanted.group
+        }
     }
 
     package let resource: GroupVersionResource

@@ -26,6 +26,7 @@ package struct OwnerGraph: Sendable {
     private var plainObjects: [UIDHash: PlainObject.Place] = [:]
     /// The UIDs of each owner's dependents, by the owner's UID. The owner itself need not be in `objects`.
     private var dependents: [UIDHash: Set<String>] = [:]
+    private var deletedOwners = DeletedOwners()
 
     package init() {}
 
@@ -39,12 +40,24 @@ package struct OwnerGraph: Sendable {
 
     /// The sorted UIDs of the objects that have an owner of this group and kind, in any version.
     package func dependents(ofKind kind: GroupVersionKind) -> [String] {
-        objects.values.filter { object in
-            object.owners.contains { owner in
-                let ownerKind = GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind)
-                return ownerKind.kind == kind.kind && ownerKind.group == kind.group
-            }
-        }.map(\.target.uid).sorted()
+        objects.values.filter { $0.owners.contains { $0.isOfKind(kind) } }.map(\.target.uid).sorted()
+    }
+
+    /// The UIDs in all owner references of this group and kind.
+    func owners(ofKind kind: GroupVersionKind) -> Set<String> {
+        Set(objects.values.flatMap { $0.owners.filter { $0.isOfKind(kind) }.map(\.uid) })
+    }
+
+    /// Whether the owner is known to be deleted, without a lookup in the API server.
+    package func isDeleted(owner uid: String) -> Bool { deletedOwners.contains(UIDHash(uid)) }
+
+    /// Records the deletion of owners, and returns the UIDs of the objects to recheck.
+    mutating func recordDeletion(of owners: Set<String>) -> [String] {
+        // The owners with dependents come last, so that the limit of the record drops the others first.
+        for uid in owners { deletedOwners.insert(UIDHash(uid)) }
+        let withDependents = owners.filter { dependents[UIDHash($0)] != nil }.sorted()
+        for uid in withDependents { deletedOwners.insert(UIDHash(uid)) }
+        return withDependents.flatMap { dependents(of: $0) }
     }
 
     /// The sorted UIDs of the objects that are being deleted, or that have an owner which is not known to be live.
@@ -84,6 +97,15 @@ package struct OwnerGraph: Sendable {
     package mutating func remove(_ uid: String) -> [String] { remove(UIDHash(uid)) }
 
     mutating func remove(_ key: UIDHash) -> [String] {
+        if dependents[key] != nil { deletedOwners.insert(key) }
+        return forget(key)
+    }
+
+    /// Removes an object that may still exist, because its resource is no longer served. Returns the UIDs of the
+    /// objects to recheck.
+    package mutating func forget(_ uid: String) -> [String] { forget(UIDHash(uid)) }
+
+    mutating func forget(_ key: UIDHash) -> [String] {
         if plainObjects.removeValue(forKey: key) != nil { return (dependents[key] ?? []).sorted() }
         guard let removed = objects.removeValue(forKey: key) else { return [] }
         for owner in removed.owners { unlink(removed.target.uid, from: owner.uid) }

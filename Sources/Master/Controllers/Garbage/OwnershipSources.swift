@@ -9,6 +9,11 @@ final class OwnershipSources: Sendable {
         var served: ServedResource
         var informer: Informer<Ownership>
     }
+    enum Report: Sendable {
+        case change(InformerChange<Ownership>)
+        /// The object's resource is no longer served in this version. The object may still exist.
+        case unserved(key: String, Ownership)
+    }
     private struct State {
         /// The informers by group and resource, without the version.
         var sources: [String: Source] = [:]
@@ -19,12 +24,12 @@ final class OwnershipSources: Sendable {
 
     private let client: any ObjectClient
     private let served: ServedResources
-    private let handler: @Sendable (InformerChange<Ownership>) -> Void
+    private let handler: @Sendable (Report) -> Void
     private let state = Mutex(State())
 
     init(
         _ client: any ObjectClient, _ served: ServedResources,
-        _ handler: @escaping @Sendable (InformerChange<Ownership>) -> Void
+        _ handler: @escaping @Sendable (Report) -> Void
     ) {
         self.client = client
         self.served = served
@@ -88,7 +93,7 @@ final class OwnershipSources: Sendable {
         }
         for source in obsolete { retire(source) }
         for source in started {
-            source.informer.onChange(handler)
+            source.informer.onChange { [handler] in handler(.change($0)) }
             source.informer.start()
         }
         return started
@@ -101,12 +106,12 @@ final class OwnershipSources: Sendable {
         return Source(served: served, informer: Informer(client, scope) { Ownership(OwnedObject(resource, $0)) })
     }
 
-    /// Stops an informer and reports its objects as deleted. If the resource is still served in another version, that
+    /// Stops an informer and reports its objects as unserved. If the resource is still served in another version, that
     /// version's informer adds them again.
     private func retire(_ source: Source) {
         source.informer.stop()
         for key in source.informer.keys {
-            if let object = source.informer.get(key) { handler(.deleted(key: key, object)) }
+            if let object = source.informer.get(key) { handler(.unserved(key: key, object)) }
         }
     }
 

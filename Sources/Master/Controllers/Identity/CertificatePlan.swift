@@ -128,15 +128,29 @@ package enum CertificatePlan {
             && (request["status", "certificate"]?.string ?? "").isEmpty
     }
 
-    static let decidedLifetimeMilliseconds: Int64 = 3_600_000
-    private static let pendingLifetimeMilliseconds: Int64 = 86_400_000
+    private static let hourMilliseconds: Int64 = 3_600_000
+    private static let dayMilliseconds: Int64 = 86_400_000
 
-    /// The age in milliseconds at which a request is deleted: a day if it is pending, and an hour if it is decided.
-    package static func lifetime(_ request: JSON) -> Int64 {
-        let isDecided =
-            request.condition("Approved") != nil || request.condition("Denied") != nil
-            || request.condition("Failed") != nil
-        return isDecided ? decidedLifetimeMilliseconds : pendingLifetimeMilliseconds
+    /// Whether the request is neither approved nor denied nor failed.
+    static func isPending(_ request: JSON) -> Bool {
+        ["Approved", "Denied", "Failed"].allSatisfy { request.condition($0) == nil }
+    }
+
+    /// The time at which a request is deleted, in milliseconds since 1970: an hour after its denial, its failure or,
+    /// if it has a certificate, its approval. A request that waits for a decision or for its signer gets a day.
+    package static func expiry(_ request: JSON) -> Int64 {
+        let isIssued = !(request["status", "certificate"]?.string ?? "").isEmpty
+        let lifetimes = [
+            ("Approved", isIssued ? hourMilliseconds : dayMilliseconds), ("Denied", hourMilliseconds),
+            ("Failed", hourMilliseconds)
+        ]
+        let expiries = lifetimes.compactMap { type, lifetime -> Int64? in
+            guard let condition = request.condition(type) else { return nil }
+            // The approving client sets this time, and its clock may be behind.
+            let decidedAt = Timestamp.milliseconds(condition["lastUpdateTime"]?.string ?? "") ?? 0
+            return max(decidedAt, request.createdAt) &+ lifetime
+        }
+        return expiries.min() ?? request.createdAt &+ dayMilliseconds
     }
 }
 
@@ -150,9 +164,8 @@ struct CertificateController: Sendable {
     let joins: JoinReview
 
     func reconcile(_ request: JSON, _ leader: ActingLeader) async -> ReconcileResult {
-        let age = leader.now() &- request.createdAt
-        let lifetime = CertificatePlan.lifetime(request)
-        if age > lifetime {
+        let remaining = CertificatePlan.expiry(request) &- leader.now()
+        if remaining < 0 {
             return await leader.perform([
                 .delete(.certificateSigningRequests, Target(request), DeleteOptions(uid: request.uid))
             ])
@@ -179,9 +192,8 @@ struct CertificateController: Sendable {
         }
         guard CertificatePlan.needsSignature(request) else {
             // Recheck a pending request regularly, because the requested address may become free.
-            let isPending = lifetime > CertificatePlan.decidedLifetimeMilliseconds
-            return ReconcileResult(
-                requeueAfter: min(lifetime - age + 1000, isPending ? Self.recheckMilliseconds : .max))
+            let recheck = CertificatePlan.isPending(request) ? Self.recheckMilliseconds : .max
+            return ReconcileResult(requeueAfter: min(remaining + 1000, recheck))
         }
         return await sign(request, encodedRequest, leader)
     }

@@ -44,7 +44,7 @@ package enum AttachPlan {
             let node = attachment["spec", "nodeName"]?.string ?? ""
             return attachment.name == AttachedVolume.attachment(driver: driver, handle: handle, node: node)
         }
-        let needsAttachment = inputs.driver?["spec", "attachRequired"] != false && !inputs.volume.isBeingDeleted
+        let needsAttachment = inputs.driver?["spec", "attachRequired"] != false
         let users = needsAttachment ? inputs.pods.filter { !$0.isFinished && inputs.nodes[$0.nodeName] != nil } : []
         let wantedNodes = Set(users.map(\.nodeName))
         let planner = AttachmentPlanner(

@@ -31,14 +31,18 @@ enum ClaimPlan {
         if claim.annotations[bindCompletedAnnotation] != nil { return checkBoundClaim(inputs) }
         if claim.isBeingDeleted { return [] }
         if claim["spec", "volumeName"]?.string?.isEmpty == false { return bindToNamedVolume(inputs) }
-        if let volume = inputs.reservedVolumes.first(where: { VolumeMatch.isReserved($0, for: claim) }) {
-            if let problem = VolumeMatch.problem(volume, claim) {
-                return markPending(claim) + [
-                    .event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem))
-                ]
-            }
-            return bind(volume, claim)
+        var warnings: [Change] = []
+        for volume in inputs.reservedVolumes where VolumeMatch.isReserved(volume, for: claim) && !volume.isBeingDeleted
+        {
+            guard let problem = VolumeMatch.problem(volume, claim) else { return bind(volume, claim) }
+            warnings.append(.event(claim, warning: true, "VolumeMismatch", mismatchMessage(volume, problem)))
         }
+        return warnings + findVolume(inputs)
+    }
+
+    /// Binds a claim to a free volume, or has one provisioned.
+    private static func findVolume(_ inputs: ClaimInputs) -> [Change] {
+        let claim = inputs.claim
         // The scheduler sets the `selectedNode` annotation once it has chosen a node for the first pod.
         let waitsForConsumer =
             inputs.storageClass?["volumeBindingMode"] == "WaitForFirstConsumer"

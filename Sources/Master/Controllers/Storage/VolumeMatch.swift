@@ -19,10 +19,13 @@ enum VolumeMatch {
             && (uid.isEmpty || uid == claim.uid)
     }
 
-    /// Returns the reason why a volume does not satisfy a claim, or nil if it does.
+    /// Returns the reason why a volume does not satisfy a claim, or nil if it does. A volume that is reserved for the
+    /// claim may have another class, because a claim without a class gets the default one.
     static func problem(_ volume: JSON, _ claim: JSON) -> String? {
         if capacity(volume) < requestedStorage(claim) { return "requested PV is too small" }
-        if volume.storageClassName != claim.storageClassName { return "storageClassName does not match" }
+        if volume.storageClassName != claim.storageClassName && !isReserved(volume, for: claim) {
+            return "storageClassName does not match"
+        }
         let modes = volume["spec", "accessModes"]?.elements ?? []
         if !(claim["spec", "accessModes"]?.elements ?? []).allSatisfy(modes.contains) {
             return "incompatible accessMode"

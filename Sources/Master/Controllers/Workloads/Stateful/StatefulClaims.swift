@@ -62,15 +62,40 @@ struct StatefulClaims: Sendable {
         claim["metadata", "namespace"] = .string(set.namespace)
         claim["metadata", "labels"] = JSON(labels)
         claim["spec"] = template["spec"]
+        if deletesWithSet, !claim.ownerReferences.contains(where: { $0["controller"] == true }) {
+            let owners = claim.ownerReferences + [set.controllerReference(StatefulPlan.kind)]
+            claim["metadata", "ownerReferences"] = .array(owners)
+        }
         return claim
     }
 
-    /// Updates those claims of a pod whose owner references do not match the retention policy. `isCondemned` means that
-    /// a scale-down removes the pod.
-    func ownerUpdates(_ pod: PodView, _ ordinal: Int64, isCondemned: Bool) -> [Change] {
+    /// Gives the claims of an ordinal the owner with which the retention policy deletes them. `pod` is nil while the
+    /// pod is being created. `isCondemned` means that a scale-down removes the pod.
+    func adoptions(_ ordinal: Int64, _ pod: PodView?, isCondemned: Bool) -> [Change] {
+        guard let owner = wantedOwner(pod, isCondemned: isCondemned) else { return [] }
+        return updates(ordinal, pod, owner)
+    }
+
+    /// Removes the set and the pod from the owners of those claims that the retention policy keeps.
+    func releases(_ ordinal: Int64, _ pod: PodView, isCondemned: Bool) -> [Change] {
+        if case .some = wantedOwner(pod, isCondemned: isCondemned) { return [] }
+        return updates(ordinal, pod, JSON?.none)
+    }
+
+    /// The owner reference that the retention policy demands; nil if the policy keeps the claims.
+    private func wantedOwner(_ pod: PodView?, isCondemned: Bool) -> JSON? {
+        if let pod, deletesWhenScaled && isCondemned {
+            // `controllerReference` reads only the name and the UID, so this stands in for the pod's object.
+            let owner: JSON = ["metadata": ["name": .string(pod.name), "uid": .string(pod.uid)]]
+            return owner.controllerReference(Self.podKind)
+        }
+        return deletesWithSet ? set.controllerReference(StatefulPlan.kind) : JSON?.none
+    }
+
+    private func updates(_ ordinal: Int64, _ pod: PodView?, _ wanted: JSON?) -> [Change] {
         templates.compactMap { template in
             guard var claim = lookUpClaim(name(template, ordinal)), !claim.isBeingDeleted,
-                let owners = owners(of: claim, pod, isCondemned: isCondemned)
+                let owners = owners(of: claim, ordinal, pod, wanted)
             else { return nil }
             claim["metadata", "ownerReferences"] = owners.isEmpty ? JSON?.none : .array(owners)
             return .update(Self.resource, claim)
@@ -79,26 +104,18 @@ struct StatefulClaims: Sendable {
 
     /// Returns the owner references that a claim should have. Returns nil if they are already correct, or if they refer
     /// to an earlier StatefulSet or pod of the same name.
-    private func owners(of claim: JSON, _ pod: PodView, isCondemned: Bool) -> [JSON]? {
+    private func owners(of claim: JSON, _ ordinal: Int64, _ pod: PodView?, _ owner: JSON?) -> [JSON]? {
         func isOurs(_ owner: JSON) -> Bool {
             (owner["kind"] == "StatefulSet" && owner["name"]?.string == set.name)
-                || (owner["kind"] == "Pod" && owner["name"]?.string == pod.name)
+                || (owner["kind"] == "Pod" && owner["name"]?.string == "\(set.name)-\(ordinal)")
         }
         let all = claim.ownerReferences
         let ours = all.filter(isOurs)
         let others = all.filter { !isOurs($0) }
-        guard ours.allSatisfy({ [set.uid, pod.uid].contains($0["uid"]?.string ?? "") }) else { return nil }
+        guard ours.allSatisfy({ [set.uid, pod?.uid].contains($0["uid"]?.string ?? "") }) else { return nil }
         var wanted: [JSON] = []
         // A claim that has another controller gets no owner from this set.
-        if !others.contains(where: { $0["controller"] == true }) {
-            if deletesWhenScaled && isCondemned {
-                // `controllerReference` reads only the name and the UID, so this stands in for the pod's object.
-                let owner: JSON = ["metadata": ["name": .string(pod.name), "uid": .string(pod.uid)]]
-                wanted = [owner.controllerReference(Self.podKind)]
-            } else if deletesWithSet {
-                wanted = [set.controllerReference(StatefulPlan.kind)]
-            }
-        }
+        if let owner, !others.contains(where: { $0["controller"] == true }) { wanted = [owner] }
         let isCorrect =
             ours.count == wanted.count
             && zip(ours, wanted).allSatisfy { $0["uid"] == $1["uid"] && $0["controller"] == true }

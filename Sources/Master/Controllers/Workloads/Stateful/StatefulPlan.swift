@@ -97,8 +97,12 @@ package struct StatefulPlan: Sendable {
     /// Here and below, `current` and `update` are ControllerRevisions: the one that the pods had before the rolling
     /// update, and the one with the set's present template.
     private mutating func run(_ current: JSON, _ update: JSON) {
+        // `Retain` takes effect even while an ordered set waits for a pod: a broken set is the one that gets deleted.
+        for member in all {
+            changes += claims.releases(member.ordinal, member.pod, isCondemned: !range.contains(member.ordinal))
+        }
         guard syncReplicas(current, update) else { return }
-        for member in condemned { changes += claims.ownerUpdates(member.pod, member.ordinal, isCondemned: true) }
+        for member in condemned { changes += claims.adoptions(member.ordinal, member.pod, isCondemned: true) }
         guard deleteCondemned() else { return }
         self.update(to: update.name)
     }
@@ -129,8 +133,8 @@ package struct StatefulPlan: Sendable {
         return true
     }
 
-    /// Deletes a finished pod, or repairs the labels and claims of a live one. Returns false if the pod is not ready
-    /// or, in an ordered StatefulSet, not yet available.
+    /// Deletes a finished pod, or repairs the labels and claims of a live one. Returns false if an ordered
+    /// StatefulSet must wait for the pod.
     private mutating func syncPod(_ member: StatefulPod) -> Bool {
         let pod = member.pod
         if pod.isFinished {
@@ -138,7 +142,7 @@ package struct StatefulPlan: Sendable {
             return false
         }
         if pod.phase == "Pending", let missing = claims.missing(member.ordinal) { createClaims(missing, pod.name) }
-        guard isReady(pod), isAvailable(pod) || !isOrdered else { return false }
+        if isOrdered && !(isReady(pod) && isAvailable(pod)) { return false }
         if pod.labels[Self.nameLabel] != pod.name {
             let labels: JSON = [
                 Self.nameLabel: .string(pod.name), Self.indexLabel: .string(String(member.ordinal))
@@ -146,7 +150,7 @@ package struct StatefulPlan: Sendable {
             let patch: JSON = ["metadata": ["labels": labels, "uid": .string(pod.uid)]]
             changes += [.patch(.pods, Target(pod), .strategic, patch), event("Update", pod.name)]
         }
-        changes += claims.ownerUpdates(pod, member.ordinal, isCondemned: false)
+        changes += claims.adoptions(member.ordinal, pod, isCondemned: false)
         return true
     }
 
@@ -168,6 +172,7 @@ package struct StatefulPlan: Sendable {
         createClaims(missing, name)
         let isBelowPartition = ordinal < range.lowerBound + partition
         changes += [.create(.pods, pod(name, ordinal, isBelowPartition ? current : update)), event("Create", name)]
+        changes += claims.adoptions(ordinal, nil, isCondemned: false)
     }
 
     /// The partition of the rolling update: this many pods, from the lowest ordinal, keep the current revision.
