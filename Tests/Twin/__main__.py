@@ -1,0 +1,96 @@
+"""Sends the same seeded actions to Tern and to Kubernetes, and prints where they differ.
+
+Exit status: 0 without a difference, 1 with one, 2 if the twin could not run.
+"""
+import argparse
+import http.client
+import math
+import random
+import signal
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+
+import accepted
+import definitions
+import kinds
+import manifests
+from answers import Answers
+from compare import Aspect
+from search import Limits, Search
+from servers import ControlPlane, Kubernetes, Tern
+from walks import Source
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="sh Tests/Twin/run.sh", description=__doc__)
+    parser.add_argument("--reference", type=Path, required=True, help=argparse.SUPPRESS)
+    parser.add_argument("--program", type=Path, default=Path(".build/release/tern"), help="the program of Tern")
+    parser.add_argument("--itself", action="store_true", help="compare Kubernetes with a second Kubernetes")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="of the first walk; default: random")
+    parser.add_argument("--steps", type=int, default=2000, help="start no walk after this many actions")
+    parser.add_argument("--seconds", type=float, default=math.inf, help="start no walk after this time")
+    parser.add_argument("--shrink-seconds", type=float, default=30, help="the time for shrinking one difference")
+    parser.add_argument("--kinds", default="", help="comma-separated, such as Deployment,Custom; default: all")
+    parser.add_argument("--objects", choices=["valid", "schema", "all"], default="valid", help="how objects are made")
+    parser.add_argument("--ignore", type=Aspect, choices=list(Aspect), action="append", default=[],
+                        help="leave this out of the comparison; may be repeated")
+    parser.add_argument("--keep-going", action="store_true", help="print each distinct difference once, and count it")
+    return parser.parse_args()
+
+
+def _start(options: argparse.Namespace, stack: ExitStack) -> list[ControlPlane]:
+    """The control plane under test, then the reference."""
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="twin-")))
+    place = (options.reference, folder / "tested", "127.0.0.2")
+    tested = Kubernetes(*place) if options.itself else Tern(options.program.absolute(), *place)
+    planes: list[ControlPlane] = [tested, Kubernetes(options.reference, folder / "reference", "127.0.0.3")]
+    for plane in planes:
+        stack.callback(plane.end)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(ControlPlane.start, planes))
+    return planes
+
+
+def _sources(options: argparse.Namespace, planes: list[ControlPlane]) -> list[Source]:
+    found = manifests.sources() + definitions.sources() + kinds.sources(planes[1].client)
+    found = [source for source in found if options.objects in ("all", source.objects)]
+    names, wanted = {source.name for source in found}, set(filter(None, options.kinds.split(",")))
+    if unknown := wanted - names - {source.full_name for source in found}:
+        raise RuntimeError(f"no such kind: {', '.join(sorted(unknown))}. The kinds are {', '.join(sorted(names))}")
+    return [source for source in found if not wanted or wanted & {source.name, source.full_name}]
+
+
+def _search(options: argparse.Namespace, planes: list[ControlPlane]) -> bool:
+    """Whether the servers agreed."""
+    mode = Answers(planes, _sources(options, planes), Aspect.MANAGED_FIELDS not in options.ignore)
+    limits = Limits(options.steps, options.seconds, options.shrink_seconds, options.keep_going)
+    search = Search(mode, [] if options.itself else accepted.read(), set(options.ignore), limits)
+    print(f"from seed {options.seed}", flush=True)
+    try:
+        search.run(options.seed)
+    except (OSError, http.client.HTTPException, RuntimeError) as error:
+        seed = options.seed + search.walk_count
+        print(f"twin: the walk of seed {seed} failed ({mode.replay_options(seed)}): {error!r}", file=sys.stderr)
+        for plane in planes:
+            plane.check()
+        raise
+    finally:
+        print("\n" + search.summary())
+    return not search.findings
+
+
+def main() -> int:
+    options = _options()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with ExitStack() as stack:
+            return 0 if _search(options, _start(options, stack)) else 1
+    except (OSError, http.client.HTTPException, RuntimeError, KeyboardInterrupt) as error:
+        print(f"twin: {str(error) or 'interrupted'}", file=sys.stderr)
+        return 2
+
+
+sys.exit(main())

@@ -1,0 +1,28 @@
+"""Reads accepted.toml, the list of the differences that Tern has on purpose."""
+import re
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from compare import Difference
+
+FILE = Path(__file__).with_name("accepted.toml")
+
+
+@dataclass(frozen=True)
+class Accepted:
+    """Each field but `reason` is a regular expression, which is searched for in its part of a difference."""
+    reason: str
+    signature: str
+    kind: str = ""
+    tern: str = ""
+    kubernetes: str = ""
+
+    def covers(self, kind: str, difference: Difference) -> bool:
+        pairs = [(self.signature, difference.signature), (self.kind, kind), (self.tern, difference.ours),
+                 (self.kubernetes, difference.theirs)]
+        return all(re.search(pattern, words) for pattern, words in pairs)
+
+
+def read() -> list[Accepted]:
+    return [Accepted(**entry) for entry in tomllib.loads(FILE.read_text()).get("difference", [])]

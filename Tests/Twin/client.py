@@ -1,0 +1,87 @@
+"""The administrator's two ways to an API server: bare HTTP requests, and kubectl."""
+import http.client
+import json
+import re
+import ssl
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from tree import JSON, text
+
+PORT = 6443
+REQUEST_SECONDS_MAX = 30
+
+
+@dataclass(frozen=True)
+class Answer:
+    """`code` is an HTTP status, or the exit status of kubectl."""
+    code: int
+    body: JSON = None
+    warnings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """Files in PEM format."""
+    authority: Path
+    certificate: Path
+    key: Path
+
+
+class Client:
+    """One connection to one API server. Only one thread at a time may use it."""
+
+    def __init__(self, address: str, credentials: Credentials, kubectl: Path, folder: Path) -> None:
+        context = ssl.create_default_context(cafile=credentials.authority)
+        context.load_cert_chain(credentials.certificate, credentials.key)
+        self.connection = http.client.HTTPSConnection(address, PORT, context=context, timeout=REQUEST_SECONDS_MAX)
+        self.folder = folder
+        self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
+        cluster = {"server": f"https://{address}:{PORT}", "certificate-authority": str(credentials.authority)}
+        user = {"client-certificate": str(credentials.certificate), "client-key": str(credentials.key)}
+        (folder / "kubeconfig").write_text(text({
+            "apiVersion": "v1", "kind": "Config", "current-context": "twin",
+            "clusters": [{"name": "twin", "cluster": cluster}], "users": [{"name": "twin", "user": user}],
+            "contexts": [{"name": "twin", "context": {"cluster": "twin", "user": "twin"}}]}))
+
+    def send(self, method: str, path: str, body: JSON = None, form: str = "json", user: str = "") -> Answer:
+        """`form` is the media type after `application/`. `user` is a user to impersonate."""
+        headers = {"content-type": f"application/{form}", "accept": "application/json", "user-agent": "twin"}
+        if user:
+            headers |= {"impersonate-user": user, "impersonate-group": "system:masters"}
+        try:
+            self.connection.request(method, path, None if body is None else text(body).encode(), headers)
+            response = self.connection.getresponse()
+            content = response.read().decode(errors="replace")
+        except (OSError, http.client.HTTPException):
+            self.connection.close()
+            raise
+        warnings = tuple(_warning(line) for line in response.headers.get_all("warning") or [])
+        try:
+            return Answer(response.status, json.loads(content), warnings)
+        except ValueError:
+            return Answer(response.status, {"kind": "Status", "message": content}, warnings)
+
+    def require(self, method: str, path: str, body: JSON = None) -> JSON:
+        """Sends a request that must succeed."""
+        answer = self.send(method, path, body)
+        if answer.code >= 300:
+            raise RuntimeError(f"{self.folder.name}: {method} {path}: {answer.code} {text(answer.body)}")
+        return answer.body
+
+    def kubectl(self, arguments: list[str], manifest: JSON) -> Answer:
+        """Runs kubectl with `manifest` as its input. What it prints becomes the message of a Status."""
+        result = subprocess.run(
+            [*self.command, *arguments], input=text(manifest), capture_output=True, text=True,
+            timeout=REQUEST_SECONDS_MAX, env={"HOME": str(self.folder)})
+        lines = (result.stdout + result.stderr).splitlines()
+        warnings = tuple(line.removeprefix("Warning: ") for line in lines if line.startswith("Warning: "))
+        message = "\n".join(line for line in lines if not line.startswith("Warning: "))
+        return Answer(result.returncode, {"kind": "Status", "message": message}, warnings)
+
+
+def _warning(header: str) -> str:
+    """The text of a header `299 - "text"`. Python reads headers as Latin-1."""
+    quoted = header.encode("latin-1").decode(errors="replace").removeprefix('299 - "').removesuffix('"')
+    return re.sub(r"\\(.)", r"\1", quoted)

@@ -1,0 +1,86 @@
+"""Tests of the twin's pure parts: python3 -m unittest discover -s Tests/Twin"""
+import unittest
+from datetime import UTC, datetime
+from random import Random
+
+import accepted
+import definitions
+import manifests
+from actions import Action, Subject, Verb, Walk
+from client import Answer
+from commands import commands
+from compare import Outcome, differences
+from normalise import Normaliser
+from shrink import shrink
+from tree import JSON, get
+from walks import plan
+
+SUBJECT = Subject("v1", "ConfigMap", "configmaps")
+NOW = datetime(2030, 5, 5, tzinfo=UTC)
+
+
+def signatures(ours: JSON, theirs: JSON) -> list[str]:
+    outcomes = [Outcome(Answer(200, side), side, True) for side in (ours, theirs)]
+    return [each.signature for each in differences(*outcomes)]
+
+
+def owners(*entries: tuple[str, JSON]) -> JSON:
+    return {"metadata": {"managedFields": [
+        {"manager": name, "operation": "Apply", "fieldsV1": fields} for name, fields in entries]}}
+
+
+class Normalising(unittest.TestCase):
+    def test_a_node_port_that_changes_gets_another_number(self) -> None:
+        normaliser = Normaliser(NOW)
+        seen = [normaliser.document({"nodePort": port})["nodePort"] for port in (31000, 31000, 32000, 30010)]
+        self.assertEqual(seen, ["<port 1>", "<port 1>", "<port 2>", 30010])
+
+    def test_only_the_current_time_is_replaced(self) -> None:
+        times = ["2030-05-05T10:00:00Z", "2020-01-01T00:00:00Z"]
+        self.assertEqual(Normaliser(NOW).document(times), ["<now>", times[1]])
+
+    def test_empty_values_and_the_order_of_lists_stay(self) -> None:
+        document = {"a": [2, 1], "b": {}, "c": None, "d": "", "e": []}
+        self.assertEqual(Normaliser(NOW).document(document), document)
+
+
+class Comparing(unittest.TestCase):
+    def test_the_order_of_a_list_is_a_difference(self) -> None:
+        self.assertEqual(signatures({"a": [1, 2]}, {"a": [2, 1]}), ["object: order of a"])
+
+    def test_null_differs_from_an_absent_field_and_zero_from_false(self) -> None:
+        self.assertEqual(signatures({"a": None, "b": 0}, {"b": False}), ["object: adds a", "object: b"])
+
+    def test_the_order_of_managers_is_no_difference(self) -> None:
+        first, second = ("a", {"f:x": {}}), ("b", {"f:y": {}})
+        self.assertEqual(signatures(owners(first, second), owners(second, first)), [])
+
+    def test_an_owned_parent_is_a_difference(self) -> None:
+        found = signatures(owners(("a", {"f:x": {"f:y": {}}})), owners(("a", {"f:x": {".": {}, "f:y": {}}})))
+        self.assertEqual(found, ["managedFields: Apply lacks x.(itself)"])
+
+    def test_each_accepted_difference_has_a_reason_and_a_signature(self) -> None:
+        self.assertTrue(all(entry.reason and entry.signature for entry in accepted.read()))
+
+
+class Shrinking(unittest.TestCase):
+    def test_only_the_actions_and_fields_that_matter_remain(self) -> None:
+        def shows(walk: Walk) -> bool:
+            seen = [get(action.body, "data", "a") for action in walk.actions]
+            return "3" in seen and "7" in seen
+
+        actions = tuple(Action(Verb.MERGE, {"data": {"a": str(n), "b": "x"}, "c": [1, 2]}) for n in range(10))
+        bodies = [action.body for action in shrink(Walk(SUBJECT, actions), shows).actions]
+        self.assertEqual(bodies, [{"data": {"a": "3"}}, {"data": {"a": "7"}}])
+
+    def test_fixed_actions_stay_whole(self) -> None:
+        actions = (Action(Verb.CREATE, {"a": 1}), Action(Verb.MERGE, {"a": 2}))
+        self.assertEqual(shrink(Walk(SUBJECT, actions, fixed_count=1), lambda _: True).actions, actions[:1])
+
+
+class Planning(unittest.TestCase):
+    def test_a_seed_gives_the_same_commands_again(self) -> None:
+        for source in manifests.sources() + definitions.sources():
+            for seed in range(20):
+                first, second = (commands(plan(source.example(seed), Random(seed))) for _ in range(2))
+                self.assertEqual(first, second)
