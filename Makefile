@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball test test-vm test-install test-compose test-upgrade lint format flags sim chaos chaos-check bench fuzz
+.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade lint format flags sim chaos chaos-check bench fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -9,47 +9,57 @@ WHAT ?=
 RUNS ?= 5
 KILLS ?= 30
 UPSTREAM ?=
-SWIFT_FLAGS := -c release
 PREFIX ?= /usr/local
 DESTDIR ?=
 PROGRAM ?= .build/release/tern
 # The commit that the program reports. A tree without git can name it: make TERN_BUILD="COMMIT SECONDS archive".
-export TERN_BUILD := $(shell sh Sources/tern/Scripts/stamp.sh)
+export TERN_BUILD := $(shell sh scripts/stamp.sh)
 # Installs missing headers. Where that fails, the compiler may still find them in another place.
-headers = { sh Sources/tern/Scripts/packages.sh compile || echo "building without these packages"; }
+headers = { sh scripts/packages.sh compile || echo "building without these packages"; }
 # Quiet but for errors; what does not build is not run.
-quietly = @$(headers) && mkdir -p .build && { swift build $(SWIFT_FLAGS) $(1) > .build/make.log 2>&1 \
+quietly = @$(headers) && mkdir -p .build && { sh scripts/build.sh release $(1) > .build/make.log 2>&1 \
 	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
 
 # Packages are made from the release program, unless PROGRAM names another one.
-program = $(if $(filter .build/release/tern,$(PROGRAM)),$(call quietly,--product tern))
+program = $(if $(filter .build/release/tern,$(PROGRAM)),$(call quietly,--product $(1)))
+run_tests = .build/release/ternPackageTests.xctest --testing-library swift-testing
+# The scripts read these from the environment, so that a filter may contain quotes.
+export FILTER REPEAT
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
 up: ## build and start three masters and two workers on this machine; repeat to repair
-	@sh Sources/tern/Scripts/up.sh
+	@sh scripts/up.sh
 
 down: ## remove the cluster and its data; installed packages stay
-	@sh Sources/tern/Scripts/down.sh
+	@sh scripts/down.sh
 
 build: ## build every program; installs missing headers
 	@$(headers)
-	swift build $(SWIFT_FLAGS)
+	sh scripts/build.sh release
 
 install: ## install the built program with units and documents: PREFIX=/usr/local DESTDIR=
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' PROGRAM='$(PROGRAM)' sh packaging/install.sh
 
 deb: ## make a package for Debian and Ubuntu in .build/package
-	$(program)
+	$(call program,tern)
+	$(call program,tern-store-sim)
 	@PROGRAM='$(PROGRAM)' sh packaging/deb.sh
 
 tarball: ## make an archive for /usr/local in .build/package
-	$(program)
+	$(call program,tern)
+	$(call program,tern-store-sim)
 	@PROGRAM='$(PROGRAM)' sh packaging/tarball.sh
 
-test: ## build everything and run every test
-	@sh Sources/tern/Scripts/test.sh
+check: ## the daily loop, without root: lint what changed, run the tests of pure code unoptimized; FILTER=regex runs any
+	@sh scripts/check.sh
+
+test: ## build everything and run every test, or those of FILTER=regex
+	@sh scripts/test.sh
+
+test-long: ## all seeds of the simulations, and the tests with servers 30 times under load: REPEAT=n FILTER=regex
+	@sh scripts/test-long.sh
 
 test-vm: ## try the cluster on a kernel with cgroup v2 and systemd, in a virtual machine; needs make build
 	@sh Tests/VM/run.sh
@@ -63,15 +73,15 @@ test-compose: ## start the cluster of docker-compose.yml with an engine of its o
 test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
 	@sh Tests/Released/upgrade.sh
 
-lint: ## check the format
-	swift format lint --strict --recursive Sources Tests chaos bench Package.swift
+lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff and mypy
+	@sh scripts/lint.sh
 
 format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
 
 flags: ## write docs/flags.md from the help texts
 	$(call quietly,--build-tests)
-	UPDATE=1 swift test $(SWIFT_FLAGS) --skip-build --disable-testable-imports --filter 'HelpTests/.*the page of flags'
+	UPDATE=1 $(run_tests) --filter 'HelpTests/.*the page of flags'
 
 sim: ## simulate the store: SEED=n COUNT=n WEATHER=name; or a whole cluster: CLUSTER=1 SEED=n COUNT=n ROUNDS=n
 ifeq ($(CLUSTER),1)
@@ -79,8 +89,14 @@ ifeq ($(CLUSTER),1)
 	.build/release/tern-sim --seed $(SEED) --count $(COUNT) $(addprefix --rounds ,$(ROUNDS))
 else
 	$(call quietly,--product tern)
+	$(call quietly,--product tern-store-sim)
 	.build/release/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
 endif
+
+twin: ## send the same random actions to Tern and Kubernetes, and print what differs: SEED=n STEPS=n OPTIONS=--help
+	$(call program,tern)
+	@sh Tests/Twin/run.sh --program '$(PROGRAM)' $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
+		$(addprefix --steps ,$(STEPS)) $(OPTIONS)
 
 chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || { echo "installing faketime, for clocks that are wrong"; \
@@ -90,8 +106,8 @@ chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: 
 		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
 
 chaos-check: ## plant known mistakes in a debug build: chaos must find each
-	swift build --product tern
-	swift build --product chaos
+	sh scripts/build.sh debug --product tern
+	sh scripts/build.sh debug --product chaos
 	sh chaos/check.sh
 
 bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, scale, objects or overload, RUNS=n KILLS=n
@@ -132,4 +148,4 @@ endif
 
 fuzz: ## long runs of the seeded mutators: FUZZ=n times what make test does
 	$(call quietly,--build-tests)
-	TIMES=$(FUZZ) swift test $(SWIFT_FLAGS) --skip-build --no-parallel --disable-testable-imports --filter FuzzTests
+	TIMES=$(FUZZ) $(run_tests) --no-parallel --filter FuzzTests

@@ -1,6 +1,6 @@
 // swift-tools-version: 6.2
-// The module graph of Tern. Layering is checked by the compiler (`--explicit-target-dependency-import-check error`)
-// and by Tests/ArchitectureTests: a target imports only what stands in its `dependencies`.
+// The module graph of Tern. A target imports only what its `dependencies` lead to: `make test` has the compiler
+// check that, and Tests/ArchitectureTests checks the layers.
 import PackageDescription
 
 let strict: [SwiftSetting] = [
@@ -10,6 +10,26 @@ let strict: [SwiftSetting] = [
     // A backtrace needs lines; the places of variables, which optimized code seldom has, slow the build down.
     .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))
 ]
+
+/// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
+let unoptimized: Set<String> = [
+    "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos"
+]
+
+/// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
+let optimizedForSize: Set<String> = [
+    "Controllers", "Admission", "Access", "Kinds", "Pods", "CRI", "Proxy", "DNSServer", "Simulation"
+]
+
+/// Assertions stay off, as in every other module of a release build.
+let withoutOptimization: SwiftSetting = .unsafeFlags(
+    ["-Onone", "-assert-config", "Release"], .when(configuration: .release))
+
+/// The settings of a target. A release build optimizes it for speed unless one of the lists above names it.
+func settings(_ name: String) -> [SwiftSetting] {
+    if unoptimized.contains(name) { return strict + [withoutOptimization] }
+    return strict + (optimizedForSize.contains(name) ? [.unsafeFlags(["-Osize"], .when(configuration: .release))] : [])
+}
 
 /// The commit of this build, which the Makefile exports. It comes from the environment because SwiftPM caches this
 /// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
@@ -41,6 +61,12 @@ let cryptoExtras: Target.Dependency = .product(name: "_CryptoExtras", package: "
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
+/// SwiftPM warns about a pinned package that no target names. On Linux these dependencies have no effect.
+let pinnedOnly: [Target.Dependency] = [
+    .product(name: "Atomics", package: "swift-atomics", condition: .when(platforms: [.windows])),
+    .product(name: "DequeModule", package: "swift-collections", condition: .when(platforms: [.windows])),
+    .product(name: "SystemPackage", package: "swift-system", condition: .when(platforms: [.windows]))
+]
 
 /// Folders of targets that have a README of their own (SwiftPM wants it named).
 let described: Set<String> = [
@@ -54,21 +80,15 @@ let described: Set<String> = [
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(
         name: name, dependencies: dependencies, path: "Sources/\(folder)",
-        exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: strict)
+        exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: settings(name))
 }
 
-/// Test targets that compute little themselves: optimizing them would only make the build longer.
-let unoptimized: Set<String> = [
-    "APIServerTests", "APITests", "CELTests", "ClusterTests", "ControllersTests", "DurabilityTests", "KVCoreTests",
-    "KVDiskTests", "KVEtcdTests", "KVReplicaTests", "NetTests", "WorkerTests"
-]
-
-/// A test target at `Tests/<folder>`.
-func tests(_ name: String, _ dependencies: [Target.Dependency], resources: Bool = false) -> Target {
+/// A test target at `Tests/<name>`. Tests compute little themselves, so they are never optimized.
+func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, path: "Tests/\(name)",
         exclude: ["KVEtcdTests": ["Clients", "Transcripts"], "ClusterTests": ["Clients"]][name] ?? [],
-        swiftSettings: strict + (unoptimized.contains(name) ? [.unsafeFlags(["-Onone"])] : []))
+        swiftSettings: strict + [.unsafeFlags(["-Onone"])])
 }
 
 let package = Package(
@@ -76,19 +96,24 @@ let package = Package(
     products: [
         .executable(name: "tern", targets: ["tern", "CBuildStamp"]),
         .executable(name: "chaos", targets: ["chaos"]),
+        .executable(name: "tern-store-sim", targets: ["StoreSimulation"]),
         .executable(name: "tern-sim", targets: ["ClusterSimulation"]),
         .executable(name: "bench", targets: ["bench"])
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
-        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2")
+        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-http2", exact: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
+        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
+        .package(url: "https://github.com/apple/swift-asn1", exact: "1.7.4"),
+        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
+        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
+        // Only the libraries above use these. They stand here so that every build of a commit has the same code.
+        .package(url: "https://github.com/apple/swift-atomics", exact: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-system", exact: "1.8.1")
     ],
     targets: [
         // C
@@ -211,18 +236,20 @@ let package = Package(
             dependencies: [
                 "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
                 "KVReplica", "KVEtcd", "KVGateway", "KVCore",
-                "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux", "Simulation",
+                "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux",
                 "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
                 logging, nio, posix
             ],
-            path: "Sources/tern", exclude: ["README.md", "Scripts"], swiftSettings: strict,
+            path: "Sources/tern", exclude: ["README.md"], swiftSettings: settings("tern"),
             linkerSettings: [staticRuntime]),
         // Chaos
         .target(name: "ChaosCore", path: "chaos/ChaosCore", swiftSettings: strict),
         .target(
             name: "Simulation", dependencies: ["Raft", "KVCore", "KVDisk", "CSQLite"], path: "chaos/Simulation",
-            exclude: ["README.md"],
-            swiftSettings: strict),
+            exclude: ["README.md"], swiftSettings: settings("Simulation")),
+        .executableTarget(
+            name: "StoreSimulation", dependencies: ["Simulation"], path: "chaos/StoreSimulation", swiftSettings: strict,
+            linkerSettings: [staticRuntime]),
         .target(name: "CVirtual", path: "chaos/CVirtual"),
         .executableTarget(
             name: "ClusterSimulation",
@@ -237,7 +264,7 @@ let package = Package(
             dependencies: [
                 "ChaosCore", "API", "APIClient", "NetHTTP", "NetPKI", "Worker", arguments, crypto, logging, nio, posix
             ],
-            path: "chaos/chaos", swiftSettings: strict,
+            path: "chaos/chaos", swiftSettings: settings("chaos"),
             linkerSettings: [staticRuntime]),
         // Bench
         .executableTarget(
@@ -246,7 +273,7 @@ let package = Package(
             swiftSettings: strict,
             linkerSettings: [staticRuntime]),
         // Tests
-        .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
+        .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
         .target(name: "TestDisk", dependencies: ["Worker"], path: "Tests/TestDisk", swiftSettings: strict),
         tests("ArchitectureTests", []),
         tests("SystemTests", ["System"]),

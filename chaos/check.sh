@@ -5,10 +5,10 @@ set -eu
 cd "$(dirname "$0")/.."
 programs=$(cd "${PROGRAMS:-.build/debug}" && pwd)
 work=$(mktemp -d /tmp/tern-chaos-check-XXXXXX)
-mkdir -p "$work/Sources/tern/Scripts"
+mkdir -p "$work/scripts"
 cp Package.swift "$work"
-cp Sources/tern/Scripts/down.sh "$work/Sources/tern/Scripts"
-clean() { sh "$work/Sources/tern/Scripts/down.sh" >/dev/null; }
+cp scripts/down.sh "$work/scripts"
+clean() { sh "$work/scripts/down.sh" >/dev/null; }
 trap 'clean; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
 failed=0

@@ -16,6 +16,11 @@ install -d "$root/bin"
 install -m 755 "$program" "$root/bin/tern.new"
 [ -z "${STRIP:-}" ] || $STRIP "$root/bin/tern.new"
 mv "$root/bin/tern.new" "$root/bin/tern"   # a running program's file cannot be written, only replaced
+# `tern sim` starts it. A PROGRAM from elsewhere may come without one.
+if [ -x "$program-store-sim" ]; then
+  install -D -m 755 "$program-store-sim" "$root/libexec/tern/tern-store-sim"
+  [ -z "${STRIP:-}" ] || $STRIP "$root/libexec/tern/tern-store-sim"
+else echo "install: $program-store-sim is missing, so the installed 'tern sim' will not work" >&2; fi
 
 units=$root/lib/systemd/system
 install -d "$units"
@@ -49,5 +54,5 @@ sh packaging/sbom.sh "$root/bin/tern" "$program" >"$doc/tern.spdx.json"
 install -d "$root/share/tern"
 cp -r packaging/monitoring "$root/share/tern/"
 # For the development cluster: `tern up`.
-install -m 644 Sources/tern/Scripts/packages.sh Sources/tern/Scripts/kubectl.sh "$root/share/tern/"
+install -m 644 scripts/packages.sh scripts/kubectl.sh "$root/share/tern/"
 chmod -R u=rwX,go=rX "$root/share/tern"

@@ -23,7 +23,7 @@ struct Document {
     static func all() throws -> [Document] {
         let files = FileManager.default
         let top = try files.contentsOfDirectory(atPath: root.path)
-        let below = ["docs", "Sources", "Tests", "chaos", "bench"].flatMap { folder -> [String] in
+        let below = ["docs", "Sources", "Tests", "chaos", "bench", "scripts"].flatMap { folder -> [String] in
             let names = files.enumerator(atPath: root.appendingPathComponent(folder).path)
             return (names?.compactMap { $0 as? String } ?? []).map { "\(folder)/\($0)" }
         }
@@ -75,7 +75,7 @@ struct Document {
         for document in try Document.all() {
             for code in document.code {
                 let word = code.split(separator: " ").first ?? ""
-                guard word.starts(with: /(Sources|Tests|chaos|bench|docs)\//) else { continue }
+                guard word.starts(with: /(Sources|Tests|chaos|bench|docs|scripts)\//) else { continue }
                 var path = word.prefix { !"*<{".contains($0) }
                 if path != word { path = path.prefix(upTo: path.lastIndex(of: "/") ?? path.endIndex) }
                 #expect(exists(String(path)), "\(document.path): \(word) is not there")

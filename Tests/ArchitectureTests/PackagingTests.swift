@@ -77,11 +77,12 @@ import Testing
             packages.map { ($0["name"] as? String ?? "", $0["versionInfo"] as? String ?? "") }, uniquingKeysWith: { $1 }
         )
         #expect(versions["tern"] == "1.2.3")
-        let named = try text("Package.swift").matches(of: /url: "[^"]*\/([^\/"]+)", from: "([0-9]+)\./)
+        let named = try text("Package.swift").matches(of: /url: "[^"]*\/([^\/"]+)", exact: "([0-9.]+)"/)
         #expect(named.count > 5)
+        #expect(try named.count == text("Package.swift").ranges(of: ".package(").count, "a library is not pinned")
         for library in named {
             let version = versions[library.output.1.lowercased()] ?? ""
-            #expect(version.hasPrefix("\(library.output.2)."), "\(library.output.1) has the version '\(version)'")
+            #expect(version == library.output.2, "\(library.output.1) has the version '\(version)'")
         }
     }
 

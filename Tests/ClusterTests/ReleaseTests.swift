@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct ReleaseTests {
     private static let checkout = #filePath.split(separator: "/").dropLast(3).reduce("") { "\($0)/\($1)" }
-    private static let scripts = "Sources/tern/Scripts"
+    private static let scripts = "scripts"
 
     /// Runs shell commands in an empty folder, with the path of the checkout in `$tree`.
     private func run(_ commands: String) -> String {
@@ -14,7 +14,7 @@ import Testing
         return Shell.run("set -e; cd \(folder); \(commands)", environment: ["tree": Self.checkout])
     }
 
-    @Test(.enabled(if: Shell.has("git")))
+    @Test(.enabled(if: Shell.has("git"), "needs git"))
     func `the stamp tells a clean, a changed, an archived and an unknown tree apart`() throws {
         let stamp = "\(Self.scripts)/stamp.sh"
         let output = run(
@@ -25,14 +25,14 @@ import Testing
             GIT_COMMITTER_DATE='1700000000 +0100' git -c user.name=a -c user.email=a@b -c commit.gpgsign=no commit -qm a
             git rev-parse HEAD; sh \(stamp); touch new; sh \(stamp)
             mkdir archive copy; git archive HEAD | tar -xC archive; sh archive/\(stamp)
-            cp -r Sources copy; sh copy/\(stamp)
+            cp -r scripts copy; sh copy/\(stamp)
             """)
         let lines = output.split(separator: "\n").map(String.init)
         let commit = try #require(lines.first)
         #expect(Array(lines.dropFirst()) == ["clean", "dirty", "archive"].map { "\(commit) 1700000000 \($0)" })
     }
 
-    @Test(.enabled(if: Shell.has("dpkg")))
+    @Test(.enabled(if: Shell.has("dpkg"), "needs dpkg"))
     func `dpkg sorts packages by release, then by the time of the commit`() throws {
         let builds = try ["ffff 1700000000 clean", "ffff 1700000000 dirty", "0000 1700000001 clean"].map {
             "1.36.0+tern.2" + (try #require(ProgramBuild(stamp: $0))).packageSuffix
@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test(.enabled(if: TernProgram.path != nil))
+    @Test(.enabled(if: TernProgram.path != nil, "needs the program beside the tests"))
     func `the commit follows the version, which scripts still find in its place`() {
         #expect(Shell.run("\(TernProgram.command) --version") == "\(ProgramBuild.version)\n")
         let line = Shell.run("\(TernProgram.command) version")
@@ -64,7 +64,7 @@ import Testing
         #expect(dead == "")
     }
 
-    @Test(.enabled(if: Shell.has("strip") && Shell.has("clang")))
+    @Test(.enabled(if: Shell.has("strip") && Shell.has("clang"), "needs strip and clang"))
     func `a packaged program has symbols and no debug information`() {
         let found = run(
             """

@@ -45,16 +45,16 @@ final class TestCluster: Sendable {
         }
         folder = "\(Self.prefix)\(getpid())"
         binary = program == nil ? own : "\(folder)/bin/tern"
-        logs = own + "-cluster-test-logs"
+        logs = own + "-cluster-test-logs-\(getpid())"
         if let program {
             try Files.makeDirectory("\(folder)/bin")
             try Subprocess.run(["cp", program, binary])
         }
-        let scripts = "\(folder)/Sources/tern/Scripts"
+        let scripts = "\(folder)/scripts"
         try Files.makeDirectory(scripts)
         try Files.write(try Files.read("\(Self.checkout)/Package.swift"), to: "\(folder)/Package.swift")
         try Files.write(
-            try Files.read("\(Self.checkout)/Sources/tern/Scripts/down.sh"), to: "\(scripts)/down.sh")
+            try Files.read("\(Self.checkout)/scripts/down.sh"), to: "\(scripts)/down.sh")
         hash = String(try Subprocess.run(["sh", "-c", "printf %s \"$0\" | sha256sum", folder]).prefix(6))
         let path = "\(tools):/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         environment = ["PATH": path, "KUBECONFIG": "\(folder)/.tern/kubeconfig", "HOME": folder]
@@ -153,7 +153,7 @@ final class TestCluster: Sendable {
     /// `down.sh`, then the folder.
     func remove() throws {
         keepLogs()
-        try Subprocess.run(["sh", "\(folder)/Sources/tern/Scripts/down.sh"])
+        try Subprocess.run(["sh", "\(folder)/scripts/down.sh"])
         try Subprocess.run(["rm", "-rf", folder])
     }
 
@@ -171,7 +171,7 @@ final class TestCluster: Sendable {
         for name in Files.names(in: "/tmp") where "/tmp/\(name)".hasPrefix(prefix) {
             let folder = "/tmp/\(name)"
             guard let pid = pid_t(folder.dropFirst(prefix.count)), kill(pid, 0) != 0, errno == ESRCH else { continue }
-            let script = "\(folder)/Sources/tern/Scripts/down.sh"
+            let script = "\(folder)/scripts/down.sh"
             if Files.exists(script) { try Subprocess.run(["sh", script]) }
             try Subprocess.run(["rm", "-rf", folder])
         }

@@ -55,6 +55,7 @@ project() {
   mkdir -p "$work/tern/.build/$built/release"
   ln -s "$built/release" "$work/tern/.build/release"
   cp "$program" "$work/tern/.build/release/tern"
+  cp "$program-store-sim" "$work/tern/.build/release/tern-store-sim"
   cp docker-compose.yml Dockerfile .dockerignore "$work/tern/"
 }
 

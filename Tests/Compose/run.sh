@@ -23,7 +23,7 @@ eventually() { # SECONDS COMMAND...
 program=${PROGRAM:-.build/release/tern}
 [ -x "$program" ] || fail "$program is not there: run make build"
 . Tests/Compose/engine.sh
-tools=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
+tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 PATH=$(cd "$tools" && pwd):$PATH
 
 install_packages

@@ -38,6 +38,19 @@ struct DurabilityTests {
         #expect(!broken.isEmpty)
     }
 
+    @Test(.enabled(if: LoopDisk.isPossible, "needs root, mkfs.ext4 and loop devices"))
+    func `a disk gets its power back although its old file system is still in use`() async throws {
+        try await withFolder { folder, _ in
+            let disk = try LoopDisk(folder)
+            // Another test's new mount namespace holds the file system in the same way.
+            try Files.makeDirectory(folder + "/held")
+            try Subprocess.run(["mount", "--bind", disk.path, folder + "/held"])
+            let written = Result { try disk.afterPowerCut { try Files.makeDirectory(disk.path + "/new") } }
+            try Subprocess.run(["umount", folder + "/held"])
+            try written.get()
+        }
+    }
+
     /// Writes and cuts the power repeatedly on one disk; returns the acknowledged writes that were lost.
     private func powerCuts(afterMilliseconds: [Int], injection: String? = nil) async throws -> [String] {
         var broken: [String] = []
@@ -75,8 +88,7 @@ struct DurabilityTests {
             try await Task.sleep(for: .milliseconds(50))
             await store.kill()
         }
-        try disk.unmount()
-        try disk.mount()
+        try disk.restorePower()
     }
 
     /// The system calls at which the store is killed, by name and count: the first ones of a start with data, and some

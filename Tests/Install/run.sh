@@ -18,7 +18,7 @@ if [ -n "$want" ]; then
   DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
 fi
 if [ $# != 0 ]; then export KIND=container; exec sh Tests/VM/rows.sh "$@"; fi
-tools=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
+tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 PATH=$(cd "$tools" && pwd):$PATH
 package=${PACKAGE:-$(OUTPUT=$work/package LEVEL=1 sh packaging/deb.sh)}
 

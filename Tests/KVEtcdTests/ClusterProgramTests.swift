@@ -60,7 +60,8 @@ private final class Processes {
     }
 }
 
-@Suite(.serialized, .enabled(if: Shell.has("etcdctl") && Shell.has("openssl"))) struct ClusterProgramTests {
+@Suite(.serialized, .enabled(if: Shell.has("etcdctl") && Shell.has("openssl"), "needs etcdctl and openssl"))
+struct ClusterProgramTests {
     private func compare(_ program: String, isWriting: Bool = false) async throws {
         var transcript = try Transcript("three")
         if isWriting {
@@ -79,12 +80,13 @@ private final class Processes {
         return members.answers(transcript, stretch: stretch)
     }
 
-    @Test(.enabled(if: canRunProgram))
+    @Test(.enabled(if: canRunProgram, "needs the program beside the tests, curl and openssl"))
     func `etcdctl operates three processes over mutual TLS as recorded`() async throws {
         try await compare("\(TernProgram.command) kv", isWriting: getenv("UPDATE") != nil)
     }
 
-    @Test(.enabled(if: Shell.has("etcd"))) func `three processes of etcd give the same answers`() async throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `three processes of etcd give the same answers`() async throws {
         try await compare("etcd")
     }
 }

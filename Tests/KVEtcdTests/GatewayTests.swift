@@ -9,7 +9,7 @@ import NetPKI
 import TestSupport
 import Testing
 
-@Suite(.serialized, .enabled(if: Shell.has("curl"))) struct GatewayTests {
+@Suite(.serialized, .enabled(if: Shell.has("curl"), "needs curl")) struct GatewayTests {
     private func face() async throws -> Face { try await Face(etcd: { $0.gateway = JSONGateway() }) }
 
     private func post(

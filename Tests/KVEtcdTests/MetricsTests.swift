@@ -7,7 +7,7 @@ import Protobuf
 import TestSupport
 import Testing
 
-@Suite(.serialized, .enabled(if: Shell.has("curl"))) struct MetricsTests {
+@Suite(.serialized, .enabled(if: Shell.has("curl"), "needs curl")) struct MetricsTests {
     static let types = [
         "etcd_server_has_leader": "gauge", "etcd_server_is_leader": "gauge",
         "etcd_server_leader_changes_seen_total": "counter", "etcd_server_proposals_failed_total": "counter",
@@ -160,7 +160,8 @@ import Testing
         for other in others { Shell.remove(other.configuration.dataDirectory) }
     }
 
-    @Test(.enabled(if: Shell.has("etcdctl"))) func `etcdctl finds the metrics for its check of scale`() async throws {
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
+    func `etcdctl finds the metrics for its check of scale`() async throws {
         let face = try await Face()
         let output = Shell.run(
             "etcdctl --endpoints \(face.endpoint) check datascale --load s --auto-compact=false 2>&1 | tail -3",

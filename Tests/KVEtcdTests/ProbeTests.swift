@@ -7,7 +7,7 @@ import Raft
 import TestSupport
 import Testing
 
-@Suite(.serialized, .enabled(if: Shell.has("curl"))) struct ProbeTests {
+@Suite(.serialized, .enabled(if: Shell.has("curl"), "needs curl")) struct ProbeTests {
     @Test func `a lone member of three lives and is not ready`() async throws {
         let (face, others) = try await Face.ofThree()
         for other in others { await other.halt() }

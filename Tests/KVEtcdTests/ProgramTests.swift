@@ -25,7 +25,8 @@ enum Certificates {
 /// Whether the tools for these tests are installed and the program is built.
 let canRunProgram = Shell.has("curl") && Shell.has("openssl") && TernProgram.knows("--listen-metrics-urls", of: "kv")
 
-@Suite(.serialized, .enabled(if: canRunProgram)) struct ProgramTests {
+@Suite(.serialized, .enabled(if: canRunProgram, "needs the program beside the tests, curl and openssl"))
+struct ProgramTests {
     /// Whether a probe is answered with 200.
     private func answers(_ url: String) -> Bool {
         Shell.succeeds("[ \"$(curl -s -m 20 -o /dev/null -w '%{http_code}' \(url))\" = 200 ]")

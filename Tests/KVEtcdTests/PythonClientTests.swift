@@ -25,7 +25,8 @@ struct PythonClientTests {
         try await face.end()
     }
 
-    @Test(.enabled(if: Shell.has("etcd"))) func `the script for Python's client passes with etcd, too`() throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `the script for Python's client passes with etcd, too`() throws {
         let etcd = try RealEtcd(name: "m1")
         defer { etcd.end() }
         let port = try #require(etcd.endpoint.split(separator: ":").last.flatMap { Int($0) })

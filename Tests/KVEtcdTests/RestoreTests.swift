@@ -220,8 +220,8 @@ import Testing
         Shell.remove(folder)
     }
 
-    @Test(.enabled(if: Shell.has("etcdctl") && Shell.has("etcd"))) func `etcd's own snapshot is restored`() async throws
-    {
+    @Test(.enabled(if: Shell.has("etcdctl") && Shell.has("etcd"), "needs etcdctl and etcd"))
+    func `etcd's own snapshot is restored`() async throws {
         let etcd = try RealEtcd()
         let environment = ["ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": etcd.endpoint]
         let folder = Shell.temporaryDirectory()

@@ -35,7 +35,7 @@ import Testing
         etcdctl(endpoint, #"get --prefix "" --rev=\#(revision) -w json | sed 's/.*"kvs"/"kvs"/'"#)
     }
 
-    @Test(.enabled(if: Shell.has("etcdctl") && Shell.has("etcd")), arguments: [0, 120])
+    @Test(.enabled(if: Shell.has("etcdctl") && Shell.has("etcd"), "needs etcdctl and etcd"), arguments: [0, 120])
     func `etcd starts on a snapshot of tern and has the same keys`(_ compacted: Int64) async throws {
         let face = try await Face()
         try await fill(face)

@@ -83,7 +83,7 @@ struct Transcript {
 
 enum TranscriptError: Error { case missing(String) }
 
-@Suite(.serialized, .enabled(if: Shell.has("etcdctl"))) struct TranscriptTests {
+@Suite(.serialized, .enabled(if: Shell.has("etcdctl"), "needs etcdctl")) struct TranscriptTests {
     static let shared = ["keys", "watches", "leases", "cluster", "users"]
 
     @Test(arguments: shared + ["own"]) func `etcdctl gets the recorded answers`(_ name: String) async throws {
@@ -105,7 +105,7 @@ enum TranscriptError: Error { case missing(String) }
         return answers
     }
 
-    @Test(.enabled(if: Shell.has("etcd")), arguments: shared)
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"), arguments: shared)
     func `etcd answers the same`(_ name: String) async throws {
         let transcript = try Transcript(name)
         try await transcript.compare { stretch in

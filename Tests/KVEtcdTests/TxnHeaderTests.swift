@@ -80,7 +80,8 @@ import Testing
         try await face.end()
     }
 
-    @Test(.enabled(if: Shell.has("etcd"))) func `etcd answers within a transaction are the same`() async throws {
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
+    func `etcd answers within a transaction are the same`() async throws {
         let etcd = try RealEtcd()
         defer { etcd.end() }
         let parts = etcd.endpoint.split(separator: ":")

@@ -68,7 +68,7 @@ struct UserProgramTests {
         expectEnforcement(members)
     }
 
-    @Test(.enabled(if: Shell.has("etcd")))
+    @Test(.enabled(if: Shell.has("etcd"), "needs etcd"))
     func `a snapshot of etcd keeps its users and roles, and needs new passwords`() async throws {
         let members = Members(["a"])
         defer { members.end() }
@@ -91,7 +91,8 @@ struct UserProgramTests {
         expectEnforcement(members, password: "fresh")
     }
 
-    @Test(.enabled(if: Shell.has("openssl"))) func `the common name of a client certificate is a user`() async throws {
+    @Test(.enabled(if: Shell.has("openssl"), "needs openssl"))
+    func `the common name of a client certificate is a user`() async throws {
         let folder = Shell.temporaryDirectory()
         defer { Shell.remove(folder) }
         Certificates.make(in: folder)

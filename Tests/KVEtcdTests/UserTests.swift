@@ -187,7 +187,7 @@ import Testing
         try await face.end()
     }
 
-    @Test(.enabled(if: Shell.has("curl")), arguments: ["", "--http2-prior-knowledge"])
+    @Test(.enabled(if: Shell.has("curl"), "needs curl"), arguments: ["", "--http2-prior-knowledge"])
     func `a JSON client logs in and sends its token in a header`(_ version: String) async throws {
         let face = try await Face.withUsers()
         try await face.enableAuth()

@@ -92,7 +92,7 @@ import Testing
         try await end(face, others)
     }
 
-    @Test(.enabled(if: Shell.has("etcdctl")))
+    @Test(.enabled(if: Shell.has("etcdctl"), "needs etcdctl"))
     func `etcdctl with the witness among its endpoints loses no write`() async throws {
         let (witness, others) = try await three(3)
         let group = witness.group

@@ -35,7 +35,7 @@ func `a scenario goes as written`(_ name: String) throws {
     let result = play(text)
     if getenv("UPDATE") != nil { return write(result, to: path) }
     #expect(
-        result == text, "differs; to see how: UPDATE=1 swift test --filter RaftTests && git diff Tests/RaftScenarios")
+        result == text, "differs; to see how: UPDATE=1 make check FILTER=RaftTests && git diff Tests/RaftScenarios")
 }
 
 private func read(_ path: String) -> String? {

@@ -3,12 +3,13 @@
 import Glibc
 import Raft
 import Simulation
+import TestSupport
 import Testing
 
 private func environment(_ name: String) -> UInt64? { getenv(name).flatMap { UInt64(String(cString: $0)) } }
 private func word(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 
-/// The number of seeds for each kind of weather.
+/// The number of seeds for each kind of weather in a long run.
 private func share(_ weather: Weather) -> Int {
     switch weather {
     case .mixed: Simulation.seedsDefault
@@ -26,7 +27,7 @@ func `every guarantee holds, and every cluster recovers`(_ weather: Weather) {
         guard weather == wanted else { return }
     }
     let only = environment("SEED"), steps = environment("STEPS").map { Int($0) } ?? Simulation.stepsDefault
-    let count = only == nil ? environment("COUNT").map { Int($0) } ?? share(weather) : 1
+    let count = only == nil ? environment("COUNT").map { Int($0) } ?? seeds(ofLongRun: share(weather)) : 1
     let planted = word("PLANTED").flatMap(PlantedBug.init(rawValue:))
     let first = only ?? environment("FIRST") ?? 1
     let sum = Simulation.run(first: first, count: count, steps: steps, planted: planted, weather: weather)
@@ -38,8 +39,8 @@ func `every guarantee holds, and every cluster recovers`(_ weather: Weather) {
     for line in trace.suffix(Int(environment("LINES") ?? 120)) { print(line) }
 }
 
-@Test func `every guarantee holds in a thousand short runs`() {
-    let sum = Simulation.run(first: 10_001, count: 1000, steps: 1_200)
+@Test func `every guarantee holds in many short runs`() {
+    let sum = Simulation.run(first: 10_001, count: seeds(ofLongRun: 1000), steps: 1_200)
     #expect(sum.violation == nil, "\(sum)")
 }
 

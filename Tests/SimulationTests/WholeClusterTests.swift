@@ -21,9 +21,10 @@ import Testing
     /// Lines of the form `mistake: law`.
     static let mistakes = simulate("--list-mistakes").split(separator: "\n").map(String.init)
 
-    @Test func `every law holds in two hundred seeds`() {
-        for output in Self.simulate(each: [1, 51, 101, 151].map { "--seed \($0) --count 50" }) {
-            #expect(output.hasPrefix("every law held in 50 runs"), "\(output)")
+    @Test func `every law holds in many seeds`() {
+        let count = TestSupport.seeds(ofLongRun: 50)
+        for output in Self.simulate(each: [1, 51, 101, 151].map { "--seed \($0) --count \(count)" }) {
+            #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
         }
     }
 

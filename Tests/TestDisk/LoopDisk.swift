@@ -20,7 +20,7 @@ package final class LoopDisk {
         try mount()
     }
 
-    package func mount() throws { try Subprocess.run(["mount", "-o", "loop", image, path]) }
+    private func mount() throws { try Subprocess.run(["mount", "-o", "loop", image, path]) }
 
     /// From now on no write reaches the disk, not even the journal's.
     package func cutPower() throws {
@@ -35,15 +35,21 @@ package final class LoopDisk {
 
     package func unmount() throws { try Subprocess.run(["umount", path]) }
 
+    /// Mounts the file system again after a cut.
+    package func restorePower() throws {
+        for mount in try Files.mountPoints(below: path).reversed() { try Files.unmount(mount) }
+        try unmount()
+        // A copy: a mount namespace that another test has made meanwhile keeps the old file system, which has no power,
+        // and `mount` would reuse its loop device for the same file.
+        try Subprocess.run(["cp", "--sparse=always", image, image + ".copy"])
+        try Subprocess.run(["mv", image + ".copy", image])
+        try mount()
+    }
+
     /// Cuts the power, returns what `read` finds after it, and takes the file system away.
     package func afterPowerCut<Value>(_ read: () throws -> Value) throws -> Value {
         try cutPower()
-        for mount in try Files.mountPoints(below: path).reversed() { try Files.unmount(mount) }
-        try unmount()
-        // A copy: if a new mount namespace still has the file system, the image itself stays without power.
-        let copy = image + ".copy"
-        try Subprocess.run(["cp", "--sparse=always", image, copy])
-        try Subprocess.run(["mount", "-o", "loop", copy, path])
+        try restorePower()
         let found = Result { try read() }
         try unmount()
         return try found.get()

@@ -3,8 +3,11 @@
 # from busybox-static. Nothing outside DIR and the namespace is touched.
 #   containerd.sh up DIR     prints what to export; then run the tests with: nsenter --net=/run/netns/tern-kubelet ...
 #   containerd.sh down DIR   ends everything that `up` started
+#   containerd.sh run COMMAND...   both around a command, which runs in the namespace with the variable set
 set -euo pipefail
-action=${1:?up or down} dir=$(realpath -m "${2:?directory}") netns=tern-kubelet
+action=${1:?up, down or run} netns=tern-kubelet
+if [ "$action" = run ]; then dir=$(mktemp -d /tmp/tern-runtime-XXXXXX) netns=${dir##*/}; shift
+else dir=$(realpath -m "${2:?directory}"); fi
 socket=$dir/containerd.sock
 
 config() {
@@ -81,4 +84,11 @@ down() {
   rm -rf "$dir"
 }
 
-$action
+run() {
+  trap down EXIT
+  trap 'exit 1' INT TERM
+  up >/dev/null
+  TERN_TEST_RUNTIME=unix://$socket nsenter --net="/run/netns/$netns" "$@"
+}
+
+$action "$@"

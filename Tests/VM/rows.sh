@@ -72,6 +72,7 @@ tern_package() { # prints the package of the program; symbols are left out, sinc
   if [ "$(cat "$vm/package/mark" 2>/dev/null)" != "$mark" ]; then
     rm -rf "$vm/package"; mkdir -p "$vm/package"
     strip -o "$vm/package/tern" "$program"
+    [ ! -x "$program-store-sim" ] || cp "$program-store-sim" "$vm/package/tern-store-sim"
     PROGRAM=$vm/package/tern OUTPUT=$vm/package LEVEL=0 sh packaging/deb.sh >&2
     rm "$vm/package/tern"
     echo "$mark" >"$vm/package/mark"
@@ -81,7 +82,7 @@ tern_package() { # prints the package of the program; symbols are left out, sinc
 
 mkdir -p "$vm"
 package=$(tern_package)
-kubectl=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
+kubectl=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 sh Tests/Install/image.sh "$vm/hello.tar"
 IMAGE=registry.k8s.io/pause:3.6 START='["/bin/busybox", "sleep", "2147483647"]' sh Tests/Install/image.sh "$vm/pause.tar"
 # KEEP=1 leaves the last machine running, for a look at a failure.

@@ -19,7 +19,7 @@ if [ -n "$want" ]; then
   apt-get update >/dev/null
   DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
 fi
-kubectl=$(sh Sources/tern/Scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
+kubectl=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 
 mkdir -p $vm
 if [ ! -e $vm/root.img ]; then

@@ -134,6 +134,7 @@ prepare "$feature"
 
 step "the package, the master, its worker"
 apt-get install -y /opt/tern.deb >/var/log/install.log 2>&1 || { tail /var/log/install.log; exit 1; }
+tern sim --steps 500
 tern init --worker --worker-options "$options" >/var/log/init.log 2>&1 || { cat /var/log/init.log; exit 1; }
 node=$(hostname)
 eventually 90 kubectl wait "node/$node" --for=condition=Ready --timeout=1s

@@ -28,7 +28,7 @@ package struct ProgramBuild: Hashable, Sendable {
         self.treeState = state
     }
 
-    /// Parses "COMMIT SECONDS STATE", the output of `Sources/tern/Scripts/stamp.sh`; nil for any other text.
+    /// Parses "COMMIT SECONDS STATE", the output of `scripts/stamp.sh`; nil for any other text.
     package init?(stamp: String) {
         let words = stamp.split(separator: " ").map(String.init)
         guard words.count == 3 else { return nil }

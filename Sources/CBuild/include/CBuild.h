@@ -2,5 +2,5 @@
 // ../stamp/stamp.c, is linked into the product `tern` alone, so a new commit recompiles no Swift module.
 #pragma once
 
-/// The line that Sources/tern/Scripts/stamp.sh printed for this build; empty in a build without TERN_BUILD.
+/// The line that scripts/stamp.sh printed for this build; empty in a build without TERN_BUILD.
 const char *_Nonnull tern_build_stamp(void);

@@ -1,10 +1,15 @@
-// `tern sim`: simulates whole clusters of the replicated store under faults, from a seed, in one thread.
+// `tern sim`: simulates whole clusters under faults, from a seed, in one thread. The simulators are separate programs,
+// because they contain deliberate bugs, which must never be linked into the program that runs a cluster.
 import ArgumentParser
 import Glibc
-import Simulation
 import System
 
 struct SimCommand: ParsableCommand {
+    /// The mixes of faults that the store's simulator knows.
+    enum Weather: String, ExpressibleByArgument {
+        case mixed, storm, fog, rot, siege, busy
+    }
+
     static let configuration = CommandConfiguration(
         commandName: "sim", abstract: "Simulate clusters under faults; the same seed gives the same run.")
     @Option(help: "The first seed.")
@@ -12,7 +17,7 @@ struct SimCommand: ParsableCommand {
     @Option(help: "How many runs to simulate, each with the next seed.")
     var count: UInt64 = 1
     @Option(help: "Steps of each run.")
-    var steps = Simulation.stepsDefault
+    var steps: Int = 8_000
     @Option(
         help: """
             Which faults to simulate. mixed: all kinds. storm: faults on each new leader. fog: network delays longer \
@@ -26,40 +31,23 @@ struct SimCommand: ParsableCommand {
     var cluster = false
 
     func run() throws {
-        if cluster { return try simulateCluster() }
-        let report = Simulation.run(first: seed, count: Int(clamping: count), steps: steps, weather: weather)
-        printLine("\(report)")
-        if report.violation != nil {
-            if trace { printTrace(of: report.failingSeed ?? seed) }
-            throw ExitCode.failure
+        if cluster {
+            try replaceProcess(
+                with: "tern-sim", ["--seed", "\(seed)", "--count", "\(count)"],
+                advice: "It is not in the package; in Tern's source tree, run: make sim CLUSTER=1")
         }
-        // The kinds of faults and outcomes that occurred too seldom for the run to have tested them.
-        let rareEvents = report.quiet(below: Report.rareMin)
-        guard isFullRun, !rareEvents.isEmpty else { return }
-        let eventList = rareEvents.joined(separator: ", ")
-        printError("the run fails: these occurred fewer than \(Report.rareMin) times: \(eventList)")
+        try replaceProcess(
+            with: "tern-store-sim", ["\(seed)", "\(count)", "\(steps)", weather.rawValue] + (trace ? ["trace"] : []),
+            advice: "Install Tern's package, or in Tern's source tree run: make sim")
+    }
+
+    /// Executes a simulator: the one beside this program, as in a build folder, or else the installed one.
+    private func replaceProcess(with name: String, _ arguments: [String], advice: String) throws -> Never {
+        let folder: String = Files.parent(of: Files.readLink("/proc/self/exe") ?? "")
+        let places: [String] = ["\(folder)/\(name)", "\(Files.parent(of: folder))/libexec/tern/\(name)"]
+        let program: String = places.first { Files.exists($0) } ?? places[0]
+        execv(program, ([program] + arguments).map { strdup($0) } + [nil])
+        printError("\(program) does not start: \(String(cString: strerror(errno))). \(advice)")
         throw ExitCode.failure
-    }
-
-    /// Runs the cluster simulation. It replaces the clocks and threads of its process, so it is a separate program.
-    private func simulateCluster() throws {
-        let program = Files.parent(of: Files.readLink("/proc/self/exe") ?? "") + "/tern-sim"
-        let arguments = [program, "--seed", "\(seed)", "--count", "\(count)"]
-        execv(program, arguments.map { strdup($0) } + [nil])
-        printError(
-            "\(program) does not start: \(String(cString: strerror(errno))). It is not in the package; in Tern's "
-                + "source tree, run: make sim CLUSTER=1")
-        throw ExitCode.failure
-    }
-
-    /// Whether the run is large enough that each kind of fault and outcome must occur.
-    private var isFullRun: Bool {
-        count >= UInt64(Simulation.seedsDefault) && steps == Simulation.stepsDefault && weather == .mixed
-    }
-
-    private func printTrace(of seed: UInt64) {
-        for line in Simulation.run(seed: seed, steps: steps, weather: weather, trace: true).trace { printLine(line) }
     }
 }
-
-extension Weather: ExpressibleByArgument {}

@@ -330,9 +330,9 @@ struct GRPCTests {
         }
     }
 
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["NETTESTS_CRI"] != nil))
+    @Test(.enabled(if: CRIProbe.socket != nil, "needs root and a containerd in TERN_TEST_RUNTIME"))
     func `containerd answers Version and ListImages a thousand times on one connection`() async throws {
-        let path = ProcessInfo.processInfo.environment["NETTESTS_CRI"] ?? ""
+        let path = try #require(CRIProbe.socket)
         let channel = GRPCChannel(target: .unix(path: path), group: testGroup)
         var reader = ProtobufReader(try await channel.unary("/runtime.v1.RuntimeService/Version", []))
         var texts: [UInt32: String] = [:]

@@ -10,12 +10,11 @@ import TestSupport
 import Testing
 
 struct SPDYTests {
-    @Test(.enabled(if: ProcessInfo.processInfo.environment["NETTESTS_CRI"] != nil))
+    @Test(.enabled(if: CRIProbe.socket != nil, "needs root and a containerd in TERN_TEST_RUNTIME"))
     func `containerd's streaming server runs a command over SPDY and gets the end of its input`() async throws {
-        let channel = GRPCChannel(
-            target: .unix(path: ProcessInfo.processInfo.environment["NETTESTS_CRI"] ?? ""), group: testGroup)
+        let channel = GRPCChannel(target: .unix(path: try #require(CRIProbe.socket)), group: testGroup)
         let probe = CRIProbe(channel: channel)
-        let (sandbox, container) = try await probe.run(image: "registry.local/bb:1")
+        let (sandbox, container) = try await probe.run(image: "tern.local/tools:1")
         do {
             try await catOverSPDY(try await probe.execURL(container: container, command: ["cat"]))
         } catch {

@@ -1,10 +1,14 @@
-// The few CRI calls that the SPDY test needs to have a container to talk to (only with NETTESTS_CRI set): a
+// The few CRI calls that the SPDY test needs to have a container to talk to (only with TERN_TEST_RUNTIME set): a
 // host-network sandbox, one container that sleeps, an exec URL.
+import Glibc
 import NIOCore
 import NetGRPC
 import Protobuf
 
 struct CRIProbe {
+    /// The path of the private containerd's socket; nil without one.
+    static let socket = getenv("TERN_TEST_RUNTIME").map { String(String(cString: $0).trimmingPrefix("unix://")) }
+
     let channel: GRPCChannel
 
     /// Returns the sandbox id and the container id.

@@ -120,7 +120,8 @@ enum Mistake: String, CaseIterable, Sendable {
         case (.newLeaderTrustsOldCaches, .bookmarks): return nothing
         case (.orphansAreCollected, .list) where request.namespace != nil && request.listing.isMetadataOnly:
             return world.truth.get(.namespaces, App.namespace)?.isBeingDeleted == true ? nil : nothing
-        case (.endpointsOutliveService, .delete) where request.resource == .endpoints: return nothing
+        case (.endpointsOutliveService, .delete) where [.endpoints, .endpointSlices].contains(request.resource):
+            return nothing
         case (.collectorTrustsCache, .get) where request.resource.group == "apps":
             let isLate = (route as? InnerRoute)?.master.lagging.contains(request.resource) == true
             return isLate ? .failure(Status.notFound(request.resource, request.name)) : nil

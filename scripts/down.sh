@@ -1,7 +1,7 @@
 #!/bin/sh
 # Removes the development cluster: processes, namespaces, mounts, cgroups, files. Needs no built binary; repeats safely after half-failed starts.
 set -u
-cd "$(dirname "$0")/../../.."
+cd "$(dirname "$0")/.."
 here=$(pwd -P)
 hash=$(printf %s "$here" | sha256sum | cut -c1-6)
 [ "$(id -u)" = 0 ] || { command -v sudo >/dev/null 2>&1 && exec sudo sh "$0" "$@"; echo "make down: root is needed" >&2; exit 1; }

@@ -2,7 +2,7 @@
 # Prints "COMMIT SECONDS STATE" for this tree: its commit, the commit's time, and clean, dirty or archive. Prints nothing
 # if the commit is unknown. The Makefile exports the line as TERN_BUILD, and Package.swift compiles it into the program.
 set -eu
-cd "$(dirname "$0")/../../.."
+cd "$(dirname "$0")/.."
 # `git archive` replaces this placeholder: see .gitattributes.
 archived='$Format:%H %ct$'
 case $archived in [0-9a-f]*) echo "$archived archive"; exit 0 ;; esac

@@ -3,13 +3,16 @@
 #   packages.sh           for the development cluster: the installed `tern up`
 #   packages.sh compile   for the compiler: `make build`, `make deb`, `make tarball`
 #   packages.sh build     both: `make up`
+#   packages.sh lint      for `make lint`
+#   packages.sh test      all of these, and the programs that tests run: `make test`
 set -eu
 fail() { echo "$*" >&2; exit 1; }
 purpose=${1:-cluster}
 
 want=
 need() { PATH="$PATH:/usr/sbin:/sbin" command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
-if [ "$purpose" != compile ]; then
+is() { for each in "$@"; do [ "$purpose" != "$each" ] || return 0; done; return 1; }
+if is cluster build test; then
   need containerd containerd; need ctr containerd; need runc runc; need conntrack conntrack; need ip iproute2
   need nsenter util-linux; need mount mount; need wget wget
   [ -e /usr/lib/cni/bridge ] || [ -e /opt/cni/bin/bridge ] || want="$want containernetworking-plugins"
@@ -18,8 +21,20 @@ if [ "$purpose" != compile ]; then
   [ -e /etc/ssl/certs/ca-certificates.crt ] || want="$want ca-certificates"
   [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
 fi
-if [ "$purpose" = build ]; then need nft nftables; fi
-if [ "$purpose" != cluster ]; then
+if is build test; then need nft nftables; fi
+if is lint test; then need shellcheck shellcheck; fi
+if is test; then
+  need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables
+  need etcdctl etcd-client; need etcd etcd-server; need docker-registry docker-registry; need dbus-daemon dbus
+  need systemd-nspawn systemd-container; need debootstrap debootstrap; need pgrep procps; need dnsmasq dnsmasq-base
+  ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || want="$want postgresql"
+  python3 -m pip --version >/dev/null 2>&1 || want="$want python3-pip"
+  /usr/bin/python3 -c 'import etcd3' 2>/dev/null || want="$want python3-etcd3"
+  /usr/bin/python3 -c 'import etcd3gw' 2>/dev/null || want="$want python3-etcd3gw"
+  /usr/bin/python3 -c 'import patroni, etcd, dns' 2>/dev/null || want="$want patroni python3-etcd python3-dnspython"
+  /usr/bin/python3 -c 'import dbus, gi' 2>/dev/null || want="$want python3-dbus python3-gi"
+fi
+if is compile build test; then
   need git git; need strip binutils; need pkg-config pkg-config
   [ -e /usr/include/sqlite3.h ] || want="$want libsqlite3-dev"
   [ -e /usr/include/zlib.h ] || want="$want zlib1g-dev"

@@ -1,0 +1,13 @@
+#!/bin/sh
+# What `make test` does beside the compiler: installs the packages and clients that tests use. With `whole` it also
+# lints, and fetches the system of the Debian machine.
+set -eu
+cd "$(dirname "$0")/.."
+sh scripts/packages.sh test
+# The real kubectl drives the clusters of Tests/ClusterTests. So do Helm and an operator in Python.
+sh scripts/kubectl.sh .build/tools >/dev/null || echo "the tests of the whole cluster will be skipped"
+sh scripts/clients.sh .build/tools
+[ "${1:-}" = whole ] || exit 0
+sh scripts/lint.sh
+# After a failure here, the machine's test tries again and reports the cause.
+[ "$(id -u)" != 0 ] || sh Tests/VM/machine.sh make debian13 || echo "Debian's system is not fetched yet"
