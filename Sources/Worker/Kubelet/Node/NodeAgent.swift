@@ -91,13 +91,13 @@ package final class NodeAgent: Sendable {
         var retry = StatusRetryDelay()
         while !Task.isCancelled {
             let now = Clock.steady()
-            let problem = await notReadyReason()
+            let (problem, isStarting) = await readiness()
             let hasCIDR = state.withLock { !$0.podCIDRs.isEmpty }
             let (pressures, devices) = (pressures(), devices())
             let hasChanged =
                 reportedProblem != .some(problem) || reportedPressures != pressures || reportedDevices != devices
             if hasChanged || now >= nextUpdateAt || !hasCIDR {
-                let outcome = await updateStatus(problem, pressures, now)
+                let outcome = await updateStatus(problem, pressures, now, isStarting: isStarting)
                 retry.record(outcome)
                 if outcome == .written {
                     reportedProblem = .some(problem)
@@ -110,8 +110,9 @@ package final class NodeAgent: Sendable {
         }
     }
 
-    /// Why the node is not ready, worded as in Kubernetes.
-    private func notReadyReason() async -> String? {
+    /// Why the node is not ready, worded as in Kubernetes, and whether the kubelet has just started and does not know
+    /// the runtime's health yet. Both describe one moment, because the first poll of the pods can end at any time.
+    private func readiness() async -> (problem: String?, isStarting: Bool) {
         do throws(RuntimeError) {
             let conditions = try await runtime.conditions()
             await refreshCgroupDriver()
@@ -122,9 +123,13 @@ package final class NodeAgent: Sendable {
             cgroupDriver.recordUnreachable()
             logger.debug("the runtime does not answer", metadata: ["error": "\(error)"])
         }
-        if isShuttingDown() { return "node is shutting down" }
-        let problem = state.withLock { $0.health.problem(polledAt: polledAt(), now: Clock.steady()) }
-        return problem ?? configuration.networkProblem().map { "pod network not ready: \($0)" }
+        if isShuttingDown() { return ("node is shutting down", false) }
+        let (polledAt, now) = (polledAt(), Clock.steady())
+        let (health, startedAt) = state.withLock { ($0.health, $0.startedAt) }
+        let problem: String? =
+            health.problem(polledAt: polledAt, now: now)
+            ?? configuration.networkProblem().map { "pod network not ready: \($0)" }
+        return (problem, now &- startedAt < Self.startupGracePeriod && !health.isKnown(polledAt: polledAt))
     }
 
     /// Refreshes the runtime's cgroup driver. If that call fails, the driver stays as it was.
@@ -136,7 +141,7 @@ package final class NodeAgent: Sendable {
 
     /// Creates or updates the Node. `problem` is why it is not ready. `.written` also means that no write was needed.
     private func updateStatus(
-        _ problem: String?, _ pressures: [String], _ now: Nanoseconds
+        _ problem: String?, _ pressures: [String], _ now: Nanoseconds, isStarting: Bool
     ) async -> StatusRetryDelay.Outcome {
         do throws(StatusError) {
             let node = try await ensureRegistered()
@@ -145,7 +150,7 @@ package final class NodeAgent: Sendable {
             updatePodCIDRs(node)
             // Do not report NotReady just because the kubelet has restarted. That would remove running pods from
             // Services.
-            if isStarting(now), NodeObject.isReady(node) { return .missed }
+            if isStarting, NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
                 now: Clock.now())
@@ -168,11 +173,6 @@ package final class NodeAgent: Sendable {
             // A client error would recur. 429 (Too Many Requests) and server errors are temporary.
             return (400..<429).contains(error.code) ? .refused : .missed
         }
-    }
-
-    /// Whether the kubelet has just started and does not know the runtime's health yet.
-    private func isStarting(_ now: Nanoseconds) -> Bool {
-        state.withLock { now &- $0.startedAt < Self.startupGracePeriod && !$0.health.isKnown(polledAt: polledAt()) }
     }
 
     /// Notes that the status was written, and records an event if the readiness has changed.
