@@ -28,7 +28,8 @@ package struct Preemption: Sendable, Hashable {
 
 /// The search for preemption victims for a pod that fits no node.
 package struct PreemptionSearch: Sendable {
-    /// The search stops at this many candidate nodes, or at a tenth of all nodes if that is more.
+    /// The search stops at this many nodes on which preemption helps, or at a tenth of all nodes if that is more. It
+    /// goes on while each of them breaks a budget.
     static let candidatesMin = 100
 
     /// The pod that needs a node, and the filters' state for it.
@@ -41,10 +42,19 @@ package struct PreemptionSearch: Sendable {
     private let nominatedNode: NodeState?
     /// Whether any node has a pod of lower priority.
     private let hasLowerPriorityPods: Bool
+    private let budgets: [String: SchedulingBudget]
+
+    /// The victims on one node, and how many of them break a PodDisruptionBudget.
+    private struct Candidate {
+        var node: String
+        var victims: [SchedulingPod] = []
+        var violations: Int64 = 0
+    }
 
     init(_ cycle: SchedulingCycle, _ snapshot: Snapshot, _ refusals: [(slot: Int, refusal: Refusal)]) {
         self.cycle = cycle
         self.refusals = refusals
+        budgets = snapshot.budgets
         hasLowerPriorityPods = snapshot.hasPods(below: cycle.pod.priority)
         // Keep the slots only if they are needed: a second reference forces a copy when the snapshot next changes.
         slots = hasLowerPriorityPods ? snapshot.slots : []
@@ -91,26 +101,29 @@ package struct PreemptionSearch: Sendable {
 
     /// Returns the preemption with the lowest cost among the candidate nodes; nil if none helps.
     private func cheapestPreemption() -> Preemption? {
-        var best: (node: NodeState, victims: [SchedulingPod], cost: [Int64])?
-        var tried = 0
+        var best: (candidate: Candidate, cost: [Int64])?
+        var found = 0
         let candidatesMax = max(Self.candidatesMin, refusals.count / 10)
+        let budgets = Dictionary(grouping: budgets.values, by: \.namespace)
         // An unresolvable refusal, such as a taint, remains even if pods are removed.
-        for (slot, refusal) in refusals where !refusal.isUnresolvable && tried < candidatesMax {
-            guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }) else { continue }
-            tried += 1
-            guard let victims = victims(on: slots[slot]) else { continue }
-            let cost = Self.cost(victims)
+        for (slot, refusal) in refusals where !refusal.isUnresolvable {
+            if found >= candidatesMax && best?.candidate.violations == 0 { break }
+            guard slots[slot].pods.values.contains(where: { $0.priority < cycle.pod.priority }),
+                let candidate = candidate(on: slots[slot], budgets)
+            else { continue }
+            found += 1
+            let cost = [candidate.violations] + Self.cost(candidate.victims)
             if let best, !cost.lexicographicallyPrecedes(best.cost) { continue }
-            best = (slots[slot], victims, cost)
+            best = (candidate, cost)
         }
-        return best.map { best in
-            Preemption(node: best.node.view.name, victims: best.victims.map { .init(key: $0.key, uid: $0.uid) })
+        return best.map { candidate, _ in
+            Preemption(node: candidate.node, victims: candidate.victims.map { .init(key: $0.key, uid: $0.uid) })
         }
     }
 
-    /// Removes all lower-priority pods, then adds back as many as still fit, the most important first. Returns the
-    /// pods that were not added back; nil if removing pods does not help.
-    private func victims(on node: NodeState) -> [SchedulingPod]? {
+    /// Removes all lower-priority pods, then adds back as many as still fit: first those that would break a budget,
+    /// then the most important. The others are the victims. Returns nil if removing pods does not help.
+    private func candidate(on node: NodeState, _ budgets: [String: [SchedulingBudget]]) -> Candidate? {
         var trial = node
         var cycle = cycle
         // Sort by descending priority, and older pods first within a priority.
@@ -121,16 +134,19 @@ package struct PreemptionSearch: Sendable {
             cycle.change(victim, on: node.view, by: -1)
         }
         guard cycle.refusal(of: trial) == nil else { return nil }
-        var victims: [SchedulingPod] = []
-        for candidate in lowerPriorityPods {
+        var result = Candidate(node: node.view.name)
+        let violating = SchedulingBudget.violating(lowerPriorityPods, budgets)
+        let protectedPods = lowerPriorityPods.filter { violating.contains($0.key) }
+        for candidate in protectedPods + lowerPriorityPods.filter({ !violating.contains($0.key) }) {
             trial.add(candidate)
             cycle.change(candidate, on: node.view, by: 1)
             if cycle.refusal(of: trial) == nil { continue }
             trial.remove(candidate.key)
             cycle.change(candidate, on: node.view, by: -1)
-            victims.append(candidate)
+            result.victims.append(candidate)
+            if violating.contains(candidate.key) { result.violations += 1 }
         }
-        return victims.isEmpty ? nil : victims
+        return result.victims.isEmpty ? nil : result
     }
 
     /// The cost of a preemption, lowest first: the victims' highest priority, then the sum of their priorities, then

@@ -32,6 +32,11 @@ extension SchedulerCore {
         store(\.driverReportsCapacity, name, reportsCapacity, now)
     }
 
+    /// Ends the hold on the volumes of a decision. The volumes that the binding has reserved name their claims.
+    package mutating func release(_ choices: [VolumeChoice], now: Int64) {
+        for name in choices.compactMap(\.volume) { store(\.heldVolumes, name, nil, now) }
+    }
+
     /// Sets or removes an entry in one of the storage tables. If it changed, retries the unschedulable pods that have
     /// claims.
     private mutating func store<Value: Equatable>(

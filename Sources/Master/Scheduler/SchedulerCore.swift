@@ -11,8 +11,8 @@ package struct Attempt: Sendable {
     /// Whether the caller must still call `search(for:)` to find preemption victims. `decision` is then only a
     /// placeholder.
     package var needsPreemptionSearch = false
-    /// The keys of the unbound PersistentVolumeClaims that wait for the pod's node.
-    package var unboundClaimKeys: [String] = []
+    /// The unbound PersistentVolumeClaims that wait for the pod's node, with the volumes that they get there.
+    package var volumes: [VolumeChoice] = []
     /// ResourceClaims to reserve for the pod.
     package var devices: [ClaimedDevices] = []
     /// A ResourceClaim to deallocate, because the pod fits no node with the claim's current devices.
@@ -52,6 +52,9 @@ package struct SchedulerCore: Sendable {
         snapshot.namespaceLabels[namespace] = labels
         requeuePods(.namespaceLabels, now: now)
     }
+
+    /// Records a PodDisruptionBudget; nil removes it.
+    package mutating func apply(budget key: String, _ budget: SchedulingBudget?) { snapshot.budgets[key] = budget }
 
     /// Records a pod that was added or changed.
     package mutating func apply(pod: SchedulingPod, now: Int64) {
@@ -105,12 +108,13 @@ package struct SchedulerCore: Sendable {
                 for reservation in reservations {
                     snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid)
                 }
+                let volumes = cycle.volumes.choices(on: node, in: snapshot)
+                for choice in volumes { snapshot.storage.hold(choice) }
                 snapshot.put(pod, on: node)
                 assumed[key] = pod.uid
                 withdrawNomination(key)
                 return Attempt(
-                    pod: pod, decision: .bind(node: node), unboundClaimKeys: cycle.volumes.unboundClaimKeys,
-                    devices: reservations.map(\.claim))
+                    pod: pod, decision: .bind(node: node), volumes: volumes, devices: reservations.map(\.claim))
             case .unschedulable(let refusals):
                 queue.markUnschedulable(key, now: now)
                 let claimToDeallocate = cycle.devices?.claimToDeallocate
@@ -168,11 +172,12 @@ package struct SchedulerCore: Sendable {
         removePod(pod.key, now: now)
     }
 
-    /// Drops all assumed pods and held devices after leadership is lost.
+    /// Drops all assumed pods and held devices and volumes after leadership is lost.
     package mutating func reset() {
         for key in assumed.keys.sorted() { snapshot.remove(key) }
         assumed = [:]
         snapshot.devices.releaseAll()
+        snapshot.storage.heldVolumes = [:]
         for key in nominations.keys.sorted() where pendingPods[key]?.nominatedNodeName.isEmpty ?? true {
             withdrawNomination(key)
         }

@@ -47,6 +47,7 @@ package final class SchedulerLoop: Sendable {
     private let nodes: Informer<SchedulingNode>
     /// The labels of each namespace.
     private let namespaces: Informer<[String: String]>
+    private let budgets: Informer<SchedulingBudget>
     private let storage: StorageInformers
     private let devices: DeviceInformers
     private let recorder: EventRecorder
@@ -60,6 +61,7 @@ package final class SchedulerLoop: Sendable {
         pods = Informer(client, InformerScope(.pods)) { SchedulingPod($0) }
         nodes = Informer(client, InformerScope(.nodes)) { SchedulingNode($0) }
         namespaces = Informer(client, InformerScope(.namespaces)) { $0.labels }
+        budgets = Informer(client, InformerScope(.podDisruptionBudgets)) { SchedulingBudget($0) }
         storage = StorageInformers(client)
         devices = DeviceInformers(client)
         recorder = EventRecorder(component: options.name, host: "\(options.name)-\(options.identity)", now: options.now)
@@ -73,12 +75,13 @@ package final class SchedulerLoop: Sendable {
     package func start() {
         nodes.start()
         namespaces.start()
+        budgets.start()
         storage.start()
         devices.start()
         pods.start()
     }
 
-    private var caches: [any InformerCache] { [nodes, namespaces, pods] + storage.caches + devices.caches }
+    private var caches: [any InformerCache] { [nodes, namespaces, budgets, pods] + storage.caches + devices.caches }
 
     /// Returns once the caches are filled, or the loop was stopped.
     package func waitForCaches() async { for cache in caches { await cache.waitForSync() } }
@@ -89,6 +92,7 @@ package final class SchedulerLoop: Sendable {
         pods.stop()
         nodes.stop()
         namespaces.stop()
+        budgets.stop()
         storage.stop()
         devices.stop()
     }
@@ -135,7 +139,7 @@ package final class SchedulerLoop: Sendable {
     /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
     private static let monotonicNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
 
-    /// Forwards the changes of nodes, namespaces and pods to the core.
+    /// Forwards the changes of nodes, namespaces, budgets and pods to the core.
     private func connect() {
         let now = Self.monotonicNow
         nodes.onChange { [weak self] change in
@@ -155,6 +159,7 @@ package final class SchedulerLoop: Sendable {
                 }
             }
         }
+        budgets.onChange { [weak self] change in self?.updateCore { $0.apply(budget: change.key, change.value) } }
         pods.onChange { [weak self] change in
             self?.trackWaitingTime(change)
             self?.updateCore { core in
@@ -251,7 +256,7 @@ package final class SchedulerLoop: Sendable {
     ) async {
         let outcome: Binding.Outcome
         switch attempt.decision {
-        case .bind(let node) where !attempt.unboundClaimKeys.isEmpty || !attempt.devices.isEmpty:
+        case .bind(let node) where !attempt.volumes.isEmpty || !attempt.devices.isEmpty:
             outcome = await prepareAndBind(attempt, to: node, client, term)
         case .bind(let node): outcome = await Binding(attempt.pod, client, recorder, options.now()).bind(to: node)
         case .refuse, .fail:
@@ -265,6 +270,7 @@ package final class SchedulerLoop: Sendable {
             state.writesInFlight -= 1
             // End the provisional hold on the pod's devices. Allocations that were written to the claims still count.
             state.core.releaseDevices(of: attempt.pod, now: Self.monotonicNow())
+            state.core.release(attempt.volumes, now: Self.monotonicNow())
             switch outcome {
             case .done: break
             case .failed: state.core.bindingFailed(attempt.pod, now: Self.monotonicNow())
@@ -315,9 +321,9 @@ extension SchedulerLoop {
         let binding = Binding(attempt.pod, client, recorder, options.now())
         // Both steps return nil on success.
         var preBindFailure = await binding.reserve(attempt.devices) { updateCache($0, term) }
-        if preBindFailure == nil, !attempt.unboundClaimKeys.isEmpty {
+        if preBindFailure == nil, !attempt.volumes.isEmpty {
             let began = ContinuousClock.now
-            preBindFailure = await binding.bindVolumes(attempt.unboundClaimKeys, on: node)
+            preBindFailure = await binding.bindVolumes(attempt.volumes, on: node)
             options.measure(.volumes(.now - began))
         }
         state.withLock { state in if state.term == term { state.writesInFlight += 1 } }

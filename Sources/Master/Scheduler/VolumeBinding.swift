@@ -1,5 +1,5 @@
-// The pre-bind step for a pod with unbound volumes. The scheduler writes the chosen node into the claims, and waits
-// until the storage controller binds them or a provisioner creates their volumes.
+// The pre-bind step for a pod with unbound volumes. The scheduler reserves the volumes that it has chosen, writes the
+// node into the claims that need new ones, and waits until the storage controller has bound them all.
 
 import API
 
@@ -8,22 +8,35 @@ extension Binding {
     private static let volumeBindingTimeout = Duration.seconds(600)
     private static let pollDelayMax = Duration.milliseconds(500)
 
-    /// Annotates the claims with the selected node and waits until they are bound. Returns nil on success, and
-    /// otherwise the outcome that ends the binding. `claims` are `namespace/name` keys.
-    func bindVolumes(_ claims: [String], on node: String) async -> Outcome? {
-        for key in claims { if let outcome = await setSelectedNode(key, node) { return outcome } }
+    /// Writes the choices and waits until the claims are bound. Returns nil on success, and otherwise the outcome that
+    /// ends the binding.
+    func bindVolumes(_ choices: [VolumeChoice], on node: String) async -> Outcome? {
+        for choice in choices {
+            if let volume = choice.volume, let outcome = await reserve(volume, for: choice.claim) { return outcome }
+        }
+        for choice in choices where choice.volume == nil {
+            if let outcome = await setSelectedNode(choice.claim, node) { return outcome }
+        }
         let deadline = ContinuousClock.now + Self.volumeBindingTimeout
         var pollDelay = Duration.milliseconds(5)
-        var unboundClaims = claims
+        var unboundClaims = choices
         while !unboundClaims.isEmpty {
             if Task.isCancelled || ContinuousClock.now > deadline { return fail("context deadline exceeded") }
             do { try await Task.sleep(for: pollDelay) } catch { return .failed }
             pollDelay = min(pollDelay * 2, Self.pollDelayMax)
             do throws(StatusError) {
-                let claim = try await get(unboundClaims[0])
-                if SchedulingClaim(claim).isBound {
+                let choice = unboundClaims[0]
+                let claim = try await get(choice.claim)
+                let view = SchedulingClaim(claim)
+                if view.isBound {
+                    // The node may not reach another volume than the chosen one.
+                    guard view.volumeName == choice.volume ?? view.volumeName else {
+                        return fail("the claim \(choice.claim) was bound to another volume")
+                    }
                     unboundClaims.removeFirst()
-                } else if claim.annotations[LocalStorage.selectedNode] != node {
+                } else if let volume = choice.volume {
+                    if let outcome = await reserve(volume, for: choice.claim) { return outcome }
+                } else if view.selectedNode != node {
                     // A provisioner removes the annotation to ask for another node.
                     return fail("the volume cannot be provisioned on node \(node)")
                 }
@@ -36,6 +49,22 @@ extension Binding {
         // The key is `namespace/name`, and the namespace is the pod's.
         let name = String(key.dropFirst(pod.namespace.count + 1))
         return try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: name)
+    }
+
+    /// Writes the claim into the volume's `claimRef`, unless it stands there. Returns nil on success.
+    private func reserve(_ name: String, for key: String) async -> Outcome? {
+        do throws(StatusError) {
+            let claim: JSON = try await get(key)
+            var volume: JSON = try await client.get(.persistentVolumes, namespace: nil, name: name)
+            guard !volume.isBeingDeleted, SchedulingVolume(volume).canBind(SchedulingClaim(claim), key) else {
+                return fail("the volume \(name) is not available any more")
+            }
+            guard volume["spec", "claimRef"] == nil else { return nil }
+            volume["metadata", "annotations", "pv.kubernetes.io/bound-by-controller"] = "yes"
+            volume["spec", "claimRef"] = ObjectReference(claim).tree
+            _ = try await client.update(.persistentVolumes, namespace: nil, subresource: nil, volume)
+            return nil
+        } catch { return fail(error.message) }
     }
 
     /// Sets the `selected-node` annotation of a claim. Returns nil on success.

@@ -39,12 +39,11 @@ extension Refusal {
 struct VolumeFilter: Sendable {
     /// The reason why the pod is unschedulable on every node; "" if the claims have no such problem.
     private(set) var problem = ""
-    /// The keys of the unbound claims that wait for the pod's node (`WaitForFirstConsumer`).
-    private(set) var unboundClaimKeys: [String] = []
     private var boundVolumes: [SchedulingVolume] = []
-    /// For each unbound claim, its class and the volumes that suit it.
+    /// The claims that wait for the pod's node (`WaitForFirstConsumer`), the smallest first.
     private var unboundClaims: [UnboundClaim] = []
     private struct UnboundClaim: Sendable {
+        var key: String
         var claim: SchedulingClaim
         /// The existing volumes to which the claim could be bound, on any node.
         var volumes: [SchedulingVolume]
@@ -60,6 +59,7 @@ struct VolumeFilter: Sendable {
 
     init(_ pod: SchedulingPod, _ inventory: StorageInventory) {
         for claim in pod.claims where problem.isEmpty { add(claim, pod, inventory) }
+        unboundClaims.sort { $0.claim.storage < $1.claim.storage }
         // `inventory.limits` has one entry per node, whose `counts` are the attachment limits by CSI driver.
         let podVolumes = Set(pod.claims.compactMap { inventory.attachableVolume(of: $0.key) })
         if !podVolumes.isEmpty && inventory.limits.values.contains(where: { !$0.counts.isEmpty }) {
@@ -89,10 +89,11 @@ struct VolumeFilter: Sendable {
         } else if let storageClass = inventory.classes[claim.className], storageClass.waitsForFirstConsumer,
             claim.volumeName.isEmpty
         {
-            unboundClaimKeys.append(podClaim.key)
+            // A pod may name one claim in several volumes.
+            if unboundClaims.contains(where: { $0.key == podClaim.key }) { return }
             unboundClaims.append(
                 UnboundClaim(
-                    claim: claim, volumes: inventory.volumes.values.filter { $0.canBind(claim, podClaim.key) },
+                    key: podClaim.key, claim: claim, volumes: inventory.candidates(for: claim, podClaim.key),
                     storageClass: storageClass, nodesWithCapacity: NodesWithCapacity(claim, storageClass, inventory)))
         } else {
             problem = "pod has unbound immediate PersistentVolumeClaims"
@@ -107,15 +108,29 @@ struct VolumeFilter: Sendable {
         if exceedsLimit(of: state) { return .volumeCount }
         if !boundVolumes.allSatisfy({ $0.isReachable(from: node) }) { return .volumeAffinity }
         var hasCapacity = true
-        for unbound in unboundClaims {
+        for (unbound, choice) in zip(unboundClaims, choices(on: node)) {
             // An earlier decision may have set the claim's `selected-node` annotation.
             let selected = unbound.claim.selectedNode
             if !selected.isEmpty && selected != node.name { return .noVolume }
-            if unbound.volumes.contains(where: { $0.isReachable(from: node) }) { continue }
+            if choice.volume != nil { continue }
             guard unbound.storageClass.canProvision(on: node) else { return .noVolume }
             hasCapacity = hasCapacity && (unbound.nodesWithCapacity?.contains(node) ?? true)
         }
         return hasCapacity ? nil : .noCapacity
+    }
+
+    /// The volumes that the unbound claims get on the node that was chosen.
+    func choices(on node: String, in snapshot: Snapshot) -> [VolumeChoice] {
+        unboundClaims.isEmpty ? [] : snapshot.node(node).map { choices(on: $0.view) } ?? []
+    }
+
+    /// Gives each unbound claim the smallest volume that the node reaches and that no other claim of the pod gets.
+    private func choices(on node: SchedulingNode) -> [VolumeChoice] {
+        var taken: Set<String> = []
+        return unboundClaims.map { unbound in
+            let volume = unbound.volumes.first { $0.isReachable(from: node) && taken.insert($0.name).inserted }
+            return VolumeChoice(claim: unbound.key, volume: volume?.name)
+        }
     }
 
     /// Whether the pod's volumes, added to those already on the node, would exceed a CSI driver's attachment limit.

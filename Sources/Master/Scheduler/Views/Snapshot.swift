@@ -14,6 +14,8 @@ package struct Snapshot: Sendable {
     package var namespaceLabels: [String: [String: String]] = [:]
     package var storage = StorageInventory()
     package var devices = DeviceInventory()
+    /// The PodDisruptionBudgets, by `namespace/name`.
+    package var budgets: [String: SchedulingBudget] = [:]
     /// The slot of each node, by name.
     private var slotByNode: [String: Int] = [:]
     private var freeSlots: [Int] = []

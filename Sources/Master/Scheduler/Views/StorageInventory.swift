@@ -21,6 +21,8 @@ package struct SchedulingClaim: Sendable, Hashable {
     var accessModes: Set<String>
     var volumeMode: String
     var selector: MatchSelector?
+    var attributesClassName: String
+    var uid: String
 
     package init(_ json: JSON) {
         let spec = json["spec"]
@@ -37,14 +39,20 @@ package struct SchedulingClaim: Sendable, Hashable {
         storage = Quantity(json["spec", "resources", "requests", "storage"]) ?? .zero
         volumeMode = spec?["volumeMode"]?.string ?? "Filesystem"
         selector = spec?["selector"].map { MatchSelector($0) }
+        attributesClassName = spec?["volumeAttributesClassName"]?.string ?? ""
+        uid = json.uid
     }
 }
 
 /// A PersistentVolume.
 package struct SchedulingVolume: Sendable, Hashable {
+    var name: String
+    var attributesClassName: String
     var className: String
     /// The `namespace/name` in the volume's `claimRef`; "" if there is none.
     var claim: String
+    /// The UID in the `claimRef`; "" if it has none.
+    var claimUID: String
     var isAvailable: Bool
     var capacity: Quantity
     var accessModes: Set<String>
@@ -61,6 +69,9 @@ package struct SchedulingVolume: Sendable, Hashable {
         className = annotation ?? spec?["storageClassName"]?.string ?? ""
         let reference = spec?["claimRef"]
         claim = reference.map { "\($0["namespace"]?.string ?? "")/\($0["name"]?.string ?? "")" } ?? ""
+        claimUID = reference?["uid"]?.string ?? ""
+        name = json.name
+        attributesClassName = spec?["volumeAttributesClassName"]?.string ?? ""
         isAvailable = json["status", "phase"] == "Available" && !json.isBeingDeleted
         capacity = Quantity(json["spec", "capacity", "storage"]) ?? .zero
         accessModes = Set((spec?["accessModes"]?.elements ?? []).compactMap(\.string))
@@ -78,10 +89,21 @@ package struct SchedulingVolume: Sendable, Hashable {
 
     /// Whether this volume can be bound to the claim, whose `namespace/name` is `key`.
     func canBind(_ claim: SchedulingClaim, _ key: String) -> Bool {
-        guard self.claim == key || (self.claim.isEmpty && isAvailable) else { return false }
-        return className == claim.className && capacity >= claim.storage && claim.accessModes.isSubset(of: accessModes)
-            && volumeMode == claim.volumeMode && (claim.selector?.matches(labels) ?? true)
+        guard capacity >= claim.storage, claim.accessModes.isSubset(of: accessModes), volumeMode == claim.volumeMode,
+            attributesClassName == claim.attributesClassName
+        else { return false }
+        // A reservation holds whatever the class and the selector are, but not for a later claim of the same name.
+        guard self.claim.isEmpty else { return self.claim == key && (claimUID.isEmpty || claimUID == claim.uid) }
+        return isAvailable && className == claim.className && (claim.selector?.matches(labels) ?? true)
     }
+}
+
+/// An unbound claim and the volume that it gets on the pod's node.
+package struct VolumeChoice: Sendable, Hashable {
+    /// `namespace/name`.
+    package var claim: String
+    /// The name of an existing volume; nil if a provisioner creates one.
+    package var volume: String?
 }
 
 /// A storage class.
@@ -159,6 +181,17 @@ package struct StorageInventory: Sendable {
     package var driverReportsCapacity: [String: Bool] = [:]
     /// The number of scheduled pods that use each claim.
     private(set) var podCountByClaim: [String: Int] = [:]
+    /// The claim for which each volume was chosen, from the decision until the end of the pod's binding.
+    var heldVolumes: [String: String] = [:]
+
+    mutating func hold(_ choice: VolumeChoice) { if let name = choice.volume { heldVolumes[name] = choice.claim } }
+
+    /// The volumes that the claim `key` may get, the smallest first. One that is reserved for it rules out the others.
+    func candidates(for claim: SchedulingClaim, _ key: String) -> [SchedulingVolume] {
+        let suitable = volumes.values.filter { $0.canBind(claim, key) && heldVolumes[$0.name, default: key] == key }
+        let reserved = suitable.filter { $0.claim == key || heldVolumes[$0.name] == key }
+        return (reserved.isEmpty ? suitable : reserved).sorted { ($0.capacity, $0.name) < ($1.capacity, $1.name) }
+    }
 
     /// Returns the attachment that a claim's volume needs, or nil if no CSI driver attaches the volume.
     func attachableVolume(of claim: String) -> AttachableVolume? {
