@@ -74,7 +74,7 @@ struct UpgradeTests {
                 ? "web" : try cluster.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
             let script = """
                 until wget -qO- http://\(host)/ >/dev/null 2>&1; do sleep 0.1; done
-                while :; do wget -qO- http://\(host)/ >/dev/null 2>&1 && echo ok || echo failed; sleep 0.05; done
+                while :; do said=$(wget -O- http://\(host)/ 2>&1) && echo ok || echo "$?" $said; sleep 0.05; done
                 """
             try cluster.kubectl(
                 "run", "asking", "--image=tern.local/tools:1", "--restart=Never", "--command", "--", "sh", "-c", script)
@@ -87,7 +87,8 @@ struct UpgradeTests {
 
         func check() async throws {
             let before = try answers()
-            #expect(!before.contains("failed"), "\(before.count { $0 == "failed" }) of \(before.count) requests failed")
+            let failures = before.filter { $0 != "ok" }
+            #expect(failures.isEmpty, "\(failures.count) of \(before.count) requests failed")
             try await cluster.eventually("requests after the upgrade") { try answers().count > before.count }
             let restarts = try cluster.kubectl(
                 "get", "pods", "-o", "jsonpath={.items[*].status.containerStatuses[*].restartCount}")

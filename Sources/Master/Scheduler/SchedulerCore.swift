@@ -21,8 +21,6 @@ package struct Attempt: Sendable {
 
 /// The scheduler's state: the cluster snapshot, the queue and the assumed pods.
 package struct SchedulerCore: Sendable {
-    /// Pods with this `spec.schedulerName` are scheduled.
-    package let name: String
     /// The nodes with their bound and assumed pods, and the storage and device objects.
     package internal(set) var snapshot = Snapshot()
     package private(set) var queue = SchedulingQueue()
@@ -33,7 +31,7 @@ package struct SchedulerCore: Sendable {
     /// The nominated node of each waiting pod that has one, by pod key.
     private var nominations: [String: String] = [:]
 
-    package init(name: String = "default-scheduler") { self.name = name }
+    package init() {}
 
     /// Records a node that was added or changed. In all methods, `now` is a monotonic time in milliseconds.
     package mutating func apply(node: SchedulingNode, now: Int64) {
@@ -60,7 +58,7 @@ package struct SchedulerCore: Sendable {
     package mutating func apply(pod: SchedulingPod, now: Int64) {
         // A pod uses resources if it is bound and has not finished.
         if pod.usesNodeResources { return applyBoundPod(pod, now: now) }
-        guard pod.isPending(for: name) else { return removePod(pod.key, now: now) }
+        guard pod.isPending else { return removePod(pod.key, now: now) }
         let previous = pendingPods.updateValue(pod, forKey: pod.key)
         // An assumed pod is not queued again. If the UID differs, the assumed pod was replaced by one of the same name.
         if assumed[pod.key] == pod.uid { return }

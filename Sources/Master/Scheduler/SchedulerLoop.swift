@@ -9,8 +9,8 @@ import Synchronization
 package struct SchedulerOptions: Sendable {
     /// The master's name, shown as holder of the Lease `kube-scheduler`.
     package var identity: String
-    /// Pods with this `spec.schedulerName` are scheduled.
-    package var name = "default-scheduler"
+    /// Pods whose `spec.schedulerName` names one of its profiles are scheduled.
+    package var configuration = SchedulerConfiguration()
     /// The maximum number of concurrent writes of bindings and failure conditions.
     package var writesMax = 128
     /// The clock, in milliseconds since 1970.
@@ -58,14 +58,15 @@ package final class SchedulerLoop: Sendable {
     /// `client` is used only to fill the caches. Writes use the client that is passed to `activate`.
     package init(client: any ObjectClient, options: SchedulerOptions) {
         self.options = options
-        pods = Informer(client, InformerScope(.pods)) { SchedulingPod($0) }
+        pods = Informer(client, InformerScope(.pods)) { SchedulingPod($0, options.configuration) }
         nodes = Informer(client, InformerScope(.nodes)) { SchedulingNode($0) }
         namespaces = Informer(client, InformerScope(.namespaces)) { $0.labels }
         budgets = Informer(client, InformerScope(.podDisruptionBudgets)) { SchedulingBudget($0) }
         storage = StorageInformers(client)
         devices = DeviceInformers(client)
-        recorder = EventRecorder(component: options.name, host: "\(options.name)-\(options.identity)", now: options.now)
-        state = Mutex(State(core: SchedulerCore(name: options.name)))
+        let name: String = SchedulerConfiguration.defaultName
+        recorder = EventRecorder(component: name, host: "\(name)-\(options.identity)", now: options.now)
+        state = Mutex(State(core: SchedulerCore()))
         connect()
         storage.connect(now: Self.monotonicNow) { [weak self] in self?.updateCore($0) }
         devices.connect(now: Self.monotonicNow) { [weak self] in self?.updateCore($0) }
@@ -284,12 +285,11 @@ package final class SchedulerLoop: Sendable {
 extension SchedulerLoop {
     /// Records when a pod starts waiting for a node, and reports the wait when it gets one.
     private func trackWaitingTime(_ change: InformerChange<SchedulingPod>) {
-        let name = options.name
         switch change {
         case .added(_, let pod):
-            if pod.isPending(for: name) { state.withLock { $0.waitingTimes.begin(pod.uid) } }
+            if pod.isPending { state.withLock { $0.waitingTimes.begin(pod.uid) } }
         case .updated(_, let old, let pod):
-            let (wasPending, isPending) = (old.isPending(for: name), pod.isPending(for: name))
+            let (wasPending, isPending) = (old.isPending, pod.isPending)
             let isRecreated = old.uid != pod.uid
             if isPending, !wasPending || isRecreated { state.withLock { $0.waitingTimes.begin(pod.uid) } }
             guard wasPending, !isPending || isRecreated else { return }
@@ -297,7 +297,7 @@ extension SchedulerLoop {
             guard !isRecreated, !pod.nodeName.isEmpty, let wait, wait.attempts > 0 else { return }
             options.measure(.scheduled(after: wait.waited, attempts: wait.attempts))
         case .deleted(_, let pod):
-            if pod.isPending(for: name) { state.withLock { _ = $0.waitingTimes.end(pod.uid) } }
+            if pod.isPending { state.withLock { _ = $0.waitingTimes.end(pod.uid) } }
         }
     }
 

@@ -62,7 +62,7 @@ extension Binding {
             guard volume["spec", "claimRef"] == nil else { return nil }
             volume["metadata", "annotations", "pv.kubernetes.io/bound-by-controller"] = "yes"
             volume["spec", "claimRef"] = ObjectReference(claim).tree
-            _ = try await client.update(.persistentVolumes, namespace: nil, subresource: nil, volume)
+            _ = try await client.update(.persistentVolumes, namespace: nil, name: name, volume)
             return nil
         } catch { return fail(error.message) }
     }

@@ -9,7 +9,7 @@ extension Scores {
         // Like all scores, the result has one value for each of `nodes`, or is nil if it does not apply. `nodes` holds
         // slots, which are indexes into `snapshot.slots`.
         let all = pod.constraints?.spread ?? []
-        guard !all.isEmpty else { return defaultSpreadScores() }
+        guard !all.isEmpty else { return profile.defaultSpread == nil ? defaultSpreadScores() : nil }
         let softConstraints = all.filter { !$0.isHard }
         guard !softConstraints.isEmpty else { return nil }
         // Nodes that lack the topology label of any constraint are left out and score 0.

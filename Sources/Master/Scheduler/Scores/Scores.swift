@@ -1,4 +1,4 @@
-// Scores the feasible nodes for a pod. Each plugin gives a node 0 to 100 points, weighted as in kube-scheduler. The
+// Scores the feasible nodes for a pod. Each plugin gives a node 0 to 100 points, weighted by the pod's profile. The
 // caller breaks ties randomly. No I/O.
 
 import API
@@ -9,37 +9,61 @@ struct Scores {
     /// The nodes to score, as slots of the snapshot.
     let nodes: [Int]
     let snapshot: Snapshot
+    let profile: SchedulerProfile
 
     init(_ pod: SchedulingPod, _ nodes: [Int], _ snapshot: Snapshot) {
         self.pod = pod
         self.nodes = nodes
         self.snapshot = snapshot
+        profile = pod.scheduler ?? SchedulerProfile()
     }
 
     /// The weighted total for each node, in the order given.
     func total(_ devices: DeviceFilter? = nil) -> [Int64] {
         var total = resourceScores()
         // A plugin returns nil if it does not apply to the pod or would not distinguish the nodes.
-        func add(_ scores: [Int64]?, weight: Int64) {
+        func add(_ scores: [Int64]?, of plugin: ScorePlugin) {
             guard let scores else { return }
+            let weight: Int64 = profile.weight(plugin)
             for i in total.indices { total[i] &+= weight &* scores[i] }
         }
-        add(taintScores(), weight: 3)
-        add(nodeAffinityScores(), weight: 2)
-        add(topologySpreadScores(), weight: 2)
-        add(podAffinityScores(), weight: 2)
-        add(imageLocalityScores(), weight: 1)
-        add(devices?.scores(of: nodes.map { snapshot.slots[$0].view.name }).map { Self.normalized($0) }, weight: 2)
+        add(profile.resources.map(configuredResourceScores), of: .resources)
+        add(taintScores(), of: .taints)
+        add(nodeAffinityScores(), of: .nodeAffinity)
+        add(topologySpreadScores(), of: .spread)
+        add(podAffinityScores(), of: .podAffinity)
+        add(imageLocalityScores(), of: .images)
+        add(devices?.scores(of: nodes.map { snapshot.slots[$0].view.name }).map { Self.normalized($0) }, of: .devices)
         return total
     }
 
-    /// The plugins LeastAllocated and BalancedAllocation, each with weight 1.
+    /// The plugin NodeResourcesFit with the profile's own strategy. An extended resource counts only for pods that
+    /// request it.
+    private func configuredResourceScores(_ scoring: ResourceScoring) -> [Int64] {
+        nodes.map { slot in
+            let (totals, node) = (snapshot.totals[slot], snapshot.slots[slot])
+            return scoring.score { name in
+                switch name {
+                case "cpu": return (totals.scoredCPU &+ pod.scoredCPU, totals.cpu)
+                case "memory": return (totals.scoredMemory &+ pod.scoredMemory, totals.memory)
+                case "ephemeral-storage": return (totals.usedStorage &+ pod.requests.ephemeralStorage, totals.storage)
+                default:
+                    guard let request = pod.requests.extended[name], request > 0 else { return nil }
+                    return (node.requested.extended[name, default: 0] &+ request, node.view.allocatable.extended[name] ?? 0)
+                }
+            }
+        }
+    }
+
+    /// The weighted sum of the plugins BalancedAllocation and, with its default strategy, NodeResourcesFit.
     private func resourceScores() -> [Int64] {
         // The `scored` amounts count a missing request as 100m CPU or 200 MiB; the `used` amounts are the real
         // requests. A node's `cpu` and `memory` are its allocatable amounts.
         let cpu = pod.scoredCPU
         let memory = pod.scoredMemory
         let hasRequests = pod.requests.milliCPU > 0 || pod.requests.memory > 0
+        let fitWeight: Int64 = profile.resources == nil ? profile.weight(.resources) : 0
+        let balanceWeight: Int64 = profile.weight(.balance)
         return snapshot.totals.withUnsafeBufferPointer { totals in
             nodes.map { slot in
                 let nodeTotals = totals[slot]
@@ -54,7 +78,8 @@ struct Scores {
                     score += Self.freePercent(nodeTotals.scoredMemory &+ memory, of: nodeTotals.memory)
                     weights += 1
                 }
-                return (weights > 0 ? score / weights : 0) + (hasRequests ? balanceScore(nodeTotals) : 0)
+                let fit: Int64 = weights > 0 ? score / weights : 0
+                return fitWeight &* fit &+ (hasRequests ? balanceWeight * balanceScore(nodeTotals) : 0)
             }
         }
     }

@@ -29,7 +29,8 @@ package final class SchedulingPod: Sendable {
     /// The pod's `spec.nodeName`; empty until the pod is bound.
     package let nodeName: String
     package let nominatedNodeName: String
-    package let schedulerName: String
+    /// The profile that the pod's `schedulerName` names; nil if another scheduler places it.
+    let scheduler: SchedulerProfile?
     package let priority: Int64
     package let mayPreempt: Bool
     package let requests: Resources
@@ -62,7 +63,7 @@ package final class SchedulingPod: Sendable {
     /// The pod's `metadata.generation`, which the scheduler reports as its condition's `observedGeneration`.
     let generation: Int64
 
-    package init(_ json: JSON) {
+    package init(_ json: JSON, _ configuration: SchedulerConfiguration = SchedulerConfiguration()) {
         let spec = json["spec"] ?? .null
         namespace = json.namespace
         name = json.name
@@ -71,13 +72,14 @@ package final class SchedulingPod: Sendable {
         labels = json.labels
         nodeName = spec["nodeName"]?.string ?? ""
         nominatedNodeName = json["status", "nominatedNodeName"]?.string ?? ""
-        schedulerName = spec["schedulerName"]?.string ?? "default-scheduler"
+        scheduler = configuration.profiles[spec["schedulerName"]?.string ?? SchedulerConfiguration.defaultName]
         priority = spec["priority"]?.int ?? 0
         mayPreempt = spec["preemptionPolicy"]?.string != "Never"
         requests = Resources(PodResources.occupiedAmounts(json), pods: 1)
         ports = Self.ports(of: spec)
         tolerations = (spec["tolerations"]?.elements ?? []).map(Toleration.init)
-        constraints = Constraints(spec, namespace: json.namespace, labels: json.labels)
+        let constrained: JSON = (nodeName.isEmpty ? scheduler : nil).map { $0.specWithDefaults(of: json) } ?? spec
+        constraints = Constraints(constrained, namespace: json.namespace, labels: json.labels)
         controllerUID = json.controllerReference?["uid"]?.string ?? ""
         images = ["initContainers", "containers"].flatMap { spec[$0]?.elements ?? [] }
             .compactMap { $0["image"]?.string }.map(Self.withDefaultTag)
@@ -115,9 +117,9 @@ package final class SchedulingPod: Sendable {
     /// Whether the pod uses resources on a node: it is bound and has not finished.
     package var usesNodeResources: Bool { !nodeName.isEmpty && !isFinished }
 
-    /// Whether the pod waits to be scheduled by the scheduler with the given name.
-    package func isPending(for scheduler: String) -> Bool {
-        nodeName.isEmpty && !isFinished && !isBeingDeleted && !isGated && schedulerName == scheduler
+    /// Whether the pod waits to be scheduled by this scheduler.
+    package var isPending: Bool {
+        nodeName.isEmpty && !isFinished && !isBeingDeleted && !isGated && scheduler != nil
     }
 
     package func tolerates(_ taint: Taint) -> Bool { tolerations.contains { $0.tolerates(taint) } }
