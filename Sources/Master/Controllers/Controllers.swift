@@ -9,7 +9,8 @@ final class Controllers: Sendable {
         WorkloadLoops.self, StatefulLoops.self, BatchLoops.self, DisruptionLoops.self, AutoscalerLoops.self,
         ServiceLoops.self, ServiceAddressLoops.self, NodeLoops.self, StorageLoops.self, AttachLoop.self, QuotaLoop.self,
         FlowSchemaLoop.self, PolicyLoop.self, DeviceLoops.self, PodCertificateLoops.self,
-        PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self
+        PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self,
+        StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self
     ]
 
     private let areas: [any ControllerArea]

@@ -29,10 +29,15 @@ package enum QuotaUsage {
     /// object.
     private static func isCharged(_ pod: JSON, now: Double) -> Bool {
         if ["Failed", "Succeeded"].contains(pod["status", "phase"]?.string ?? "") { return false }
+        return now <= chargedUntil(pod) ?? now
+    }
+
+    /// When a pod that is being deleted stops counting, in seconds since 1970; nil for any other pod.
+    package static func chargedUntil(_ pod: JSON) -> Double? {
         guard let text = pod["metadata", "deletionTimestamp"]?.string, let deletion = Timestamp.parse(text),
             let grace = pod["metadata", "deletionGracePeriodSeconds"]?.int
-        else { return true }
-        return now <= deletion + Double(grace)
+        else { return nil }
+        return deletion + Double(grace)
     }
 
     private static func podUsage(_ spec: JSON) -> [String: Quantity] {

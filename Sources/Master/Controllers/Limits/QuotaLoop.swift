@@ -1,5 +1,6 @@
 // The ResourceQuota controller. It recounts the usage when a quota is created or changed, when an object in its
-// namespace is deleted, when a pod finishes, and every few minutes.
+// namespace is deleted, when a pod finishes, is resized or outlives its grace period, when a claim or a Service
+// changes, and every few minutes.
 
 import API
 
@@ -50,11 +51,17 @@ struct QuotaLoop: ControllerArea {
                 objects[resource] = list.items
             }
             let seconds = Double(leader.now()) / 1000
-            var result = ReconcileResult(requeueAfter: periodMilliseconds)
+            var result = ReconcileResult(requeueAfter: nextRecount(objects[.pods] ?? [], now: seconds))
             guard let changed = QuotaPlan.changes(quota, objects, now: seconds) else { return result }
             result.merge(await leader.perform([.updateStatus(.resourceQuotas, changed)]))
             return result
         } catch { return error.isNotFound ? ReconcileResult() : ReconcileResult.retryInOneSecond }
+    }
+
+    /// The milliseconds until the next recount. No event reports that a pod on a dead node has stopped counting.
+    private static func nextRecount(_ pods: [JSON], now: Double) -> Int64 {
+        let waits: [Double] = pods.compactMap(QuotaUsage.chargedUntil).filter { $0 >= now }.map { ($0 - now) * 1000 + 1 }
+        return Int64(min(waits.min() ?? .infinity, Double(periodMilliseconds)))
     }
 
     func registerHandlers() {
@@ -64,10 +71,17 @@ struct QuotaLoop: ControllerArea {
         }
         collector.onDelete { [self] namespace in enqueueQuotas(namespace) }
         caches.pods.onChange { [self] _, old, new in
-            if let old, let new, old.isFinished != new.isFinished { enqueueQuotas(new.namespace) }
+            guard let old, let new else { return }
+            // After a resize, the amounts in the status count too.
+            if old.isFinished != new.isFinished || old.isBeingDeleted != new.isBeingDeleted || new.isEdited {
+                enqueueQuotas(new.namespace)
+            }
+        }
+        caches.storage.claims.onChange { [self] _, old, new in
+            if old != nil, let new { enqueueQuotas(new.namespace) }
         }
         caches.services.onChange { [self] _, old, new in
-            if let old, let new, old["spec", "type"] != new["spec", "type"] { enqueueQuotas(new.namespace) }
+            if let old, let new, old["spec"] != new["spec"] { enqueueQuotas(new.namespace) }
         }
     }
 

@@ -13,8 +13,9 @@ package enum EndpointSlicePlan {
     static let triggerTimeAnnotation = "endpoints.kubernetes.io/last-change-trigger-time"
 
     /// `slices` are the EndpointSlices that are labelled with the Service's name. `zones` maps node names to zones.
+    /// `zoneHints` is given for a Service that asks for them, and replaces its `trafficDistribution`.
     package static func changes(
-        _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], now: Int64
+        _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], zoneHints: ZoneHints? = nil, now: Int64
     )
         -> [Change]
     {
@@ -30,7 +31,7 @@ package enum EndpointSlicePlan {
         for family in ServiceEndpoints.families(of: service) {
             guard let wanted = ServiceEndpoints(service, pods: pods, family: family) else { continue }
             let familySlices = managedSlices.filter { $0["addressType"]?.string == family.rawValue }
-            changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, now)
+            changes += Self.changes(wanted, family, familySlices, &handledUIDs, zones, zoneHints, now)
         }
         changes += managedSlices.filter { !handledUIDs.contains($0.uid) }.map {
             .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid))
@@ -42,8 +43,9 @@ package enum EndpointSlicePlan {
     /// caller deletes all others.
     private static func changes(
         _ wanted: ServiceEndpoints, _ family: IPFamily, _ managedSlices: [JSON], _ handledUIDs: inout Set<String>,
-        _ zones: [String: String], _ now: Int64
+        _ zones: [String: String], _ zoneHints: ZoneHints?, _ now: Int64
     ) -> [Change] {
+        let hints = zoneHints?.hints(for: wanted.backends.map(\.pod).filter { isReady($0, wanted) }, zones: zones)
         var groups = Dictionary(
             grouping: wanted.backends.filter { !$0.ports.isEmpty || wanted.isHeadless }, by: \.ports)
         // A Service without backends gets one empty slice without ports.
@@ -56,7 +58,7 @@ package enum EndpointSlicePlan {
             let portsJSON = JSON.array(ports.map(\.json))
             let slicesWithPorts = managedSlices.filter { samePorts($0["ports"], portsJSON) }
             handledUIDs.formUnion(slicesWithPorts.map(\.uid))
-            let endpoints = backends.map { endpoint($0, wanted, zones) }.sorted { address($0) < address($1) }
+            let endpoints = backends.map { endpoint($0, wanted, zones, hints) }.sorted { address($0) < address($1) }
             changes += distribute(slicesWithPorts, endpoints) { existing, list in
                 slice(wanted.service, existing, family.rawValue, portsJSON, list, wanted.isHeadless, now)
             }
@@ -78,13 +80,17 @@ package enum EndpointSlicePlan {
 
     private static func address(_ endpoint: JSON) -> String { endpoint["addresses"]?[0]?.string ?? "" }
 
+    private static func isReady(_ pod: PodView, _ wanted: ServiceEndpoints) -> Bool {
+        wanted.publishesNotReady || (pod.isReady && !pod.isBeingDeleted)
+    }
+
     private static func endpoint(
-        _ backend: ServiceBackend, _ wanted: ServiceEndpoints, _ zones: [String: String]
+        _ backend: ServiceBackend, _ wanted: ServiceEndpoints, _ zones: [String: String], _ zoneHints: [String: JSON]?
     )
         -> JSON
     {
         let pod = backend.pod
-        let ready = wanted.publishesNotReady || (pod.isReady && !pod.isBeingDeleted)
+        let ready = isReady(pod, wanted)
         var endpoint: JSON = [
             "addresses": [.string(backend.address)],
             "conditions": [
@@ -96,7 +102,8 @@ package enum EndpointSlicePlan {
         endpoint["nodeName"] = .string(pod.nodeName)
         let zone = zones[pod.nodeName]
         if let zone { endpoint["zone"] = .string(zone) }
-        if ready { endpoint["hints"] = hints(wanted.service, zone: zone, node: pod.nodeName) }
+        if let zoneHints { endpoint["hints"] = zoneHints[pod.uid] }
+        if ready && zoneHints == nil { endpoint["hints"] = hints(wanted.service, zone: zone, node: pod.nodeName) }
         return endpoint
     }
 

@@ -46,8 +46,9 @@ struct ServiceLoops: ControllerArea {
                 pods.compactMap { pod in caches.nodes.get(pod.nodeName)?.zone.map { (pod.nodeName, $0) } },
                 uniquingKeysWith: { $1 })
             let slices = caches.endpointSlices.values("service:\(key)")
+            let hints: ZoneHints? = service.map(ZoneHints.areWanted) == true ? ZoneHints(caches.nodes.all) : nil
             return await leader.perform(
-                EndpointSlicePlan.changes(service, pods: pods, slices: slices, zones: zones, now: leader.now()))
+                EndpointSlicePlan.changes(service, pods: pods, slices: slices, zones: zones, zoneHints: hints, now: leader.now()))
         }
     }
 
@@ -91,6 +92,9 @@ struct ServiceLoops: ControllerArea {
             }
         }
         caches.nodes.onChange { [caches, endpointSlices] _, old, new in
+            if endpointSlices.isActive, old.map(ZoneHints.counts) != new.map(ZoneHints.counts) || old?.cpus != new?.cpus {
+                for service in caches.services.all(where: ZoneHints.areWanted) { endpointSlices.enqueue(service.key) }
+            }
             guard let old, let new, old.zone != new.zone else { return }
             for key in caches.services.keys { endpointSlices.enqueue(key) }
         }

@@ -83,6 +83,6 @@ extension NodeLifecycleOptions {
         let isPartlyDisrupted = health == .partlyDisrupted
         if isPartlyDisrupted && nodes <= largeClusterNodes { return nil }
         let rate = isPartlyDisrupted ? secondaryEvictionsPerSecond : evictionsPerSecond
-        return rate > 0 ? Int64(1000 / rate) : nil
+        return rate > 0 ? Int64(min(1000 / rate, 1e15)) : nil
     }
 }

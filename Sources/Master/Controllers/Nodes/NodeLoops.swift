@@ -57,7 +57,7 @@ struct NodeLoops: ControllerArea {
                 return missing.wallTimes(steady: steady, wall: now)
             }
             var plan = PodGarbagePlan()
-            plan.finishedMax = options.finishedPodsMax
+            plan.finishedMax = options.settings.finishedPodsMax
             var result = await leader.perform(
                 apart: plan.changes(candidates, nodes: nodes, missingSince: since, now: now))
             // A conflict needs no retry, because the next round sees the changed pod.

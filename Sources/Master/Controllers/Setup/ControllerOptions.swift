@@ -11,8 +11,7 @@ package struct ControllerOptions: Sendable {
     /// The `--cluster-cidr` and node mask size of each IP family, the primary one first. If empty, nodes get no pod
     /// CIDRs.
     package var podRanges = [PodRange()].compactMap(\.self)
-    /// `--terminated-pod-gc-threshold`.
-    var finishedPodsMax = 12_500
+    package var settings = ControllerSettings()
     /// Returns the names of the masters. Pods in kube-system with such a `nodeName` represent the master's components,
     /// and are not garbage-collected for lack of a Node.
     package var masters: @Sendable () -> Set<String> = { [] }

@@ -32,6 +32,8 @@ package final class Loop: Sendable {
     }
 
     package let name: String
+    /// False if `--controllers` switches the loop off.
+    private let isEnabled: Bool
     private let workersMax: Int
     private let caches: Caches
     private let initialKeys: @Sendable () -> [String]
@@ -45,6 +47,7 @@ package final class Loop: Sendable {
         work: @escaping Work
     ) {
         self.name = name
+        isEnabled = !setup.options.settings.choice.disabledLoops.contains(name)
         workersMax = width
         caches = setup.caches
         initialKeys = seed
@@ -73,6 +76,7 @@ package final class Loop: Sendable {
     }
 
     package func activate(_ leader: ActingLeader) {
+        guard isEnabled else { return }
         let term = state.withLock { state in
             state = State(leader: leader.forComponent(name), term: state.term + 1, statistics: state.statistics)
             return state.term

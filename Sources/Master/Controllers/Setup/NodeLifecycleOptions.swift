@@ -7,15 +7,15 @@ package struct NodeLifecycleOptions: Sendable, Hashable {
     /// `--node-monitor-grace-period`.
     package var gracePeriodMilliseconds: Int64 = 8_000
     /// `--node-startup-grace-period`: for nodes that have never posted a status.
-    var startupGracePeriodMilliseconds: Int64 = 60_000
+    package var startupGracePeriodMilliseconds: Int64 = 60_000
     /// `--node-eviction-rate`: the number of nodes per second, in each zone, whose pods are evicted.
-    var evictionsPerSecond = 0.1
+    package var evictionsPerSecond = 0.1
     /// `--secondary-node-eviction-rate`: the eviction rate in a large zone that is partly disrupted.
-    var secondaryEvictionsPerSecond = 0.01
+    package var secondaryEvictionsPerSecond = 0.01
     /// `--unhealthy-zone-threshold`: the fraction of unready nodes at which a zone counts as partly disrupted.
-    var unhealthyZoneThreshold = 0.55
+    package var unhealthyZoneThreshold = 0.55
     /// `--large-cluster-size-threshold`: a partly disrupted zone with at most this many nodes evicts nothing.
-    var largeClusterNodes = 50
+    package var largeClusterNodes = 50
 
     package init() {}
 }

@@ -13,23 +13,31 @@ struct AttachLoop: ControllerArea {
         self.caches = caches
         let (storage, silent) = (caches.storage, Locked(SilentNodes()))
         self.silent = silent
+        let (unneeded, settings) = (Locked(UnneededAttachments()), setup.options.settings)
         volumes = Loop(
             "attachdetach-controller", setup,
-            seed: { storage.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name) }
+            seed: {
+                unneeded.withLock { $0 = UnneededAttachments() }
+                return storage.volumes.all.filter { $0["spec", "csi"] != nil }.map(\.name)
+            }
         ) { key, leader in
-            await Self.reconcile(key, caches, silent, leader)
+            await Self.reconcile(key, caches, silent, unneeded, settings, leader)
         }
     }
 
     private static func reconcile(
-        _ key: String, _ caches: Caches, _ silent: Locked<SilentNodes>, _ leader: ActingLeader
+        _ key: String, _ caches: Caches, _ silent: Locked<SilentNodes>, _ unneeded: Locked<UnneededAttachments>, _ settings: ControllerSettings, _ leader: ActingLeader
     ) async -> ReconcileResult {
         let storage = caches.storage
         guard let volume = storage.volumes.get(key), let driver = volume["spec", "csi", "driver"]?.string else {
+            unneeded.withLock { $0.forget(key) }
             return ReconcileResult()
         }
         let attachments = storage.attachments.values("volume:\(key)")
         let pods = podsUsing(volume, caches)
+        let unneededFor: [String: Int64] = unneeded.withLock {
+            $0.observe(key, attachments: attachments, pods: pods, now: MonotonicClock.milliseconds)
+        }
         if attachments.isEmpty && pods.isEmpty { return ReconcileResult() }
         var nodes: [String: JSON] = [:]
         for name in AttachInputs.nodeNames(pods, attachments).sorted() {
@@ -43,9 +51,10 @@ struct AttachLoop: ControllerArea {
         let silences = silent.withLock { silent in
             nodes.mapValues { silent.silence(of: $0.name, now: MonotonicClock.milliseconds) }
         }
-        let inputs = AttachInputs(
+        var inputs = AttachInputs(
             volume: volume, driver: storage.drivers.get(driver), attachments: attachments, pods: pods, nodes: nodes,
             silences: silences)
+        (inputs.unneeded, inputs.detachesOnTimeout) = (unneededFor, settings.detachesOnTimeout)
         return await leader.perform(AttachPlan.changes(inputs))
     }
 

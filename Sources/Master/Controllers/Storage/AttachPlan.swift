@@ -16,6 +16,9 @@ package struct AttachInputs {
     package var nodes: [String: JSON]
     /// The milliseconds for which each of them has been unreachable.
     package var silences: [String: Int64]
+    /// The milliseconds for which no pod has needed the volume, by the node of each attachment.
+    package var unneeded: [String: Int64] = [:]
+    package var detachesOnTimeout: Bool = true
 
     package init(
         volume: JSON, driver: JSON?, attachments: [JSON], pods: [PodView], nodes: [String: JSON],
@@ -138,12 +141,15 @@ private struct AttachmentPlanner {
         return changes
     }
 
-    /// Whether the node can no longer write to the volume: it is marked out of service, or has been silent too long.
+    /// Whether the node can no longer write to the volume: it is marked out of service or has been silent too long. As
+    /// in Kubernetes, a node that reports and is not ready has the same time to unmount the volume.
     private func isLost(_ node: JSON) -> Bool {
         let taints = node["spec", "taints"]?.elements ?? []
         if taints.contains(where: { $0["key"] == "node.kubernetes.io/out-of-service" }) { return true }
         let ready = node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }
-        return ready?["status"] == "Unknown" && (inputs.silences[node.name] ?? 0) >= AttachPlan.forceDetachMilliseconds
+        guard inputs.detachesOnTimeout, ready?["status"] != "True" else { return false }
+        let waited: Int64? = ready?["status"] == "Unknown" ? inputs.silences[node.name] : inputs.unneeded[node.name]
+        return waited ?? 0 >= AttachPlan.forceDetachMilliseconds
     }
 
     /// Returns Multi-Attach warnings for the pods on `nodes`, which must wait because the volume is in use on

@@ -70,6 +70,12 @@ package final class NodeView: Sendable {
     /// The node's IP addresses in canonical form.
     package let addresses: [String]
     package let kubeletVersion: String
+    /// The allocatable CPUs.
+    let cpus: Double
+    /// The value of `cacheTimeAnnotation`.
+    let cacheSeconds: Int?
+    /// Tells a kubelet for how many seconds it may cache Secrets and ConfigMaps that it does not watch.
+    static let cacheTimeAnnotation: String = "node.alpha.kubernetes.io/ttl"
 
     package init(_ json: JSON) {
         name = json.name
@@ -95,6 +101,8 @@ package final class NodeView: Sendable {
         }
         addresses = statusAddresses.compactMap { IPAddress($0.address)?.description }
         kubeletVersion = json["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
+        cpus = Quantity(json["status", "allocatable", "cpu"])?.double ?? 0
+        cacheSeconds = json["metadata", "annotations", Self.cacheTimeAnnotation]?.string.flatMap { Int($0) }
     }
 
     package var zone: String? { labels["topology.kubernetes.io/zone"] }

@@ -4,7 +4,7 @@ import API
 /// The traits by which a new leader finds the pods that its loops must check. It is busy with the clients of the
 /// failed master then, and a scan of 150,000 pods takes about 0.1 s for each loop.
 enum PodTrait: String, CaseIterable {
-    case trackedByJob, hasEphemeralVolumes, hasDeviceClaims
+    case trackedByJob, hasEphemeralVolumes, hasDeviceClaims, markedForDisruption
 
     fileprivate var entry: String { "trait:\(rawValue)" }
 
@@ -15,6 +15,7 @@ enum PodTrait: String, CaseIterable {
             case .trackedByJob: pod.isTracked
             case .hasEphemeralVolumes: !pod.claims.ephemeral.isEmpty
             case .hasDeviceClaims: !pod.deviceClaims.isEmpty
+            case .markedForDisruption: pod.markedForDisruptionAt != nil
             }
         }.map(\.entry)
     }

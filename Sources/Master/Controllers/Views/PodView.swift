@@ -85,6 +85,10 @@ package final class PodView: Sendable {
     package let programStart: String?
     /// Whether that component's container is ready. Unlike `isReady`, this is not changed by the node controller.
     package let isProgramReady: Bool
+    /// Whether the spec has changed since the pod's creation, as by a resize.
+    let isEdited: Bool
+    /// Since when the pod is marked as a `DisruptionTarget` by the control plane, although it still runs; else nil.
+    let markedForDisruptionAt: Int64?
 
     package init(_ json: JSON) {
         let spec = json["spec"] ?? .null
@@ -128,6 +132,9 @@ package final class PodView: Sendable {
         let container = ComponentPod.isComponent(json) ? status["containerStatuses"]?.elements.first : nil
         programStart = container?["state", "running", "startedAt"]?.string
         isProgramReady = container?["ready"]?.bool ?? false
+        isEdited = json.generation > 1
+        let isActive: Bool = !isBeingDeleted && phase != "Succeeded" && phase != "Failed"
+        markedForDisruptionAt = isActive ? Self.disruptionTime(json) : nil
     }
 
     package var key: String { "\(namespace)/\(name)" }
@@ -143,6 +150,13 @@ package final class PodView: Sendable {
     /// Ready for at least `minReadySeconds`.
     package func isAvailable(_ minReadySeconds: Int64, now: Int64) -> Bool {
         isReady && (minReadySeconds == 0 || readySince &+ minReadySeconds &* 1000 <= now)
+    }
+
+    private static func disruptionTime(_ pod: JSON) -> Int64? {
+        guard let mark = pod.condition("DisruptionTarget"), mark["status"] == "True",
+            mark["reason"] != "TerminationByKubelet"
+        else { return nil }
+        return Timestamp.milliseconds(mark["lastTransitionTime"]?.string ?? "") ?? 0
     }
 
     private static func affinityNode(_ spec: JSON) -> String {

@@ -36,8 +36,6 @@ package struct DaemonPlan: Sendable {
     static let generationAnnotation = "deprecated.daemonset.template.generation"
     /// The maximum number of pods to create or delete in one round.
     static let burstMax = 250
-    /// The minimum age at which a failed pod is replaced, so that a node that rejects the pod is not flooded.
-    static let failedPodBackoffMilliseconds: Int64 = 10_000
 
     let daemonSet: JSON
     let now: Int64
@@ -52,7 +50,7 @@ package struct DaemonPlan: Sendable {
 
     /// `pods` and `revisions` are the DaemonSet's own objects and the orphans that it might adopt.
     package static func changes(
-        _ set: JSON, pods: [PodView], revisions: [JSON], nodes: [NodeView], now: Int64
+        _ set: JSON, pods: [PodView], revisions: [JSON], nodes: [NodeView], now: Int64, backoff: inout DaemonBackoff
     )
         -> [Change]
     {
@@ -72,7 +70,8 @@ package struct DaemonPlan: Sendable {
         var plan = DaemonPlan(set, nodes, byNode, DaemonHistory(set, revisions), now)
         plan.changes = ownershipChanges + plan.history.changes(pods: ownedPods)
         guard plan.history.isUpToDate else { return plan.changes }
-        plan.syncPodsWithNodes()
+        backoff.beginRound(generation: set.generation, now: now)
+        plan.syncPodsWithNodes(&backoff)
         plan.deletePodsOfMissingNodes(byNode, nodes)
         plan.rollingUpdate()
         plan.syncStatus()
@@ -98,11 +97,11 @@ package struct DaemonPlan: Sendable {
     func isAvailable(_ pod: PodView) -> Bool { pod.isAvailable(minReadySeconds, now: now) }
 
     /// Creates pods on the nodes that lack one, and deletes finished pods, duplicates and pods that may not stay.
-    private mutating func syncPodsWithNodes() {
+    private mutating func syncPodsWithNodes(_ backoff: inout DaemonBackoff) {
         var missing: [String] = []
         var surplus: [PodView] = []
         for daemonNode in daemonNodes {
-            if daemonNode.shouldContinueRunning { surplus += finishedPods(on: daemonNode) }
+            if daemonNode.shouldContinueRunning { surplus += finishedPods(on: daemonNode, &backoff) }
             // With `maxSurge`, a new pod need not wait until the previous pod has terminated.
             let isFree = daemonNode.pods.allSatisfy { surge > 0 && $0.isBeingDeleted }
             if daemonNode.shouldRun && isFree { missing.append(daemonNode.node.name) }
@@ -115,14 +114,14 @@ package struct DaemonPlan: Sendable {
     }
 
     /// Returns the finished pods to delete on a node that should run one. The next round creates new ones.
-    private mutating func finishedPods(on daemonNode: DaemonNode) -> [PodView] {
+    private mutating func finishedPods(on daemonNode: DaemonNode, _ backoff: inout DaemonBackoff) -> [PodView] {
         var finishedPods: [PodView] = []
         for pod in daemonNode.pods where pod.isFinished && !pod.isBeingDeleted {
             let subject = "daemon pod \(pod.key) on node \(daemonNode.node.name), will try to"
             if pod.phase == "Succeeded" {
                 changes.append(.event(daemonSet, "SucceededDaemonPod", "Found succeeded \(subject) delete it"))
             } else {
-                let remainingBackoff = Self.failedPodBackoffMilliseconds &- (now &- pod.createdAt)
+                let remainingBackoff = backoff.delay(for: pod.uid, on: daemonNode.node.name, now: now)
                 guard remainingBackoff <= 0 else {
                     changes.append(.requeue(milliseconds: remainingBackoff))
                     continue

@@ -90,12 +90,15 @@ struct WorkloadLoops: ControllerArea {
 
     private static func daemons(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
+        let backoffs = Locked<[String: DaemonBackoff]>([:])
         return Loop("daemonset-controller", setup, seed: { caches.daemonSets.keys }) { key, leader in
+            var backoff: DaemonBackoff = backoffs.withLock { $0.removeValue(forKey: key) } ?? DaemonBackoff()
             guard let set = caches.daemonSets.get(key) else { return ReconcileResult() }
             let pods = caches.pods.ownedOrAdoptable(by: set, MatchSelector(set["spec", "selector"]))
             let revisions = caches.controllerRevisions.ownedOrAdoptable(by: set)
             let changes = DaemonPlan.changes(
-                set, pods: pods, revisions: revisions, nodes: caches.nodes.all, now: leader.now())
+                set, pods: pods, revisions: revisions, nodes: caches.nodes.all, now: leader.now(), backoff: &backoff)
+            if !backoff.isEmpty { backoffs.withLock { [backoff] in $0[key] = backoff } }
             let result = await leader.perform(changes)
             if let next = await RevisionOwnership.resolveCollision(result, of: set, .daemonSets, leader) { return next }
             recordPodEvents(result, set, leader)

@@ -1,16 +1,16 @@
-// The HorizontalPodAutoscaler controller. It reconciles each autoscaler every 15 seconds, and when its spec changes.
+// The HorizontalPodAutoscaler controller. It reconciles each autoscaler periodically, and when its spec changes.
 
 import API
 import Synchronization
 
 struct AutoscalerLoops: ControllerArea {
-    private static let periodMilliseconds: Int64 = 15_000
     private let caches: Caches
     private let autoscalers: Loop
 
     init(_ setup: ControllerSetup) {
         let caches = setup.caches
         let served = setup.options.served
+        let settings: AutoscalerSettings = setup.options.settings.autoscaler
         self.caches = caches
         let memory = Locked<[String: AutoscalerMemory]>([:])
         let seed = { @Sendable () -> [String] in
@@ -24,10 +24,10 @@ struct AutoscalerLoops: ControllerArea {
                 return ReconcileResult()
             }
             let round = AutoscalerRound(
-                autoscaler: autoscaler, caches: caches, memory: memory, leader: leader,
+                autoscaler: autoscaler, settings: settings, caches: caches, memory: memory, leader: leader,
                 scales: ScaleReader(client: leader.client, served: served))
             var result = await round.run()
-            result.requeueAfter = Self.periodMilliseconds
+            result.requeueAfter = settings.periodMilliseconds
             return result
         }
     }
@@ -51,6 +51,7 @@ struct AutoscalerMemory: Sendable {
 /// One reconciliation of one autoscaler.
 private struct AutoscalerRound {
     let autoscaler: JSON
+    let settings: AutoscalerSettings
     let caches: Caches
     let memory: Locked<[String: AutoscalerMemory]>
     let leader: ActingLeader
@@ -60,7 +61,7 @@ private struct AutoscalerRound {
     /// Reads the target and its metrics, decides, scales the target, and writes the status. The plan is a value that
     /// collects conditions and events, so each step continues with the previous step's copy.
     func run() async -> ReconcileResult {
-        var initialPlan = AutoscalerPlan(autoscaler, now: leader.now())
+        var initialPlan = AutoscalerPlan(autoscaler, now: leader.now(), settings)
         let target: ScaleTarget
         do throws(StatusError) { target = try await findTarget() } catch {
             rememberSelector(.nothing)
@@ -114,7 +115,7 @@ private struct AutoscalerRound {
                 return .success(sources.map { evaluator.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
             }
             try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors)
-            evaluator = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now())
+            evaluator = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now(), settings)
         } catch {
             return .failure(error)
         }

@@ -17,6 +17,7 @@ package struct Rescale: Sendable, Hashable {
 package struct AutoscalerPlan: Sendable {
     let autoscaler: JSON
     let now: Int64
+    private let settings: AutoscalerSettings
     private var conditions: [JSON]
     private var events: [Change] = []
     /// The scale of the target; nil until `decide` is called.
@@ -25,8 +26,9 @@ package struct AutoscalerPlan: Sendable {
     private var desired: Int64
     private var currentMetrics: [JSON] = []
 
-    package init(_ autoscaler: JSON, now: Int64) {
+    package init(_ autoscaler: JSON, now: Int64, _ settings: AutoscalerSettings = AutoscalerSettings()) {
         self.autoscaler = autoscaler
+        self.settings = settings
         self.now = now
         conditions = autoscaler["status", "conditions"]?.elements ?? []
         desired = autoscaler.number("status", "desiredReplicas")
@@ -101,7 +103,7 @@ package struct AutoscalerPlan: Sendable {
     /// explain the result.
     private mutating func applyLimits(_ wanted: Int64, _ size: Int64, _ history: inout ScalingHistory) -> Int64 {
         let behavior = autoscaler["spec", "behavior"].flatMap { $0.isNull ? JSON?.none : $0 }
-        let stable = history.stabilized(wanted, current: size, behavior: behavior, now: now)
+        let stable = history.stabilized(wanted, current: size, behavior: behavior, now: now, settings)
         setCondition("AbleToScale", true, stable.reason, stable.message)
         let limited = history.limited(stable.replicas, current: size, range: replicaRange, behavior: behavior, now: now)
         setCondition("ScalingLimited", limited.replicas != stable.replicas, limited.reason, limited.message)

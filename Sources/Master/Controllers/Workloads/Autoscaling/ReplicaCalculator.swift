@@ -38,23 +38,20 @@ package struct ReplicaCalculator: Sendable {
         package var message: String
         package init(message: String) { self.message = message }
     }
-    /// `--horizontal-pod-autoscaler-cpu-initialization-period`.
-    static let initializationMilliseconds: Int64 = 300_000
-    /// `--horizontal-pod-autoscaler-initial-readiness-delay`.
-    static let firstReadinessMilliseconds: Int64 = 30_000
-
     /// The target's pods. `current` is its `spec.replicas`.
     let pods: [JSON]
     let current: Int64
     let now: Int64
     /// The relative deviations below and above the target within which the replica count stays unchanged.
     let tolerance: (down: Double, up: Double)
+    private let settings: AutoscalerSettings
 
-    package init(pods: [JSON], current: Int64, now: Int64, tolerance: (down: Double, up: Double) = (0.1, 0.1)) {
+    package init(pods: [JSON], current: Int64, now: Int64, tolerance: (down: Double, up: Double) = (0.1, 0.1), _ settings: AutoscalerSettings = AutoscalerSettings()) {
         self.pods = pods
         self.current = current
         self.now = now
         self.tolerance = tolerance
+        self.settings = settings
     }
 
     private struct PodGroups {
@@ -203,10 +200,10 @@ package struct ReplicaCalculator: Sendable {
         else { return true }
         let since = Timestamp.milliseconds(ready["lastTransitionTime"]?.string ?? "") ?? 0
         let isUnready = ready["status"] == "False"
-        if start + Self.initializationMilliseconds > now {
+        if start + settings.initializationMilliseconds > now {
             return isUnready || usage.time < since + usage.windowMilliseconds
         }
-        return isUnready && start + Self.firstReadinessMilliseconds > since
+        return isUnready && start + settings.firstReadinessMilliseconds > since
     }
 
     private func request(of pod: JSON, _ resource: String, _ container: String) throws(Failure) -> Int64 {

@@ -14,8 +14,6 @@ package struct ScalingHistory: Sendable {
         var reason: String
         var message: String
     }
-    /// The default stabilization window for scaling down.
-    static let downWindowSeconds: Int64 = 300
     /// The longest window and period that an autoscaler may have.
     private static let historyMilliseconds: Int64 = 3_600_000
     /// The maximum number of stored recommendations, enough for one per second in the longest window. Beyond that, the
@@ -49,10 +47,10 @@ package struct ScalingHistory: Sendable {
 
     /// Applies the stabilization windows. It scales up only to the lowest recommendation in the scale-up window, and
     /// down only to the highest recommendation in the scale-down window.
-    mutating func stabilized(_ wanted: Int64, current: Int64, behavior: JSON?, now: Int64) -> Limited {
+    mutating func stabilized(_ wanted: Int64, current: Int64, behavior: JSON?, now: Int64, _ settings: AutoscalerSettings) -> Limited {
         dropOldHistory(now)
         let upWindow = behavior?["scaleUp"]?["stabilizationWindowSeconds"]?.int ?? 0
-        let downWindow = behavior?["scaleDown"]?["stabilizationWindowSeconds"]?.int ?? Self.downWindowSeconds
+        let downWindow = behavior?["scaleDown"]?["stabilizationWindowSeconds"]?.int ?? settings.downWindowSeconds
         let recent = recommendations
         func recommendationsWithin(_ seconds: Int64) -> [Int64] {
             recent.filter { $0.time > now - seconds * 1000 }.map(\.amount)

@@ -240,14 +240,17 @@ package struct StatefulPlan: Sendable {
         }
         let isOneAtATime = strategy?["rollingUpdate"]?["maxUnavailable"] == nil
         var expected = range.upperBound
-        for member in replicas.reversed() where member.ordinal >= lowest && budget > 0 {
+        for member in replicas.reversed() where member.ordinal >= lowest {
+            // An unready pod already counts against the budget. It must go, or a corrected template never reaches it.
+            let isFree = !isOneAtATime && !member.pod.isReady
+            guard budget > 0 || isFree else { continue }
             // A gap in the ordinals is a pod that has yet to be created, so wait for it.
             if isOneAtATime && member.ordinal != expected - 1 { return }
             expected = member.ordinal
             if member.revision != revision && !member.pod.isBeingDeleted {
                 delete(member)
                 deletedCurrent += 1
-                budget -= 1
+                if !isFree { budget -= 1 }
             } else if isOneAtATime && !isAvailable(member.pod) {
                 return
             }
