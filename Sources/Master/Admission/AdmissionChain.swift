@@ -28,8 +28,11 @@ package struct AdmissionChain: Sendable {
         plugins.append(PodPriority())
         plugins += choice.plugin(.podTopologyLabels, PodTopologyLabels())
         plugins += choice.plugin(.defaultTolerationSeconds, tolerations)
+        if choice.enabled.contains(.podTolerationRestriction) { plugins.append(PodTolerationRestriction()) }
+        if choice.enabled.contains(.extendedResourceToleration) { plugins.append(ExtendedResourceToleration()) }
         plugins += choice.plugin(.defaultStorageClass, DefaultStorageClass())
         plugins += choice.plugin(.storageObjectInUseProtection, StorageProtection())
+        if choice.enabled.contains(.ownerReferences) { plugins.append(OwnerReferenceRights(authorizer: authorizer)) }
         plugins += [ClaimResize(), ResizeAdmission(), RuntimeClassAdmission()]
         plugins += choice.plugin(.podSecurity, security)
         plugins += [

@@ -9,7 +9,7 @@ struct AdmissionArguments: ParsableArguments {
     @Option(
         help: """
             Admission plugins to enable, comma-separated: AlwaysPullImages, DenyServiceExternalIPs, EventRateLimit, \
-            PodNodeSelector.
+            ExtendedResourceToleration, OwnerReferencesPermissionEnforcement, PodNodeSelector, PodTolerationRestriction.
             """
     )
     var enableAdmissionPlugins: [String] = []
@@ -32,6 +32,11 @@ struct AdmissionArguments: ParsableArguments {
     /// Applies the admission flags. `file` is the value of `--admission-control-config-file`.
     func apply(to settings: inout AccessSettings, file: String?) throws {
         settings.plugins = try pluginChoice()
+        if settings.plugins.enabled.contains(.podTolerationRestriction), let file,
+            try ConfigurationFile.read(file)["plugins"]?.elements.contains(where: { $0["name"] == "PodTolerationRestriction" }) == true
+        {
+            throw ValidationError("\(file): PodTolerationRestriction has no settings here; annotate the namespaces instead")
+        }
         guard settings.plugins.enabled.contains(.eventRateLimit) else { return }
         guard let file else {
             throw ValidationError("the plugin EventRateLimit needs limits in --admission-control-config-file")

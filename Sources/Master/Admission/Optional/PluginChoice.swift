@@ -9,7 +9,10 @@ package struct PluginChoice: Sendable, Equatable {
         case alwaysPullImages = "AlwaysPullImages"
         case denyServiceExternalIPs = "DenyServiceExternalIPs"
         case eventRateLimit = "EventRateLimit"
+        case extendedResourceToleration = "ExtendedResourceToleration"
+        case ownerReferences = "OwnerReferencesPermissionEnforcement"
         case podNodeSelector = "PodNodeSelector"
+        case podTolerationRestriction = "PodTolerationRestriction"
     }
 
     /// The plugins that are enabled by default and can be disabled.

@@ -62,6 +62,7 @@ package final class IndexedCache<Value: Sendable>: AnyIndexedCache {
     }
 
     package func get(_ key: String) -> Value? { informer.get(key) }
+    var count: Int { informer.count }
     package var isEmpty: Bool { informer.count == 0 }
     package var keys: [String] { informer.keys }
     /// All values, ordered by key.

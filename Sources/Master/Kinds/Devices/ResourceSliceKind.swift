@@ -13,6 +13,23 @@ struct ResourceSliceKind: StoredKind {
     static let taintsMax = 16
     private static let nodeSelectionFields = ["nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"]
 
+    func prepareNewObject(_ write: inout WriteRequest) { dateTaints(&write) }
+
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { dateTaints(&write) }
+
+    /// Gives each taint a `timeAdded`, from which tolerations count.
+    private func dateTaints(_ write: inout WriteRequest) {
+        guard var devices = write.object["spec", "devices"]?.array else { return }
+        for index in devices.indices {
+            guard var taints = devices[index]["taints"]?.array else { continue }
+            for place in taints.indices where !taints[place].has("timeAdded") {
+                taints[place]["timeAdded"] = .string(Timestamp.text(write.now))
+            }
+            devices[index]["taints"] = .array(taints)
+        }
+        write.object["spec", "devices"] = .array(devices)
+    }
+
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"

@@ -3,7 +3,7 @@
 import API
 import Objects
 
-struct ResourceValidation {
+package struct ResourceValidation {
     /// The names of the pod's resource claims.
     var claims: Set<String>
 
@@ -82,7 +82,7 @@ struct ResourceValidation {
     static func allowsOvercommit(_ name: String) -> Bool { isNative(name) && !isHugePages(name) }
 
     /// Whether the name is that of an extended resource, such as `example.com/gpu`.
-    static func isExtended(_ name: String) -> Bool {
+    package static func isExtended(_ name: String) -> Bool {
         !isNative(name) && !name.hasPrefix("requests.") && Names.qualifiedName("requests." + name).isEmpty
     }
 
