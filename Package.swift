@@ -237,7 +237,7 @@ let package = Package(
                 "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
                 "KVReplica", "KVEtcd", "KVGateway", "KVCore",
                 "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux",
-                "System", "APIServer", "Controllers", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
+                "System", "APIServer", "Controllers", "Scheduler", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
                 logging, nio, posix
             ],
             path: "Sources/tern", exclude: ["README.md"], swiftSettings: settings("tern"),

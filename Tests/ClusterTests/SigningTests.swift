@@ -9,7 +9,7 @@ struct SigningTests {
         _ spec: CertificateSpec, _ signer: String, _ usages: [String], _ authority: CertificateAuthority
     ) throws -> ClientCertificate {
         let request = Base64.encode(Array(try CertificateRequest.make(spec).requestPEM.utf8))
-        let text = try SigningAuthority.sign(request, for: signer, usages: usages, seconds: nil, by: authority)
+        let text = try SigningAuthority.sign(request, for: signer, usages: usages, seconds: 3600, by: authority)
         return try ClientCertificate(pem: String(decoding: try Base64.decode(text), as: UTF8.self))
     }
 

@@ -18,6 +18,8 @@ import Tracing
 
 /// Settings of an `APIServer`.
 package struct APIServerConfiguration: Sendable {
+    /// How long Events are kept.
+    package var eventSeconds: Int64 = 3600
     /// This master's name, for logs.
     package var name: String
     /// The version that `/version` and the OpenAPI documents show.
@@ -120,7 +122,7 @@ package final class APIServer: HTTPService {
             logger: logger)
         objects = ResourceStore(
             store: store, catalogue: catalogue, policy: policy, conflictRetryWindow: configuration.conflictRetryWindow,
-            webhookTimeMax: configuration.webhookTimeMax,
+            webhookTimeMax: configuration.webhookTimeMax, eventSeconds: configuration.eventSeconds,
             webhooks: WebhookCaller(webhooks, metrics: WebhookMetrics(metrics)), conversions: webhooks,
             journal: PodJournal(tracer: configuration.tracer))
         let feed = WatchFeed(store: store, resources: schema.served, eventLoop: group.next(), logger: logger)

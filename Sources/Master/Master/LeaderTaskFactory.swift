@@ -58,6 +58,7 @@ struct LeaderTaskFactory {
 extension LeaderTaskFactory {
     private func makeScheduler() -> SchedulerLoop {
         var options = SchedulerOptions(identity: configuration.name)
+        options.configuration = configuration.scheduler
         options.measure = { [schedulerMetrics] in schedulerMetrics.record($0) }
         return SchedulerLoop(client: server.client(), options: options)
     }

@@ -101,7 +101,7 @@ package final class MasterNode: Sendable {
         var policies = configuration.serviceAccounts.policies(identity, domain: configuration.clusterDomain)
         policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
         policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds
-        policies.network = ServiceNetwork(cidr: configuration.serviceNetwork)
+        policies.network = ServiceNetwork(cidr: configuration.serviceNetwork, nodePorts: configuration.nodePorts)
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
         openIDTokens = OpenIDTokens(
@@ -212,6 +212,9 @@ package final class MasterNode: Sendable {
     /// Replaces the OpenID Connect issuers.
     package func replaceIssuers(_ issuers: [IssuerRules]) { openIDTokens.replace(issuers) }
 
+    /// Replaces the operator's certificates for the API.
+    package func replaceCertificates(_ named: NamedIdentities) throws { try serving.tls.replace(named: named) }
+
     /// Replaces the authorizers. Called when their configuration file changes.
     package func replaceAuthorizers(_ settings: AuthorizationSettings, servers: [String: AuthorizationServer]) {
         authorizers?.replace(settings, servers: servers)
@@ -271,6 +274,7 @@ package final class MasterNode: Sendable {
     ) throws -> APIServerConfiguration {
         var settings = APIServerConfiguration(name: configuration.name)
         settings.build = configuration.build
+        settings.eventSeconds = configuration.eventSeconds
         // Writes of Leases get their own executor, so that renewals do not queue behind other writes.
         settings.leaseExecutor = UrgentLoop()
         configuration.access.apply(to: &settings)
@@ -365,7 +369,7 @@ package final class MasterNode: Sendable {
         served.unavailable = { catalogue.current.unavailableVersions }
         var options = ControllerOptions(
             identity: configuration.name, rootCA: identity.clusterCA.certificatePEM, served: served,
-            authority: SigningAuthority.make(identity.clusterCA) {
+            authority: SigningAuthority.make(identity.clusterCA, secondsMax: configuration.signingSecondsMax) {
                 TakenNames(
                     masters: replica.status.members.map { ($0.name, $0.host) }, configuration, serving.names)
             })
@@ -379,8 +383,8 @@ package final class MasterNode: Sendable {
         options.canTrust = { WebhookClientConfig($0).problem == nil }
         options.checkTypes = { PolicyTypeCheck(catalogue.current.schema).warnings($0) }
         options.podRanges = configuration.podRanges
-        options.nodeLifecycle.monitorPeriodMilliseconds = configuration.nodeMonitorPeriodMilliseconds
-        options.nodeLifecycle.gracePeriodMilliseconds = configuration.nodeMonitorGraceMilliseconds
+        options.nodeLifecycle = configuration.nodeLifecycle
+        options.settings = configuration.controllers
         return options
     }
 }

@@ -24,9 +24,10 @@ final class ServingCertificate: Sendable {
         self.logger = logger
         tls = try ServerTLS(
             identity: try Self.issue(configuration, identity, ControlPlaneNames()),
-            clientCAPEM: identity.clusterCA.certificatePEM,
+            clientCAPEM: configuration.access.clientAuthorities(beside: identity.clusterCA.certificatePEM),
             frontProxyCAPEM: configuration.access.frontProxyAuthority ?? identity.frontProxyCA.certificatePEM,
             rules: configuration.tlsRules)
+        try tls.replace(named: configuration.access.namedCertificates)
     }
 
     /// The names in the certificate other than this master's own.

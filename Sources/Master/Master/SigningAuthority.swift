@@ -11,24 +11,22 @@ package struct SigningRefusal: Error, CustomStringConvertible {
 }
 
 package enum SigningAuthority {
-    static let validitySecondsMax: Int64 = 365 * 86_400
-
     /// Builds the controllers' interface to the CA `authority`.
     /// `taken` returns the names and addresses that no kubelet's serving certificate may contain.
     static func make(
-        _ authority: NetPKI.CertificateAuthority, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
+        _ authority: NetPKI.CertificateAuthority, secondsMax: Int64, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
     ) -> Controllers.CertificateAuthority {
         Controllers.CertificateAuthority(
             inspect: { text in parseRequest(text).map(identity) },
             sign: { text, signer, usages, seconds in
-                try sign(text, for: signer, usages: usages, seconds: seconds, by: authority)
+                try sign(text, for: signer, usages: usages, seconds: min(seconds ?? secondsMax, secondsMax), by: authority)
             }, masterTicket: { MasterTicket.secretName($0) }, taken: taken)
     }
 
     /// Signs a request. The certificate gets only the signer's own usage, server or client authentication, whatever
     /// else the request asks for.
     package static func sign(
-        _ text: String, for signer: String, usages: [String], seconds: Int64?, by authority: NetPKI.CertificateAuthority
+        _ text: String, for signer: String, usages: [String], seconds: Int64, by authority: NetPKI.CertificateAuthority
     ) throws -> String {
         guard let request = parseRequest(text) else { throw SigningRefusal(description: "the request cannot be read") }
         if let refusal = SignerRules.refusal(of: identity(request), usages: usages, signer: signer) {
@@ -36,7 +34,7 @@ package enum SigningAuthority {
         }
         let purpose: CertificateUsage = signer == CertificatePlan.servingSigner ? .server : .client
         let pem = try authority.sign(
-            request, usages: [purpose], validitySeconds: min(seconds ?? validitySecondsMax, validitySecondsMax))
+            request, usages: [purpose], validitySeconds: seconds)
         return Base64.encode(Array(pem.utf8))
     }
 

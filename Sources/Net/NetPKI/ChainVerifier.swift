@@ -2,6 +2,7 @@
 // I/O, because the TLS handler calls it on the event loop. It fails closed on an unknown issuer, a wrong key usage or
 // an expired certificate. Error messages match Kubernetes', because clients show them.
 import FoundationEssentials
+import SwiftASN1
 import X509
 
 /// The accepted CAs of client certificates.
@@ -18,6 +19,9 @@ package struct TrustBundle: Sendable {
         guard !certificates.isEmpty else { throw .malformed("no certificate in the CA bundle") }
         roots = certificates
     }
+
+    /// The CAs in PEM.
+    package func pem() throws -> String { try roots.map { try $0.serializeAsPEM().pemString + "\n" }.joined() }
 
     /// Verifies `chain` (leaf first, DER) for use by a TLS client. Throws the reason when it is invalid.
     package func verifyClient(_ chain: [[UInt8]], now: Int64 = wallClockSeconds()) throws(PKIError) -> ClientCertificate

@@ -64,6 +64,7 @@ package final class PeerVerification: Sendable {
 package final class ServerTLS: Sendable {
     private struct Current {
         var identity: TLSIdentity
+        var named: NamedIdentities
         var clientCAPEM: String?
         var context: NIOSSLContext
         var trust: TrustBundle?
@@ -90,7 +91,7 @@ package final class ServerTLS: Sendable {
         self.policy = policy ?? (clientCAPEM == nil ? .none : .optional)
         self.alpn = alpn
         self.rules = rules
-        current = Mutex(try Self.makeState(identity, clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
+        current = Mutex(try Self.makeState(identity, NamedIdentities(), clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
     /// Creates the settings from certificates and a key in PEM.
@@ -104,9 +105,17 @@ package final class ServerTLS: Sendable {
 
     /// Replaces the identity for new connections and, if `clientCAPEM` is given, the trusted CAs.
     package func replace(identity: TLSIdentity, clientCAPEM: String? = nil) throws(PKIError) {
-        let bundle = clientCAPEM ?? current.withLock { $0.clientCAPEM }
-        let updated = try Self.makeState(identity, bundle, frontProxyCAPEM, policy, alpn, rules)
-        current.withLock { $0 = updated }
+        try current.withLock { state throws(PKIError) in
+            let bundle = clientCAPEM ?? state.clientCAPEM
+            state = try Self.makeState(identity, state.named, bundle, frontProxyCAPEM, policy, alpn, rules)
+        }
+    }
+
+    /// Replaces the certificates for clients that ask for a name.
+    package func replace(named: NamedIdentities) throws(PKIError) {
+        try current.withLock { state throws(PKIError) in
+            state = try Self.makeState(state.identity, named, state.clientCAPEM, frontProxyCAPEM, policy, alpn, rules)
+        }
     }
 
     /// The TLS handler for a new connection, and the object in which it records the result of verifying the client. The
@@ -136,7 +145,7 @@ package final class ServerTLS: Sendable {
     }
 
     private static func makeState(
-        _ identity: TLSIdentity, _ clientCAPEM: String?, _ frontProxyCAPEM: String?,
+        _ identity: TLSIdentity, _ named: NamedIdentities, _ clientCAPEM: String?, _ frontProxyCAPEM: String?,
         _ policy: ClientCertificatePolicy, _ alpn: [String], _ rules: TLSRules
     ) throws(PKIError) -> Current {
         var configuration = TLSConfiguration.makeServerConfiguration(
@@ -144,6 +153,11 @@ package final class ServerTLS: Sendable {
         rules.apply(to: &configuration, isListener: true)
         configuration.applicationProtocols = alpn
         configuration.shutdownTimeout = .seconds(1)
+        if !named.isEmpty {
+            configuration.sslContextCallback = { client, choice in
+                choice.succeed(named.override(for: client.serverHostname))
+            }
+        }
         var trust: TrustBundle?
         if policy != .none {
             guard let clientCAPEM else { throw .malformed("client certificates are asked for without a CA bundle") }
@@ -155,7 +169,7 @@ package final class ServerTLS: Sendable {
         }
         do {
             return Current(
-                identity: identity, clientCAPEM: clientCAPEM, context: try NIOSSLContext(configuration: configuration),
+                identity: identity, named: named, clientCAPEM: clientCAPEM, context: try NIOSSLContext(configuration: configuration),
                 trust: trust)
         } catch {
             throw .malformed("TLS configuration: \(error)")

@@ -132,28 +132,13 @@ struct AccessArguments: ParsableArguments {
         return settings
     }
 
-    private static let reloadIntervalSeconds = 60
-
     /// Checks the authentication and authorization files once a minute, and applies changes. An invalid file is logged
     /// and ignored.
     func watchConfigFiles(_ master: MasterNode, issuers: [String], _ logger: Logger) {
         authorization.watchConfigFiles(master, logger)
         guard let path = authenticationConfig else { return }
-        Task {
-            var lastContent: [UInt8] = []
-            do { lastContent = try Files.read(path) } catch { logger.warning("\(error)") }
-            while true {
-                try await Task.sleep(for: .seconds(Self.reloadIntervalSeconds))
-                do {
-                    let content = try Files.read(path)
-                    if content == lastContent { continue }
-                    lastContent = content
-                    master.replaceIssuers(try Self.readAuthentication(path, ownIssuers: issuers).issuers)
-                    logger.notice("token issuers replaced", metadata: ["file": "\(path)"])
-                } catch {
-                    logger.error("cannot reload --authentication-config, keeping the current issuers: \(error)")
-                }
-            }
+        ConfigurationFile.watch([path], holding: "token issuers", logger) {
+            master.replaceIssuers(try Self.readAuthentication(path, ownIssuers: issuers).issuers)
         }
     }
 }

@@ -83,8 +83,6 @@ struct AuthorizationArguments: ParsableArguments {
 
 /// Reading and reloading the configuration file and the webhooks' kubeconfigs.
 extension AuthorizationArguments {
-    private static let reloadIntervalSeconds = 60
-
     private static func readSettings(_ path: String) throws -> AuthorizationSettings {
         do {
             return try AuthorizationSettings(file: try ConfigurationFile.read(path))
@@ -113,22 +111,9 @@ extension AuthorizationArguments {
     /// Reads the file again when it changes. An invalid file is ignored.
     func watchConfigFiles(_ master: MasterNode, _ logger: Logger) {
         guard let path = authorizationConfig else { return }
-        Task {
-            var lastContent: [UInt8] = []
-            do { lastContent = try Files.read(path) } catch { logger.warning("\(error)") }
-            while true {
-                try await Task.sleep(for: .seconds(Self.reloadIntervalSeconds))
-                do {
-                    let content = try Files.read(path)
-                    if content == lastContent { continue }
-                    lastContent = content
-                    let settings = try Self.readSettings(path)
-                    master.replaceAuthorizers(settings, servers: try Self.servers(settings))
-                    logger.notice("authorizers replaced", metadata: ["file": "\(path)"])
-                } catch {
-                    logger.error("cannot reload --authorization-config, keeping the current authorizers: \(error)")
-                }
-            }
+        ConfigurationFile.watch([path], holding: "authorizers", logger) {
+            let settings = try Self.readSettings(path)
+            master.replaceAuthorizers(settings, servers: try Self.servers(settings))
         }
     }
 }

@@ -21,6 +21,8 @@ struct ServiceAccountArguments: ParsableArguments {
     @Option(
         help: "Whether tokens of pods are valid for a year, for clients that read the file only once: true or false.")
     var serviceAccountExtendTokenExpiration = true
+    @Option(help: "The longest validity of a requested token, at least 1h. [default: no limit]")
+    var serviceAccountMaxTokenExpiration: DurationArgument?
     @Option(help: "A file with RSA or ECDSA keys (PEM) whose tokens are also accepted; may be repeated.")
     var serviceAccountKeyFile: [String] = []
 
@@ -29,6 +31,9 @@ struct ServiceAccountArguments: ParsableArguments {
     }
 
     func validate() throws {
+        if let limit = serviceAccountMaxTokenExpiration, limit.seconds < 3600 {
+            throw ValidationError("--service-account-max-token-expiration must be at least 1h")
+        }
         for issuer in issuers where issuer.contains(":") && URL(string: issuer) == nil {
             throw ValidationError("--service-account-issuer contained a ':' but was not a valid URL: \(issuer)")
         }
@@ -52,6 +57,7 @@ struct ServiceAccountArguments: ParsableArguments {
         var settings = ServiceAccountSettings()
         settings.issuers = issuers
         settings.audiences = apiAudiences.split(separator: ",").map { String($0.filter { $0 != " " }) }
+        if let limit = serviceAccountMaxTokenExpiration { settings.tokenSecondsMax = Int64(limit.seconds) }
         settings.jwksURI = serviceAccountJwksUri
         settings.extendsTokens = serviceAccountExtendTokenExpiration
         for path in serviceAccountKeyFile {

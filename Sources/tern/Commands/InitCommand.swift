@@ -177,6 +177,7 @@ struct InitCommand: AsyncParsableCommand {
                 initialCluster
             ] + PodLimitArguments.newClusterFlags + masterFlags)
         // Parses the flags now, so that invalid ones fail before anything is written.
+        try MasterCommand.refuseKubernetesFlags(settings.flags)
         _ = try MasterCommand.parse(settings.flags)
         try Files.makeDirectory(machine.dataDir, mode: 0o700)
         try Files.makeDirectory(identity, mode: 0o700)

@@ -98,10 +98,11 @@ struct MasterCommand: AsyncParsableCommand {
     var nodeCidrMaskSizeV6: Int?
     @OptionGroup var podNetwork: NetworkArguments
     @OptionGroup var podLimits: PodLimitArguments
-    @Option(help: "How often the nodes are checked: 5s, or seconds.")
-    var nodeMonitorPeriod = DurationArgument(seconds: 1)
-    @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
-    var nodeMonitorGracePeriod = DurationArgument(seconds: 8)
+    @Option(help: "The node ports of Services, the same on every master.")
+    var serviceNodePortRange = PortRangeArgument(30000...32767)
+    @Option(help: "How long Events are kept: 24h, or seconds.")
+    var eventTtl = DurationArgument(seconds: 3600)
+    @OptionGroup var controllers: ControllerArguments
     @Option(help: "Seconds that pods tolerate a node that is not ready, unless they say otherwise.")
     var defaultNotReadyTolerationSeconds = 10
     @Option(help: "Seconds that pods tolerate a node that cannot be reached, unless they say otherwise.")
@@ -127,12 +128,22 @@ struct MasterCommand: AsyncParsableCommand {
     @OptionGroup var serviceAccounts: ServiceAccountArguments
     @OptionGroup var encryption: EncryptionArguments
     @OptionGroup var tls: TLSArguments
+    @OptionGroup var certificates: CertificateArguments
     @OptionGroup var tracing: TracingArguments
     @OptionGroup var log: LogArguments
 
     enum CloudProviderName: String, ExpressibleByArgument, CaseIterable { case none, `static` }
 
+    /// Refuses the flags of Kubernetes' programs that Tern does not have, each with what to do instead.
+    static func refuseKubernetesFlags(_ arguments: [String]) throws {
+        let advice: [String] = KubernetesFlags.advice(for: arguments)
+        guard advice.isEmpty else { throw CommandFailure(advice.joined(separator: "\n")) }
+    }
+
     func validate() throws {
+        guard (1...Int(Int32.max)).contains(eventTtl.seconds) else {
+            throw ValidationError("--event-ttl must be from 1s to 68 years")
+        }
         guard cloudProvider != .static || !loadBalancerAddresses.isEmpty else {
             throw ValidationError("--cloud-provider static needs --load-balancer-addresses")
         }
@@ -213,6 +224,37 @@ struct MasterCommand: AsyncParsableCommand {
         return (members, own)
     }
 
+    private var issuers: [String] { serviceAccounts.ownIssuers(domain: clusterDomain) }
+
+    /// Applies the flags that describe the cluster, and reads the files that they name.
+    private func applySettings(to configuration: inout MasterConfiguration, _ logger: Logger) throws {
+        let network = try network()
+        configuration.use(network)
+        // With IPv6, listens on `::`, which accepts IPv4 connections too.
+        configuration.listenHost = bindAddress ?? (network.hasIPv6 ? "::" : "0.0.0.0")
+        configuration.clusterDomain = clusterDomain
+        configuration.nodePorts = serviceNodePortRange.ports
+        configuration.eventSeconds = Int64(eventTtl.seconds)
+        podNetwork.apply(to: &configuration)
+        configuration.hasSeccompDefault = podLimits.seccompDefault
+        configuration.podProcessesMax = podLimits.podMaxPids
+        try controllers.apply(to: &configuration, logger)
+        configuration.notReadyTolerationSeconds = Int64(defaultNotReadyTolerationSeconds)
+        configuration.unreachableTolerationSeconds = Int64(defaultUnreachableTolerationSeconds)
+        configuration.podSecurity = try podSecurity()
+        configuration.tracing = try tracing.settings()
+        configuration.serviceAccounts = try serviceAccounts.settings()
+        configuration.restart = { ProgramRestart.request() }
+        configuration.encryption = encryption.settings
+        configuration.access = try access.settings(issuers: issuers)
+        try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
+        try certificates.apply(to: &configuration.access)
+        configuration.tlsRules = try tls.rules()
+        if cloudProvider == .static {
+            configuration.cloudAddresses = loadBalancerAddresses.split(separator: ",").map(String.init)
+        }
+    }
+
     /// Runs the master until a signal arrives. `MasterNode.enter` first joins the existing cluster if the store is
     /// empty, and calls its closure when an attempt fails. systemd is then told that the service is ready, so that
     /// waiting for other masters does not block the boot.
@@ -238,31 +280,8 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.peerPort = ownMember.port
         configuration.controllerManagerPort = controllerManagerPort
         configuration.schedulerPort = schedulerPort
-        let network = try network()
-        configuration.use(network)
-        // With IPv6, listens on `::`, which accepts IPv4 connections too.
-        configuration.listenHost = bindAddress ?? (network.hasIPv6 ? "::" : "0.0.0.0")
-        configuration.clusterDomain = clusterDomain
-        podNetwork.apply(to: &configuration)
-        configuration.hasSeccompDefault = podLimits.seccompDefault
-        configuration.podProcessesMax = podLimits.podMaxPids
-        configuration.nodeMonitorPeriodMilliseconds = nodeMonitorPeriod.milliseconds
-        configuration.nodeMonitorGraceMilliseconds = nodeMonitorGracePeriod.milliseconds
-        configuration.notReadyTolerationSeconds = Int64(defaultNotReadyTolerationSeconds)
-        configuration.unreachableTolerationSeconds = Int64(defaultUnreachableTolerationSeconds)
-        configuration.podSecurity = try podSecurity()
-        configuration.tracing = try tracing.settings()
-        configuration.serviceAccounts = try serviceAccounts.settings()
-        configuration.restart = { ProgramRestart.request() }
-        configuration.encryption = encryption.settings
-        let issuers = serviceAccounts.ownIssuers(domain: clusterDomain)
-        configuration.access = try access.settings(issuers: issuers)
-        try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
-        configuration.tlsRules = try tls.rules()
-        if cloudProvider == .static {
-            configuration.cloudAddresses = loadBalancerAddresses.split(separator: ",").map(String.init)
-        }
         let logger = try log.logger("tern.master", buffer: configuration.log)
+        try applySettings(to: &configuration, logger)
         try logWarnings(logger)
         let group = Self.makeEventLoops()
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
@@ -273,6 +292,7 @@ struct MasterCommand: AsyncParsableCommand {
         Signals.installHandlers()
         SystemdNotifier.ready("takes requests")
         access.watchConfigFiles(master, issuers: issuers, logger)
+        try certificates.watchFiles(master, logger)
         let localWorker = worker ? try colocatedWorker(configuration, members, pki, logger) : nil
         let supervision = Task { await localWorker?.keepRunning() }
         ProcessMemory.startPeriodicTrimming(freeBytesMin: 8 << 20)

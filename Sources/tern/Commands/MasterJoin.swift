@@ -210,6 +210,7 @@ struct MasterJoin {
         ]
         var settings = previousSettings ?? ServiceFlags(.master, flags: [])
         settings.flags = ownFlags + cluster.masterFlags + flags
+        try MasterCommand.refuseKubernetesFlags(settings.flags)
         _ = try MasterCommand.parse(settings.flags)
         try machine.write(settings)
         return settings

@@ -69,7 +69,10 @@ extension APIServer {
             return reader.get(resource, namespace: exchange.path.scope, name: exchange.path.name).map { [$0] } ?? []
         }
         let selector = try LabelSelector(exchange.query("labelSelector") ?? "")
-        return reader.list(resource, namespace: exchange.path.scope).filter { selector.matches($0.labels) }
+        guard let schema = catalogue.current.schema.resource(resource) else { throw Status.unknownResource() }
+        let fields = try FieldSelector(exchange.query("fieldSelector") ?? "", for: schema)
+        return reader.list(resource, namespace: exchange.path.scope)
+            .filter { selector.matches($0.labels) && fields.matches($0) }
     }
 
     /// Builds the NodeMetrics or PodMetrics of `object`. The members of `usage` are copied to its top level.

@@ -21,6 +21,8 @@ package struct PolicyConfiguration: Sendable {
     package var jwksURI: String?
     /// Whether tokens of pods are valid for a year.
     package var extendsTokens = true
+    /// A TokenRequest for more seconds gets a token for this many.
+    package var tokenSecondsMax: Int64 = .max
     /// The audiences of the API; if empty, the issuers are used.
     package var audiences: [String]
     /// The ranges from which Services get cluster IPs and node ports.
@@ -101,6 +103,6 @@ package final class Policy: Sendable {
             podSecurity: configuration.podSecurity, podSecurityMetrics: configuration.podSecurityMetrics,
             choice: configuration.plugins, eventLimits: configuration.eventLimits)
         kinds = KindTable(network: configuration.network)
-        reviews = Reviews(access: access, tokens: tokens)
+        reviews = Reviews(access: access, tokens: tokens, tokenSecondsMax: configuration.tokenSecondsMax)
     }
 }

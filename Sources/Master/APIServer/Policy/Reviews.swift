@@ -10,10 +10,10 @@ package struct Reviews: Sendable {
     private let tokens: TokenIssuer
     private let requests: TokenRequests
 
-    package init(access: AccessControl, tokens: TokenIssuer) {
+    package init(access: AccessControl, tokens: TokenIssuer, tokenSecondsMax: Int64 = .max) {
         self.access = access
         self.tokens = tokens
-        requests = TokenRequests(tokens: tokens)
+        requests = TokenRequests(tokens: tokens, secondsMax: tokenSecondsMax)
     }
 
     package func openIDConfiguration() -> JSON { tokens.openIDConfiguration() }

@@ -6,14 +6,16 @@ import Objects
 
 struct TokenRequests: Sendable {
     let tokens: TokenIssuer
+    let secondsMax: Int64
     private static let defaultSeconds: Int64 = 3600
     private static let secondsMin: Int64 = 600
     private static let kind = GroupVersionKind("authentication.k8s.io", "v1", "TokenRequest")
 
     func issue(_ request: JSON, account: JSON, reader: any ObjectReader, now: Double) throws(StatusError) -> JSON {
         try validateIdentity(request, account)
-        let seconds = request["spec", "expirationSeconds"]?.int ?? Self.defaultSeconds
-        try validateExpiration(seconds)
+        let requestedSeconds = request["spec", "expirationSeconds"]?.int ?? Self.defaultSeconds
+        try validateExpiration(requestedSeconds)
+        let seconds: Int64 = min(requestedSeconds, secondsMax)
         let requestedAudiences = request["spec", "audiences"]?.elements.compactMap(\.string) ?? []
         let audiences = requestedAudiences.isEmpty ? tokens.audiences : requestedAudiences
         var claims = baseClaims(account, audiences, now: now)

@@ -7,22 +7,24 @@ import Objects
 import Synchronization
 
 final class EventLease: Sendable {
-    static let timeToLiveSeconds: Int64 = 3600
+    private let timeToLiveSeconds: Int64
     /// The time for which new events share one lease.
-    static let shareSeconds: Double = 600
+    private var shareSeconds: Double { min(600, Double(timeToLiveSeconds) / 6) }
 
     private let current = Mutex<(lease: LeaseID, since: Double)?>(nil)
+
+    init(timeToLiveSeconds: Int64) { self.timeToLiveSeconds = timeToLiveSeconds }
 
     /// The lease to write an event under.
     /// It is `.none` if the store grants none.
     func lease(_ store: any ReplicatedStore, now: Double) async -> LeaseID {
         let sharedLease = current.withLock { current in
-            current.flatMap { now - $0.since < Self.shareSeconds && now >= $0.since ? $0.lease : nil }
+            current.flatMap { now - $0.since < shareSeconds && now >= $0.since ? $0.lease : nil }
         }
         if let sharedLease { return sharedLease }
         do {
             // The lease lasts longer by the sharing time, so that its last Event also gets the full time to live.
-            let granted = try await store.grantLease(ttlSeconds: Self.timeToLiveSeconds + Int64(Self.shareSeconds))
+            let granted = try await store.grantLease(ttlSeconds: timeToLiveSeconds + Int64(shareSeconds))
             current.withLock { $0 = (granted, now) }
             return granted
         } catch {

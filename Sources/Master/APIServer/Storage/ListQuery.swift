@@ -92,7 +92,8 @@ struct ListQuery: Sendable {
         guard let freshness = Freshness.parse(resourceVersion) else {
             throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(resourceVersion))")
         }
-        if match == "Exact", case .atLeast(let revision) = freshness { return .exactly(revision) }
+        // Without a `match`, a limit asks for exactly that revision too.
+        if match == "Exact" || (match.isEmpty && limit > 0), case .atLeast(let revision) = freshness { return .exactly(revision) }
         return freshness
     }
 

@@ -30,7 +30,7 @@ package final class ResourceStore: Sendable {
     let roles = ChangeStamp(prefix: "/registry/rbac.authorization.k8s.io/")
     /// The pods of each node and the objects that they reference, for the Node authorizer.
     let pods = PodIndex()
-    let eventLease = EventLease()
+    let eventLease: EventLease
     /// Checks writes against ResourceQuotas, counting the writes that are in flight.
     let quotas = QuotaLedger()
     /// The admission webhooks and policies in the store.
@@ -45,7 +45,7 @@ package final class ResourceStore: Sendable {
 
     init(
         store: any ReplicatedStore, catalogue: LiveCatalogue, policy: Policy,
-        conflictRetryWindow: Duration, webhookTimeMax: Duration, webhooks: WebhookCaller? = nil,
+        conflictRetryWindow: Duration, webhookTimeMax: Duration, eventSeconds: Int64, webhooks: WebhookCaller? = nil,
         conversions: WebhookClient? = nil, journal: PodJournal = PodJournal(),
         now: @escaping @Sendable () -> Double = { Timestamp.nowSeconds() }
     ) {
@@ -58,6 +58,7 @@ package final class ResourceStore: Sendable {
         self.now = now
         self.journal = journal
         trees = TreeCache()
+        eventLease = EventLease(timeToLiveSeconds: eventSeconds)
         converter = ObjectConverter(conversions)
     }
 

@@ -5,6 +5,7 @@ import Admission
 import Logging
 import NIOCore
 import NetHTTP
+import NetPKI
 
 package struct AccessSettings: Sendable {
     package var authentication = AuthenticationSettings()
@@ -19,6 +20,10 @@ package struct AccessSettings: Sendable {
     package var frontProxy = FrontProxySettings()
     /// The CAs of front proxies in PEM; nil selects the cluster's own.
     package var frontProxyAuthority: String?
+    /// The operator's CAs of client certificates in PEM, which are trusted beside the cluster's own.
+    package var clientAuthorities: String = ""
+    /// The operator's certificates for the API.
+    package var namedCertificates = NamedIdentities()
     package var audit: AuditSettings?
     /// The HTTP proxy for issuers and webhooks outside the cluster.
     package var outboundProxy = OutboundProxy()
@@ -29,6 +34,9 @@ package struct AccessSettings: Sendable {
     package var writesMax = 2000
 
     package init() {}
+
+    /// All CAs of client certificates in PEM.
+    func clientAuthorities(beside own: String) -> String { clientAuthorities.isEmpty ? own : own + "\n" + clientAuthorities }
 
     /// The configured chain of authorizers; nil if the master uses the default.
     func authorizers(

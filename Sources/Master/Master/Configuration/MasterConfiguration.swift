@@ -2,12 +2,14 @@
 // ranges.
 import API
 import Admission
+import Controllers
 import KVReplica
 import NetHTTP
 import NetPKI
 import Operations
 import ProcessLog
 import Raft
+import Scheduler
 import Tracing
 
 /// A member of a new cluster as the flag `--initial-cluster` names it.
@@ -86,9 +88,14 @@ package struct MasterConfiguration: Sendable {
     package var hasSeccompDefault = false
     /// The limit on the processes of one pod; -1 for no limit. Passed to workers that join.
     package var podProcessesMax: Int64 = -1
-    /// How often the nodes' heartbeats are checked, and how long they may be missing before a node is not ready.
-    package var nodeMonitorPeriodMilliseconds: Int64 = 1000
-    package var nodeMonitorGraceMilliseconds: Int64 = 8000
+    package var nodePorts: ClosedRange<Int64> = 30000...32767
+    /// How long Events are kept.
+    package var eventSeconds: Int64 = 3600
+    /// The longest validity of a certificate that is issued for a CertificateSigningRequest.
+    package var signingSecondsMax: Int64 = 365 * 86_400
+    package var nodeLifecycle = NodeLifecycleOptions()
+    package var controllers = ControllerSettings()
+    package var scheduler = SchedulerConfiguration()
     /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints.
     package var notReadyTolerationSeconds: Int64 = 10
     package var unreachableTolerationSeconds: Int64 = 10

@@ -13,6 +13,8 @@ package struct ServiceAccountSettings: Sendable {
     package var jwksURI: String?
     /// Whether the service account tokens of pods are valid for a year, for clients that read the token file only once.
     package var extendsTokens = true
+    /// The longest validity that a TokenRequest gets.
+    package var tokenSecondsMax: Int64 = .max
     /// Additional keys whose tokens are accepted.
     package var keys: [ServiceAccountPublicKey] = []
 
@@ -36,6 +38,7 @@ package struct ServiceAccountSettings: Sendable {
             issuer: acceptedIssuers[0], audiences: audiences)
         policies.furtherIssuers = Array(acceptedIssuers.dropFirst())
         policies.jwksURI = jwksURI
+        policies.tokenSecondsMax = tokenSecondsMax
         policies.extendsTokens = extendsTokens
         return policies
     }

@@ -67,7 +67,7 @@ final class BootstrapTask: LeaderTask {
             apiAddress: configuration.serviceAddress, apiPort: Int64(configuration.apiPort))
         settings.dnsAddresses = configuration.dnsAddress.split(separator: ",").map(String.init)
         settings.serviceRanges = configuration.serviceNetwork.split(separator: ",").map(String.init)
-        settings.clientAuthority = identity.clusterCA.certificatePEM
+        settings.clientAuthority = configuration.access.clientAuthorities(beside: identity.clusterCA.certificatePEM)
         settings.frontProxyAuthority = identity.frontProxyCA.certificatePEM
         let bootstrap = Bootstrap(client: client, configuration: settings)
         var isBootstrapped = false, areAdministratorsBound = false

@@ -1,0 +1,131 @@
+// The flags of `tern master` for its controllers and its scheduler, with the names that kube-controller-manager and
+// kube-scheduler have for them.
+import ArgumentParser
+import Controllers
+import Logging
+import Master
+import Scheduler
+
+struct ControllerArguments: ParsableArguments {
+    @Option(
+        parsing: .unconditional,
+        help: "The controllers to run, comma-separated: NAME runs one, -NAME does not, and * runs all others.")
+    var controllers: String = "*"
+    @Option(
+        name: [.long, .customLong("config")],
+        help: "A KubeSchedulerConfiguration: profiles with bin packing, default spreading and weights.")
+    var schedulerConfig: String?
+    @Option(help: "How many finished pods are kept; 0 keeps all.")
+    var terminatedPodGcThreshold: Int = 12_500
+    @Option(help: "The longest validity of a certificate for a CertificateSigningRequest, at least 10m.")
+    var clusterSigningDuration = DurationArgument(seconds: 365 * 86_400)
+    @Option(help: "Whether a lost node keeps its volumes until it is marked out of service: true or false.")
+    var disableForceDetachOnTimeout: Bool = false
+    @Option(help: "How long a generated token Secret may be unused until it becomes invalid, and then until it is deleted.")
+    var legacyServiceAccountTokenCleanUpPeriod = DurationArgument(seconds: 365 * 86_400)
+    @OptionGroup var nodes: NodeLifecycleArguments
+    @OptionGroup var autoscaler: AutoscalerArguments
+
+    func validate() throws {
+        _ = try choice()
+        guard clusterSigningDuration.seconds >= 600 else {
+            throw ValidationError("--cluster-signing-duration must be at least 10m")
+        }
+        guard legacyServiceAccountTokenCleanUpPeriod.milliseconds >= 1000 else {
+            throw ValidationError("--legacy-service-account-token-clean-up-period must be at least 1s")
+        }
+    }
+
+    private var controllerWords: [String] { controllers.split { $0 == "," || $0 == " " }.map(String.init) }
+
+    private func choice() throws -> ControllerChoice {
+        do { return try ControllerChoice(controllerWords) } catch { throw ValidationError("--controllers: \(error)") }
+    }
+
+    func apply(to configuration: inout MasterConfiguration, _ logger: Logger) throws {
+        configuration.signingSecondsMax = Int64(clusterSigningDuration.seconds)
+        configuration.nodeLifecycle = nodes.options
+        configuration.controllers.choice = try choice()
+        configuration.controllers.finishedPodsMax = terminatedPodGcThreshold > 0 ? terminatedPodGcThreshold : .max
+        configuration.controllers.detachesOnTimeout = !disableForceDetachOnTimeout
+        configuration.controllers.unusedTokenMilliseconds = legacyServiceAccountTokenCleanUpPeriod.milliseconds
+        configuration.controllers.autoscaler = autoscaler.settings
+        for name in configuration.controllers.choice.missing { logger.warning("--controllers: Tern has no \(name)") }
+        if !controllerWords.contains("*") { logger.warning("--controllers has no *, so only the named ones run") }
+        guard let path = schedulerConfig else { return }
+        do { configuration.scheduler = try SchedulerConfiguration(file: try ConfigurationFile.read(path)) } catch {
+            throw ValidationError("--scheduler-config \(path): \(error)")
+        }
+        for key in configuration.scheduler.ignoredKeys { logger.warning("\(path): \(key) has no effect in Tern") }
+    }
+}
+
+struct NodeLifecycleArguments: ParsableArguments {
+    @Option(help: "How often the nodes are checked: 5s, or seconds.")
+    var nodeMonitorPeriod = DurationArgument(seconds: 1)
+    @Option(help: "How long a node may send no heartbeat before it is NotReady: 40s, or seconds.")
+    var nodeMonitorGracePeriod = DurationArgument(seconds: 8)
+    @Option(help: "The same for a node that has never reported.")
+    var nodeStartupGracePeriod = DurationArgument(seconds: 60)
+    @Option(help: "On how many failed nodes of a zone eviction starts each second.")
+    var nodeEvictionRate: Double = 0.1
+    @Option(help: "The same in a large zone that is unhealthy. A small one evicts nothing.")
+    var secondaryNodeEvictionRate: Double = 0.01
+    @Option(help: "The share of failed nodes, at least 3, from which a zone is unhealthy.")
+    var unhealthyZoneThreshold: Double = 0.55
+    @Option(help: "A zone with more nodes than this is large.")
+    var largeClusterSizeThreshold: Int = 50
+
+    func validate() throws {
+        guard nodeEvictionRate >= 0, secondaryNodeEvictionRate >= 0 else {
+            throw ValidationError("--node-eviction-rate and --secondary-node-eviction-rate must be 0 or more")
+        }
+        guard (0...1).contains(unhealthyZoneThreshold) else {
+            throw ValidationError("--unhealthy-zone-threshold must be from 0 to 1")
+        }
+    }
+
+    var options: NodeLifecycleOptions {
+        var options = NodeLifecycleOptions()
+        options.monitorPeriodMilliseconds = nodeMonitorPeriod.milliseconds
+        options.gracePeriodMilliseconds = nodeMonitorGracePeriod.milliseconds
+        options.startupGracePeriodMilliseconds = nodeStartupGracePeriod.milliseconds
+        options.evictionsPerSecond = nodeEvictionRate
+        options.secondaryEvictionsPerSecond = secondaryNodeEvictionRate
+        options.unhealthyZoneThreshold = unhealthyZoneThreshold
+        options.largeClusterNodes = largeClusterSizeThreshold
+        return options
+    }
+}
+
+struct AutoscalerArguments: ParsableArguments {
+    @Option(help: "How often each HorizontalPodAutoscaler decides, at least 1s.")
+    var horizontalPodAutoscalerSyncPeriod = DurationArgument(seconds: 15)
+    @Option(help: "For how long a higher recommendation prevents scaling down, at most 1h.")
+    var horizontalPodAutoscalerDownscaleStabilization = DurationArgument(seconds: 300)
+    @Option(help: "By which share a metric may miss its target without scaling.")
+    var horizontalPodAutoscalerTolerance: Double = 0.1
+    @Option(help: "For how long after its start the CPU use of a pod counts only once the pod is ready.")
+    var horizontalPodAutoscalerCpuInitializationPeriod = DurationArgument(seconds: 300)
+    @Option(help: "A pod that became unready within this time of its start counts as never ready.")
+    var horizontalPodAutoscalerInitialReadinessDelay = DurationArgument(seconds: 30)
+
+    func validate() throws {
+        let (flag, settings) = ("--horizontal-pod-autoscaler", settings)
+        guard settings.periodMilliseconds >= 1000 else { throw ValidationError("\(flag)-sync-period must be at least 1s") }
+        guard (0...3600).contains(settings.downWindowSeconds) else {
+            throw ValidationError("\(flag)-downscale-stabilization must be from 0 to 1h")
+        }
+        guard settings.tolerance >= 0 else { throw ValidationError("\(flag)-tolerance must be 0 or more") }
+    }
+
+    var settings: AutoscalerSettings {
+        var settings = AutoscalerSettings()
+        settings.periodMilliseconds = horizontalPodAutoscalerSyncPeriod.milliseconds
+        settings.downWindowSeconds = Int64(horizontalPodAutoscalerDownscaleStabilization.seconds)
+        settings.tolerance = horizontalPodAutoscalerTolerance
+        settings.initializationMilliseconds = horizontalPodAutoscalerCpuInitializationPeriod.milliseconds
+        settings.firstReadinessMilliseconds = horizontalPodAutoscalerInitialReadinessDelay.milliseconds
+        return settings
+    }
+}
