@@ -21,9 +21,12 @@ let optimizedForSize: Set<String> = [
     "Controllers", "Admission", "Access", "Kinds", "Pods", "CRI", "Proxy", "DNSServer", "Simulation"
 ]
 
+/// Without the second flag, a separate process checks an unoptimized module's declarations and macros once more.
+let noOptimizer = ["-Onone", "-no-emit-module-separately-wmo"]
+
 /// Assertions stay off, as in every other module of a release build.
 let withoutOptimization: SwiftSetting = .unsafeFlags(
-    ["-Onone", "-assert-config", "Release"], .when(configuration: .release))
+    noOptimizer + ["-assert-config", "Release"], .when(configuration: .release))
 
 /// The settings of a target. A release build optimizes it for speed unless one of the lists above names it.
 func settings(_ name: String) -> [SwiftSetting] {
@@ -88,7 +91,7 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .testTarget(
         name: name, dependencies: dependencies, path: "Tests/\(name)",
         exclude: ["KVEtcdTests": ["Clients", "Transcripts"], "ClusterTests": ["Clients"]][name] ?? [],
-        swiftSettings: strict + [.unsafeFlags(["-Onone"])])
+        swiftSettings: strict + [.unsafeFlags(noOptimizer, .when(configuration: .release))])
 }
 
 let package = Package(
@@ -237,7 +240,8 @@ let package = Package(
                 "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
                 "KVReplica", "KVEtcd", "KVGateway", "KVCore",
                 "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux",
-                "System", "APIServer", "Controllers", "Scheduler", "DNSServer", "NetDNS", "Network", "CBuild", arguments, crypto,
+                "System", "APIServer", "Controllers", "Scheduler", "DNSServer", "NetDNS", "Network", "CBuild",
+                arguments, crypto,
                 logging, nio, posix
             ],
             path: "Sources/tern", exclude: ["README.md"], swiftSettings: settings("tern"),
@@ -277,7 +281,7 @@ let package = Package(
         .target(name: "TestDisk", dependencies: ["Worker"], path: "Tests/TestDisk", swiftSettings: strict),
         tests("ArchitectureTests", []),
         tests("SystemTests", ["System"]),
-        tests("RaftTests", ["Raft"]),
+        tests("RaftTests", ["TestSupport", "Raft"]),
         tests("APITests", ["TestSupport", "API"]),
         tests("CELTests", ["CEL", "API"]),
         tests("KVCoreTests", ["KVCore", "Raft"]),
@@ -342,3 +346,7 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+/// `make check FILTER=...` names the test targets that it needs.
+let wantedTests = (Context.environment["TERN_TEST_TARGETS"] ?? "").split(separator: " ").map(String.init)
+if !wantedTests.isEmpty { package.targets.removeAll { $0.isTest && !wantedTests.contains($0.name) } }

@@ -10,6 +10,10 @@ mkdir -p .build
 sh scripts/packages.sh compile || echo "building without these packages"
 [ -e .build/debug/ternPackageTests.xctest ] || echo "the first build takes some minutes: see .build/check.log"
 
+# A changed declaration compiles every test that imports its module again, so the other targets stay out of the build.
+[ -z "${FILTER:-}" ] || TERN_TEST_TARGETS=$(python3 scripts/test-targets.py "$FILTER")
+export TERN_TEST_TARGETS
+
 sh scripts/lint.sh changed >.build/lint.log 2>&1 &
 lint=$!
 sh scripts/build.sh debug --product ternPackageTests >.build/check.log 2>&1 \

@@ -4,4 +4,4 @@
 set -eu
 cd "$(dirname "$0")/.."
 export TERN_TEST_LONG=1
-exec sh scripts/test.sh --lane seeds --lane servers --repeat "${REPEAT:-30}"
+exec sh scripts/test.sh --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"

@@ -4,12 +4,13 @@
 
 import Glibc
 import Raft
+import TestSupport
 import Testing
 
 private let seeds: [UInt64] = getenv("SEED").flatMap { UInt64(String(cString: $0)) }.map { [$0] } ?? Array(1...100)
 private let stepsMax = 6000
 
-@Test(arguments: seeds)
+@Test(arguments: seeds.prefix(TestSupport.seeds(ofLongRun: 100)))
 func `a cluster with a witness keeps its invariants and survives the loss of one peer with data`(_ seed: UInt64) {
     var run = WitnessRun(seed: seed)
     for _ in 0..<stepsMax where run.complaint == nil { run.step() }
