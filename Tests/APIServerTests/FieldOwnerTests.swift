@@ -159,6 +159,15 @@ struct FieldOwnerTests {
         await server.stop()
     }
 
+    @Test func `an empty list of managedFields ends the tracking`() async throws {
+        let server = try await TestServer()
+        var object = try server.apply(deployment())
+        object["metadata", "managedFields"] = []
+        #expect(
+            try server.json("PUT", web, body: object).body["metadata"]?.object?.keys.contains("managedFields") == false)
+        await server.stop()
+    }
+
     @Test func `an annotation that an apply to status has set goes when that manager omits it`() async throws {
         let server = try await TestServer()
         try server.apply(deployment())

@@ -9,7 +9,9 @@ import Objects
 
 /// Objects by resource and place.
 struct MemoryReader: ObjectReader {
-    var objects: [GroupVersionResource: [String: JSON]] = [:]
+    var objects: [GroupVersionResource: [String: JSON]] = [:] { didSet { stamp = .random(in: 0 ... .max) } }
+    /// Without it, the authorizer lists all roles for each request.
+    private(set) var stamp: Int64?
 
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON? {
         objects[resource]?["\(namespace ?? "")/\(name)"]

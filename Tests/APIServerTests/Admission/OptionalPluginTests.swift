@@ -87,6 +87,56 @@ import Testing
         #expect(refused?.message.contains("conflicts with its namespace node label selector") == true)
     }
 
+    @Test func `ExtendedResourceToleration tolerates the taint of a requested GPU, once`() throws {
+        var user = pod("i")
+        user["spec", "containers"] = [["name": "c", "resources": ["requests": ["cpu": "1", "example.com/gpu": "1"]]]]
+        let chain = try admission(["ExtendedResourceToleration"], ["DefaultTolerationSeconds"])
+        let first = try write(chain, .pods, user)
+        #expect(
+            first["spec", "tolerations"] == [["key": "example.com/gpu", "operator": "Exists", "effect": "NoSchedule"]])
+        #expect(try write(chain, .pods, first, old: first) == first)
+    }
+
+    @Test func `PodTolerationRestriction adds the namespace's tolerations and refuses wider ones`() throws {
+        let chain = try admission(["PodTolerationRestriction"], ["DefaultTolerationSeconds"])
+        func admitted(_ tolerations: JSON, defaults: JSON = #"[{"key":"team","value":"a"}]"#) throws -> JSON? {
+            let annotations: JSON = [
+                "scheduler.alpha.kubernetes.io/defaultTolerations": defaults,
+                "scheduler.alpha.kubernetes.io/tolerationsWhitelist": #"[{"key":"team","operator":"Exists"}]"#
+            ]
+            var (reader, pod) = (MemoryReader.cluster, pod("i"))
+            reader.add(.namespaces, ["metadata": ["name": "oracle", "annotations": annotations]])
+            pod["spec", "tolerations"] = tolerations
+            return try write(chain, .pods, pod, reader: reader)["spec", "tolerations"]
+        }
+        #expect(try admitted([]) == [["key": "team", "value": "a"]])
+        #expect(try admitted([["key": "team", "operator": "Exists"]]) == [["key": "team", "operator": "Exists"]])
+        #expect(throws: StatusError.self) { try admitted([["operator": "Exists"]]) }
+        for bad: JSON in ["[", "{}", #"[{"key":3}]"#] {
+            #expect(throws: StatusError.self) { try admitted([], defaults: bad) }
+        }
+    }
+
+    @Test func `OwnerReferencesPermissionEnforcement keeps a user without rights from changing or blocking owners`()
+        throws
+    {
+        let chain = try admission(["OwnerReferencesPermissionEnforcement"])
+        func owned(blocks: Bool) -> JSON {
+            let owner: JSON = [
+                "apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u", "blockOwnerDeletion": .bool(blocks)
+            ]
+            return ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "c", "ownerReferences": [owner]]]
+        }
+        _ = try write(chain, .configMaps, owned(blocks: false))
+        _ = try write(chain, .configMaps, owned(blocks: true), old: owned(blocks: true))
+        let blocking = #expect(throws: StatusError.self) { try write(chain, .configMaps, owned(blocks: true)) }
+        #expect(blocking?.message.contains("can't set finalizers on") == true)
+        let changing = #expect(throws: StatusError.self) {
+            try write(chain, .configMaps, owned(blocks: false), old: [:])
+        }
+        #expect(changing?.message.contains("can't delete") == true)
+    }
+
     @Test func `EventRateLimit refuses events beyond the allowance, and lets others write`() throws {
         let limits = try EventLimit.all(file: [
             "plugins": [

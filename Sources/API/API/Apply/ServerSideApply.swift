@@ -65,7 +65,7 @@ package struct ServerSideApply: Sendable {
         let difference = others.isEmpty ? TypedFields.Difference() : typedFields.difference(live, object, shape)
         let changed = writable.filter(difference.changed)
         if !force { try checkConflicts(others, changed, live, context) }
-        manager.time = object == live ? previous?.time : time(context, previous)
+        manager.time = object == live ? previous?.time : context.now
         let lost = changed.union(writable.filter(difference.removed))
         return Result(
             object: withLastApplied(config, in: object, context),
@@ -86,7 +86,7 @@ package struct ServerSideApply: Sendable {
         if changed.isEmpty { return remaining }
         var manager = entry(context, .update)
         manager.fields = changed.union(remaining.entry(of: manager)?.fields ?? FieldSet())
-        manager.time = time(context, managers.entry(of: manager))
+        manager.time = context.now
         return remaining.replacing(manager).withCappedUpdateEntries
     }
 
@@ -111,11 +111,6 @@ package struct ServerSideApply: Sendable {
         FieldManager(
             name: context.manager.isEmpty ? "unknown" : context.manager, operation: operation,
             apiVersion: kind.apiVersion, subresource: context.subresource)
-    }
-
-    /// The time of an entry whose write changes the object. A write to `scale` sets none.
-    private func time(_ context: WriteContext, _ previous: FieldManager?) -> String? {
-        context.subresource == "scale" ? previous?.time : context.now
     }
 
     private func reconciled(_ managers: ManagedFields) -> ManagedFields {

@@ -17,7 +17,10 @@ package enum Patch {
     }
 
     private static func merged(_ patch: JSON, into target: JSON) -> JSON {
-        guard case .object(let changes) = patch else { return patch }
+        guard case .object(let changes) = patch else {
+            // Unlike the RFC, upstream also drops the nulls of objects inside a list.
+            return patch.array.map { .array($0.map { merged($0, into: .null) }) } ?? patch
+        }
         // `MemberTable` edits an object by key. Assigning `.none` removes the member.
         var result = MemberTable(target.object ?? [:])
         for change in changes {

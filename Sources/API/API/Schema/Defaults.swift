@@ -158,7 +158,7 @@ enum Defaults {
     }
 
     private static func defaultNetworkPolicy(_ object: inout JSON) {
-        object.ifPresent("spec") { spec in
+        object.withObject("spec") { spec in
             spec.forEachElement("ingress") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
             spec.forEachElement("egress") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
             let hasEgress = !(spec["egress"]?.elements ?? []).isEmpty

@@ -94,7 +94,8 @@ struct TypeCheck {
         if case .either = field.type { return false }
         switch value {
         case .string(let text): return text.isEmpty && field.type != .intOrString
-        case .array(let values): return values.isEmpty
+        // An empty `managedFields` asks the server to end the tracking.
+        case .array(let values): return values.isEmpty && field.name != "managedFields"
         case .object(let object):
             if case .map = field.type { return object.isEmpty }
             return false

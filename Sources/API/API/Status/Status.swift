@@ -103,9 +103,13 @@ extension Status {
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 
-    package static func alreadyExists(_ resource: GroupVersionResource, _ name: String) -> StatusError {
+    package static func alreadyExists(
+        _ resource: GroupVersionResource, _ name: String, isBeingDeleted: Bool = false
+    ) -> StatusError {
         failure(
-            "AlreadyExists", "\(resource.groupResource) \(Go.quote(name)) already exists",
+            "AlreadyExists",
+            (isBeingDeleted ? "object is being deleted: " : "")
+                + "\(resource.groupResource) \(Go.quote(name)) already exists",
             details: details(group: resource.group, kind: resource.resource, name: name))
     }
 

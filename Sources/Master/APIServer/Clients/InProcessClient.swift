@@ -180,6 +180,7 @@ package struct InProcessClient: ObjectClient {
         call.attributes.name = ""
         // Reviews are evaluated but not stored.
         if !call.resource.verbs.contains("get") { return try await objects.postVirtual(call, decoded.object).object }
+        call.bringsLabels = decoded.bringsLabels
         return try await objects.create(call, decoded.object).object
     }
 

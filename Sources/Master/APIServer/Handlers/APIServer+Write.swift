@@ -91,12 +91,22 @@ extension APIServer {
         let decoded = try decoder(exchange).decode(
             exchange.request.body, contentType: contentType, as: call.resource.kind)
         call.warnings += decoded.warnings
-        if isVirtual(call.resource) {
-            if call.resource.plural == "bindings" { return try await answerBinding(exchange, call, decoded.object) }
-            return answer(exchange, call, try await objects.postVirtual(call, decoded.object))
+        call.bringsLabels = decoded.bringsLabels
+        do throws(StatusError) { try await answerCreate(exchange, call, decoded.object) } catch {
+            // A misspelt field may be the reason of the refusal.
+            var refusal: StatusError = error
+            if refusal.warnings.isEmpty { refusal.warnings = call.warnings }
+            throw refusal
         }
-        try ResourceStore.checkNamespace(decoded.object, call.namespace)
-        answer(exchange, call, try await objects.create(call, decoded.object))
+    }
+
+    private func answerCreate(_ exchange: Exchange, _ call: WriteCall, _ object: JSON) async throws(StatusError) {
+        if isVirtual(call.resource) {
+            if call.resource.plural == "bindings" { return try await answerBinding(exchange, call, object) }
+            return answer(exchange, call, try await objects.postVirtual(call, object))
+        }
+        try ResourceStore.checkNamespace(object, call.namespace)
+        answer(exchange, call, try await objects.create(call, object))
     }
 
     /// POST to `bindings`, the old form of `pods/NAME/binding`.

@@ -93,7 +93,9 @@ struct ListQuery: Sendable {
             throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(resourceVersion))")
         }
         // Without a `match`, a limit asks for exactly that revision too.
-        if match == "Exact" || (match.isEmpty && limit > 0), case .atLeast(let revision) = freshness { return .exactly(revision) }
+        if match == "Exact" || (match.isEmpty && limit > 0), case .atLeast(let revision) = freshness {
+            return .exactly(revision)
+        }
         return freshness
     }
 

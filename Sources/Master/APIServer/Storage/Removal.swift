@@ -159,6 +159,8 @@ extension Removal {
     /// The finalizers that follow from the propagation policy.
     private func finalizers(_ object: JSON, _ defaultPropagation: String) -> [String] {
         let existing = object.finalizers
+        // The garbage collector does not follow Events, so it would never remove a finalizer of theirs.
+        if object.kind == "Event" && ["v1", "events.k8s.io/v1"].contains(object.apiVersion) { return existing }
         let hasGCFinalizer = existing.contains { Self.gcFinalizers.contains($0) }
         if propagation == nil && hasGCFinalizer { return existing }
         let others = existing.filter { !Self.gcFinalizers.contains($0) }

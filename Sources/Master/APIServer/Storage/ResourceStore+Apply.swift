@@ -78,14 +78,15 @@ extension ResourceStore {
         let result = try merge(config, original, to: nil, force: false)
         var call = original
         call.appliedManagedFields = result.managers
+        call.bringsLabels = !config.labels.isEmpty
         return try planUpsertCreate(call, try decoder.check(result.object, as: call.resource.kind).object, view)
     }
 
     /// Merges the configuration into the live object. If that has no `managedFields`, they are derived from its content.
     func merge(
-        _ config: JSON, _ call: WriteCall, to live: JSON?, force: Bool
+        _ config: JSON, _ call: WriteCall, to live: JSON?, force: Bool, as kind: GroupVersionKind? = nil
     ) throws(StatusError) -> ServerSideApply.Result {
-        let (merger, context) = (ServerSideApply(schema, kind: call.resource.kind), fieldManagerCall(call))
+        let (merger, context) = (ServerSideApply(schema, kind: kind ?? call.resource.kind), fieldManagerCall(call))
         var owners = ManagedFields(live?["metadata", "managedFields"]) ?? ManagedFields()
         if let live, owners.isEmpty { owners = merger.initialManagedFields(live, context) }
         return try merger.apply(config, to: live, owners, context, force: force)

@@ -87,13 +87,17 @@ extension ResourceStore {
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: call.consultation.now(now))
         write.fieldManager = call.fieldManager
+        write.bringsLabels = call.bringsLabels
         write.warnings = call.warnings + duplicateWarnings
         var admission = admission(call, .create, view)
         _ = try admission.admit(&write)
         behavior.prepareForCreate(&write)
         try throwIfInvalid(behavior.validateCreate(write), call, write)
         try admission.validate(&write)
-        if view.get(call.key) != nil { throw Status.alreadyExists(call.gvr, call.name) }
+        if view.get(call.key) != nil {
+            let existing: JSON? = reader.get(call.gvr, namespace: call.namespace, name: call.name)
+            throw Status.alreadyExists(call.gvr, call.name, isBeingDeleted: existing?.isBeingDeleted == true)
+        }
         // Allocates, for example, a Service's addresses. It adds conditions to `write.guards` and further writes to
         // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)

@@ -36,11 +36,13 @@ extension ResourceStore {
         var admission = admission(call, .delete, view, removal: removal)
         _ = try admission.admit(&write)
         try admission.validate(&write)
-        let decision = removal.decide(
-            behavior.prepareForDelete(change(stored), now: write.now),
+        let changed: JSON = change(stored)
+        var decision = removal.decide(
+            behavior.prepareForDelete(changed, now: write.now),
             grace: behavior.graceSeconds(stored, requested: removal.gracePeriodSeconds),
             defaultPropagation: behavior.defaultPropagation,
             now: write.now)
+        if case .unchanged(let object) = decision, changed != stored { decision = .keep(object) }
         var plan = planDecision(call, decision, kv, write, behavior, view)
         plan.annotations = admission.annotations
         return plan

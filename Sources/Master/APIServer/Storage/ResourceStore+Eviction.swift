@@ -13,9 +13,11 @@ extension ResourceStore {
         let reader = reader(view)
         let pod = reader.get(.pods, namespace: deletion.namespace, name: deletion.name)
         // No budget applies to a pod that is missing, never ran, has ended or is being deleted already.
-        guard let pod, !PodEviction.isNotDisruptive(pod) else { return try planDelete(deletion, removal, view) }
-        let budgets = reader.list(.podDisruptionBudgets, namespace: deletion.namespace)
-        let budget = try EvictionBudget.budgetAfterEvicting(pod, budgets, now: now)
+        var budget: JSON?
+        if let pod, !PodEviction.isNotDisruptive(pod) {
+            let budgets = reader.list(.podDisruptionBudgets, namespace: deletion.namespace)
+            budget = try EvictionBudget.budgetAfterEvicting(pod, budgets, now: now)
+        }
         // `marked` adds the condition `DisruptionTarget` to the pod.
         var plan = try planDelete(deletion, removal, view) { PodEviction.marked($0, now: now) }
         // `budget` is nil if none needs an update, and `txn` if nothing is written, as in a dry run.

@@ -25,11 +25,13 @@ extension ResourceStore {
     /// The `managedFields` after a write, before admission has changed `new`. `old` is nil for a creation.
     func owners(after call: WriteCall, from old: JSON?, to new: JSON) -> ManagedFields {
         if let appliedManagedFields = call.appliedManagedFields { return appliedManagedFields }
+        if call.fieldSubresource == "scale", let old { return self.owners(afterScaling: call, from: old, to: new) }
         let stored = old?["metadata", "managedFields"]
         var owners = ManagedFields(stored) ?? ManagedFields()
-        // A client can replace the entries, or end the tracking with one empty entry. Unreadable ones are ignored.
+        // A client can replace the entries, or end the tracking with none or an empty one. It is ignored if
+        // they are unreadable.
         if call.subresource.isEmpty, let requested = new["metadata", "managedFields"], requested != stored {
-            if requested == [[:]] { owners = ManagedFields() }
+            if requested == [[:]] || requested == [] { owners = ManagedFields() }
             if let replacement = ManagedFields(requested), !replacement.isEmpty { owners = replacement }
         }
         guard !owners.isEmpty || Self.beginsTracking(call, isCreation: old == nil) else { return owners }

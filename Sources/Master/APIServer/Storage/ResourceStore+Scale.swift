@@ -37,15 +37,33 @@ extension ResourceStore {
                 throw Status.notFound(call.gvr, call.name)
             }
             try Self.checkIdentity(config, old, call)
-            var parentConfig: JSON = ["metadata": ["name": .string(call.name)]]
-            if let replicas = config["spec", "replicas"] { parentConfig.setValue(replicas, at: path) }
-            let result = try merge(parentConfig, call, to: old, force: request.isForced)
-            call.appliedManagedFields = result.managers
-            let scaled = try Self.scaled(old, to: result.object.value(at: path)?.int ?? 0, call)
+            let owners = ScaleOwners(of: old, path: path)
+            var live: JSON = Self.trackedScale(of: old, call)
+            live["metadata", "managedFields"] = owners.ofScale.tree
+            let result = try merge(config, call, to: live, force: request.isForced, as: Scale.kind)
+            call.appliedManagedFields = owners.ofObject(after: result.managers)
+            let scaled = try Self.scaled(old, to: result.object["spec", "replicas"]?.int ?? 0, call)
             return try planUpdate(call, old: old, kv: kv, scaled, view)
         }
         outcome.object = Scale.of(outcome.object, call.resource)
         return outcome
+    }
+
+    /// The `managedFields` after an update of `scale`. Replicas that have no owner do not get one.
+    func owners(afterScaling call: WriteCall, from old: JSON, to new: JSON) -> ManagedFields {
+        let owners = ScaleOwners(of: old, path: Scale.replicas(call.resource))
+        let before: ManagedFields = owners.ofScale
+        guard !before.isEmpty else { return owners.ofObject(after: before) }
+        let (from, to) = (Self.trackedScale(of: old, call), Self.trackedScale(of: new, call))
+        return owners.ofObject(
+            after: ServerSideApply(schema, kind: Scale.kind).updated(before, from: from, to: to, fieldManagerCall(call))
+        )
+    }
+
+    /// The part of an object's Scale that has owners. A Scale omits 0, so scaling to 0 ends all ownership.
+    private static func trackedScale(of object: JSON, _ call: WriteCall) -> JSON {
+        let replicas: Int64 = object.value(at: Scale.replicas(call.resource))?.int ?? 0
+        return ["spec": replicas == 0 ? [:] : ["replicas": .int(replicas)]]
     }
 
     private static func scaled(_ original: JSON, to replicas: Int64, _ call: WriteCall) throws(StatusError) -> JSON {

@@ -67,7 +67,8 @@ extension ResourceStore {
         if !isServerBuilt { behavior.prepareForUpdate(&write, subresource: call.subresource) }
         var admission = admission(call, .update, view)
         // If admission has changed the object, the system fields and the kind's rules are applied again.
-        if try admission.admit(&write), !isServerBuilt {
+        let prepared: JSON = write.object
+        if try admission.admit(&write) || write.object != prepared, !isServerBuilt {
             write.object = Self.keepingSystemFields(write.object, of: old)
             behavior.prepareForUpdate(&write, subresource: call.subresource)
         }
@@ -119,7 +120,11 @@ extension ResourceStore {
         unchanged.object["metadata", "resourceVersion"] = .string(old.resourceVersion)
         // A value that was encrypted with an old key is rewritten even if it is unchanged.
         let isStale = view.isStale(call.key)
-        if write.effects.isEmpty && !isStale && StoredObject.areSame(value, kv.value) { return .answer(unchanged) }
+        if write.effects.isEmpty && !isStale
+            && StoredObject.haveSameContent(value, kv.value, if: unchanged.object == old)
+        {
+            return .answer(unchanged)
+        }
         return WritePlan(
             txn: Txn(compares: guards, success: [.put(call.key, value, lease: call.lease)] + write.effects),
             outcome: outcome, unconverted: unconverted(object, call, unchanged: isStale ? nil : (kv.value, unchanged)))

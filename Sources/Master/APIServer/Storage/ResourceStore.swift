@@ -125,6 +125,8 @@ package struct WriteCall: Sendable {
     var fieldSubresource: String?
     /// The object's `managedFields`, if an apply has computed them.
     var appliedManagedFields: ManagedFields?
+    /// False if the client sent a new object without labels.
+    var bringsLabels: Bool = true
     /// The leader's term that the write depends on. If its Raft log entry is appended in another term, the write has no
     /// effect.
     var fence: Term?

@@ -22,13 +22,16 @@ struct OwnerReferenceRights: AdmissionPlugin {
         for owner in owners where owner["blockOwnerDeletion"] == true && !blocked.contains(owner[text: "uid"]) {
             guard isAllowed(finalizersUpdate(of: owner, write, reader)) else {
                 throw write.forbidden(
-                    "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on")
+                    "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on"
+                )
             }
         }
     }
 
     /// The request that changes an owner's finalizers. For an unknown kind it covers all resources.
-    private func finalizersUpdate(of owner: JSON, _ write: WriteRequest, _ reader: any ObjectReader) -> RequestAttributes {
+    private func finalizersUpdate(
+        of owner: JSON, _ write: WriteRequest, _ reader: any ObjectReader
+    ) -> RequestAttributes {
         let resource = reader.resource(of: GroupVersionKind(apiVersion: owner.apiVersion, kind: owner.kind))
         var request = RequestAttributes(
             user: write.attributes.user, verb: "update", isResourceRequest: true, group: resource?.group ?? "*",

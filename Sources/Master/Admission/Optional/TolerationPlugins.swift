@@ -17,7 +17,9 @@ struct ExtendedResourceToleration: AdmissionPlugin {
         if !added.isEmpty { write.object["spec", "tolerations"] = .array(spec[list: "tolerations"] + added) }
     }
 
-    static func toleration(of key: String) -> JSON { ["key": .string(key), "operator": "Exists", "effect": "NoSchedule"] }
+    static func toleration(of key: String) -> JSON {
+        ["key": .string(key), "operator": "Exists", "effect": "NoSchedule"]
+    }
 }
 
 /// Gives pods the tolerations that an annotation of their namespace lists, and refuses those outside a second list.
@@ -54,16 +56,18 @@ struct PodTolerationRestriction: AdmissionPlugin {
         let tolerations: [JSON] = write.object["spec", "tolerations"]?.elements ?? []
         if allowed.isEmpty || tolerations.allSatisfy({ own in allowed.contains { Self.covers($0, own) } }) { return }
         throw write.forbidden(
-            "pod tolerations (possibly merged with namespace default tolerations) conflict with its namespace whitelist")
+            "pod tolerations (possibly merged with namespace default tolerations) conflict with its namespace whitelist"
+        )
     }
 
     /// The tolerations in an annotation of the pod's namespace.
-    private func listed(in key: String, _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) -> [JSON] {
+    private func listed(in key: String, _ write: WriteRequest, _ reader: any ObjectReader) throws(StatusError) -> [JSON]
+    {
         let namespace: JSON? = reader.get(.namespaces, namespace: nil, name: write.attributes.namespace)
         guard let text = namespace?.annotations[key], !text.isEmpty else { return [] }
         let problem: String = "the namespace's annotation \(key) is no JSON list of tolerations"
         let list: JSON
-        do { list = try JSON(parsing: Array(text.utf8)) } catch { throw write.forbidden("\(problem): \(error)") }
+        do { list = try JSON.parse(text) } catch { throw write.forbidden("\(problem): \(error)") }
         guard let items = list.array, items.allSatisfy(Self.isToleration) else { throw write.forbidden(problem) }
         return items
     }
@@ -71,7 +75,8 @@ struct PodTolerationRestriction: AdmissionPlugin {
     private static func isToleration(_ item: JSON) -> Bool {
         item.object?.allSatisfy {
             $0.key == "tolerationSeconds"
-                ? $0.value.int != nil : ["key", "operator", "value", "effect"].contains($0.key) && $0.value.string != nil
+                ? $0.value.int != nil
+                : ["key", "operator", "value", "effect"].contains($0.key) && $0.value.string != nil
         } ?? false
     }
 

@@ -19,7 +19,9 @@ struct JobKind: StoredKind {
 
     func prepareNewObject(_ write: inout WriteRequest) {
         GatedFields.dropFromTemplate(&write.object, old: nil)
-        if write.object["spec", "manualSelector"] != true { generateSelector(&write.object) }
+        if write.object["spec", "manualSelector"] != true {
+            generateSelector(&write.object, bringsLabels: write.bringsLabels)
+        }
     }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
@@ -27,13 +29,13 @@ struct JobKind: StoredKind {
     }
 
     /// Labels the pod template with the Job's name and uid, and selects pods by the uid. Existing values are kept.
-    private func generateSelector(_ job: inout JSON) {
+    private func generateSelector(_ job: inout JSON, bringsLabels: Bool) {
         var labels = job["spec", "template", "metadata", "labels"]?.stringMap ?? [:]
         for label in [Self.legacyNameLabel, Self.nameLabel] where labels[label] == nil { labels[label] = job.name }
         for label in [Self.legacyUIDLabel, Self.uidLabel] where labels[label] == nil { labels[label] = job.uid }
         job["spec", "template", "metadata", "labels"] = JSON(labels)
-        // A Job without labels gets those of its template, as defaulting would do for the stored Job.
-        if job.labels.isEmpty { job["metadata", "labels"] = JSON(labels) }
+        // Defaulting gave a Job without labels those of its template. It gets the generated ones too.
+        if !bringsLabels || job.labels.isEmpty { job["metadata", "labels"] = JSON(labels.merging(job.labels) { $1 }) }
         if job["spec", "selector", "matchLabels", Self.uidLabel] == nil {
             job["spec", "selector", "matchLabels", Self.uidLabel] = .string(job.uid)
         }

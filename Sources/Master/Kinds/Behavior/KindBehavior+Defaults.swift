@@ -84,7 +84,7 @@ extension StoredKind {
     private func restoreAllButStatusAndMetadata(_ object: inout JSON, _ old: JSON) {
         var merged = old
         merged["metadata"] = object["metadata"]
-        merged["status"] = object["status"]
+        merged["status"] = object["status"] ?? [:]
         object = merged
     }
 

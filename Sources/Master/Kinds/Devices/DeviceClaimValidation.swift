@@ -108,12 +108,35 @@ struct DeviceClaimValidation {
     }
 
     private func validateRequestReferences(_ values: [JSON], at path: FieldPath, _ issues: inout Issues) {
-        for (i, value) in values.enumerated() where !requestNames.contains(value.string ?? "") {
-            let detail =
-                "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
-            issues.invalid(path[i], value, detail)
-        }
+        for (i, value) in values.enumerated() { validateRequestReference(value.string ?? "", at: path[i], &issues) }
         Self.validateUnique(values.map { $0.string ?? "" }, at: path, &issues)
+    }
+
+    private func validateRequestReference(_ name: String, at path: FieldPath, _ issues: inout Issues) {
+        if requestNames.contains(name) { return }
+        let detail =
+            "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
+        issues.invalid(path, .string(name), detail)
+    }
+
+    /// Checks the devices that a scheduler has allocated to the claim. Kubelets pass their names on to drivers.
+    func validateAllocation(_ allocation: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let devices: JSON = allocation["devices"] ?? [:]
+        for (index, result) in devices[list: "results"].enumerated() {
+            let (place, device) = (path["devices"]["results"][index], result[text: "device"])
+            validateRequestReference(result[text: "request"], at: place["request"], &issues)
+            DriverNames.check(result[text: "driver"], at: place["driver"], &issues)
+            DeviceNames.validatePoolName(result[text: "pool"], at: place["pool"], &issues)
+            issues.invalid(place["device"], .string(device), Names.label(device))
+        }
+        for (index, configuration) in devices[list: "config"].enumerated() {
+            let place: FieldPath = path["devices"]["config"][index]
+            issues.requireOneOf(configuration, "source", ["FromClaim", "FromClass"], at: place)
+            Self.validateConfiguration(configuration, at: place, &issues)
+        }
+        if let selector = allocation["nodeSelector"] {
+            AffinityValidation.validateNodeSelector(selector, at: path["nodeSelector"], &issues)
+        }
     }
 }
 

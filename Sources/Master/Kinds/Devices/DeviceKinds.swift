@@ -34,6 +34,8 @@ struct ResourceClaimKind: StoredKind {
         }
         if oldStatus.has("allocation") && status.has("allocation") {
             issues.immutable("status.allocation", status["allocation"], oldStatus["allocation"])
+        } else if let allocation = status["allocation"] {
+            DeviceClaimValidation(old["spec"] ?? [:]).validateAllocation(allocation, at: "status.allocation", &issues)
         }
     }
 }
@@ -44,8 +46,7 @@ struct ResourceClaimTemplateKind: StoredKind {
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
-        Metadata.labels(spec["metadata", "labels"], at: "spec.metadata.labels", &issues)
-        Metadata.annotations(spec["metadata", "annotations"], at: "spec.metadata.annotations", &issues)
+        ClaimValidation.validateTemplateMetadata(spec, at: "spec", &issues)
         DeviceClaimValidation.validateSpec(spec["spec"] ?? [:], at: "spec.spec", &issues)
     }
 

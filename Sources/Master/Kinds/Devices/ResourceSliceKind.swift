@@ -107,6 +107,14 @@ struct ResourceSliceKind: StoredKind {
             issues.invalid(path, .int(Int64(attributes.count + capacity.count)), detail)
         }
         for entry in capacity { DeviceNames.validateAttributeName(entry.key, at: path["capacity"], &issues) }
+        for entry in capacity where entry.value.has("requestPolicy") && device["allowMultipleAllocations"] != true {
+            issues.forbidden(path["capacity"].key(entry.key)["requestPolicy"], "allowMultipleAllocations must be true")
+        }
+        for field in ["bindingConditions", "bindingFailureConditions"] {
+            for (index, type) in device[list: field].enumerated() {
+                issues.invalid(path[field][index], type, Names.qualifiedName(type.string ?? ""))
+            }
+        }
         for entry in attributes {
             DeviceNames.validateAttributeName(entry.key, at: path["attributes"], &issues)
             if entry.value.object?.count != 1 {

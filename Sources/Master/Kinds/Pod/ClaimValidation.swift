@@ -6,6 +6,12 @@ enum ClaimValidation {
     private static let supportedAccessModes = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"]
 
     static func validateTemplate(_ template: JSON, at path: FieldPath, _ issues: inout Issues) {
+        validateTemplateMetadata(template, at: path, &issues)
+        validateSpec(template["spec"] ?? [:], at: path["spec"], &issues)
+    }
+
+    /// The template of a claim, for a volume or for devices, may have only labels and annotations.
+    static func validateTemplateMetadata(_ template: JSON, at path: FieldPath, _ issues: inout Issues) {
         let metadata = template["metadata"] ?? [:]
         Metadata.annotations(metadata["annotations"], at: path["metadata"]["annotations"], &issues)
         Metadata.labels(metadata["labels"], at: path["metadata"]["labels"], &issues)
@@ -13,7 +19,6 @@ enum ClaimValidation {
             // Kubernetes' message spells `uid` as `uID`.
             issues.forbidden(path["metadata"][field == "uid" ? "uID" : field], "cannot be set")
         }
-        validateSpec(template["spec"] ?? [:], at: path["spec"], &issues)
     }
 
     static func validateSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {

@@ -15,6 +15,8 @@ package enum PodEviction {
             "message": "Eviction API: evicting"
         ]
         var conditions = pod["status", "conditions"]?.elements ?? []
+        let isMarked: Bool = conditions.contains { $0["reason"] == condition["reason"] && $0["status"] == "True" }
+        if isMarked { return pod }
         conditions.removeAll { $0["type"] == "DisruptionTarget" }
         var pod = pod
         pod["status", "conditions"] = .array(conditions + [condition])

@@ -43,7 +43,10 @@ struct PodKind: StoredKind {
             restoreSpecExceptResources(&write.object, old)
         case "":
             write.object.modify("spec") { GatedFields.drop(&$0, old: old["spec"]) }
-            write.object["spec", "ephemeralContainers"] = old["spec", "ephemeralContainers"]
+            // Validation refuses other ephemeral containers than the stored ones.
+            if write.object["spec", "ephemeralContainers"] == nil {
+                write.object["spec", "ephemeralContainers"] = old["spec", "ephemeralContainers"]
+            }
         default: break
         }
     }

@@ -77,7 +77,7 @@ enum PodStatusValidation {
         let families = ips.compactMap { IPAddress($0)?.isV4 }
         if families.count > 1 && (families.count > 2 || Set(families).count < 2) {
             issues.invalid(
-                path, .array(list.map { $0.printed(["IP"], stringFields: ["IP"]) }),
+                path, .array(ips.map { ["IP": .string($0)] }),
                 "may specify no more than one IP for each IP family")
         }
     }

@@ -31,7 +31,8 @@ struct PodWarnings {
     static func forTemplate(_ write: WriteRequest, at templatePath: String = "spec.template") -> [String] {
         let keys = templatePath.split(separator: ".").map(String.init)
         let template = write.object.value(at: keys)
-        guard let template, template != write.old?.value(at: keys) else { return [] }
+        let isChanged: Bool = template != write.old?.value(at: keys) || write.object.generation != write.old?.generation
+        guard let template, isChanged else { return [] }
         return forPod(template, at: FieldPath(templatePath))
     }
 

@@ -116,9 +116,10 @@ struct ServiceAllocation {
         return Status.invalid(GroupVersionKind("", "v1", "Service"), service.name, causes)
     }
 
-    /// A hash of the Service's name, which decides where the search for a free address or port begins.
+    /// Decides where the search for a free address or port begins. It differs from write to write, so that a released
+    /// one is not handed out again at once.
     private func seed(_ salt: Int) -> UInt64 {
-        let hash = FNV.hash("\(service.namespace)/\(service.name)/\(salt)".utf8)
+        let hash = FNV.hash("\(service.namespace)/\(service.name)/\(view.revision)/\(salt)".utf8)
         // Mix the high bits into the low ones, which select the offset.
         return hash ^ (hash >> 29)
     }

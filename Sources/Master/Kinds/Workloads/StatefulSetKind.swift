@@ -122,7 +122,7 @@ struct StatefulSetKind: StoredKind {
         // As in Kubernetes, this error has no detail.
         guard Selectors.isWellFormed(selector) else { return issues.invalid(path, Selectors.printed(selector), "") }
         let labels = spec["template", "metadata", "labels"]
-        if !Selectors.isEmpty(selector), !MatchSelector(selector).matches(labels?.stringMap ?? [:]) {
+        if !Selectors.isEmpty(selector) || selector == nil, !MatchSelector(selector).matches(labels?.stringMap ?? [:]) {
             issues.invalid(
                 "spec.template.metadata.labels", labels?.sorted, "`selector` does not match template `labels`")
         }

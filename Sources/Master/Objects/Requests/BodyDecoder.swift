@@ -48,6 +48,8 @@ package struct BodyDecoder: Sendable {
     package struct Decoded: Sendable {
         package var object: JSON
         package var warnings: [String]
+        /// Whether the object had labels before it got its defaults.
+        package var bringsLabels: Bool = true
 
         package init(object: JSON, warnings: [String] = []) {
             self.object = object
@@ -120,6 +122,7 @@ package struct BodyDecoder: Sendable {
             throw Status.cannotHandle(kind, as: kind.kind, error.message)
         }
         var decoded = try decoded(checked, kind, duplicateKeys)
+        decoded.bringsLabels = decoded.object["metadata", "labels"] != nil
         schema.applyDefaults(&decoded.object, as: kind)
         return decoded
     }

@@ -19,6 +19,8 @@ package struct WriteRequest: Sendable {
     /// The time of the write in seconds since 1970, for timestamps.
     package var now: Double
     package var fieldManager: String = ""
+    /// False if the client sent a new object without labels, so that those of `object` are defaults.
+    package var bringsLabels: Bool = true
     /// Warnings for the client, each becomes a `Warning: 299` header.
     package var warnings: [String] = []
     /// Extra conditions for the write's transaction, such as the revision of the Namespace or of an allocation record.

@@ -63,4 +63,14 @@ extension StoredObject {
         let (leftText, rightText) = (leftObject.text, rightObject.text)
         return leftText.bytes[leftText.start...] == rightText.bytes[rightText.start...]
     }
+
+    /// Like `areSame`, but members may stand in another order. `areEqual` compares the objects as they are served,
+    /// which hides another stored version and defaults that are not stored yet; the sizes and versions show these.
+    package static func haveSameContent(_ left: [UInt8], _ right: [UInt8], if areEqual: @autoclosure () -> Bool) -> Bool
+    {
+        guard let first = StoredObject(left, revision: .zero), let second = StoredObject(right, revision: .zero),
+            first.textBytes == second.textBytes, first.version == second.version
+        else { return false }
+        return areSame(left, right) || areEqual()
+    }
 }

@@ -1,0 +1,72 @@
+// Answers in which the twin found Tern to differ from kube-apiserver.
+import API
+import APIServer
+import TestSupport
+import Testing
+
+struct TwinFindingTests {
+    private let core = "/api/v1/namespaces/default"
+
+    private func withServer(_ body: (TestServer) throws -> Void) async throws {
+        let server = try await TestServer()
+        do { try body(server) } catch { Issue.record(error) }
+        await server.stop()
+    }
+
+    @Test func `an update that only reorders members writes nothing`() async throws {
+        try await withServer { server in
+            var secret: JSON = ["metadata": ["name": "s"], "type": "Opaque", "immutable": false]
+            let made = try server.json("POST", "\(core)/secrets", body: secret).body
+            secret["type"] = nil
+            let again = try server.json("PUT", "\(core)/secrets/s", body: secret)
+            #expect(again.status == 200 && again.body.resourceVersion == made.resourceVersion)
+        }
+    }
+
+    @Test func `an Event goes at once whatever the propagation, and another object says that it is being deleted`()
+        async throws
+    {
+        try await withServer { server in
+            let object: JSON = ["metadata": ["name": "a"], "involvedObject": ["namespace": "default"]]
+            let answers = try ["events", "configmaps"].map { resource in
+                _ = try server.json("POST", "\(core)/\(resource)", body: object)
+                _ = try server.json("DELETE", "\(core)/\(resource)/a", body: ["propagationPolicy": "Foreground"])
+                return try server.json("POST", "\(core)/\(resource)", body: object)
+            }
+            #expect(answers[0].status == 201)
+            #expect(answers[1].body["message"] == #"object is being deleted: configmaps "a" already exists"#)
+        }
+    }
+
+    @Test func `a NetworkPolicy without a spec isolates ingress`() async throws {
+        try await withServer { server in
+            let path = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
+            let made = try server.json("POST", path, body: ["metadata": ["name": "a"]])
+            #expect(made.body["spec", "policyTypes"] == ["Ingress"])
+        }
+    }
+
+    @Test(arguments: [true, false]) func `only a Job without labels gets the generated ones`(
+        hasLabels: Bool
+    ) async throws {
+        try await withServer { server in
+            let pod: JSON = ["restartPolicy": "Never", "containers": [["name": "c", "image": "i"]]]
+            let job: JSON = [
+                "metadata": ["name": "j", "labels": hasLabels ? ["a": "b"] : [:]],
+                "spec": ["template": ["metadata": ["labels": ["a": "b"]], "spec": pod]]
+            ]
+            let labels = try server.json("POST", "/apis/batch/v1/namespaces/default/jobs", body: job).body.labels
+            #expect(labels["a"] == "b" && labels["job-name"] == (hasLabels ? nil : "j"))
+        }
+    }
+
+    @Test func `a list with a limit shows exactly its resourceVersion`() async throws {
+        try await withServer { server in
+            let made = try ["a", "b"].map {
+                try server.json("POST", "\(core)/secrets", body: ["metadata": ["name": .string($0)]])
+            }
+            let list = try server.json("GET", "\(core)/secrets?limit=9&resourceVersion=\(made[0].body.resourceVersion)")
+            #expect(list.body["items"]?.elements.map(\.name) == ["a"])
+        }
+    }
+}
