@@ -26,10 +26,15 @@ private let loads: [Load] = [
     Load(testDescription: "a DaemonSet with a pod on each node") { count in
         let nodes = (0..<count).map { NodeView(node("w\($0)")) }
         let pods = (0..<count).map { PodView(pod("ds-\($0)", on: "w\($0)", owner: daemons)) }
-        let first = DaemonPlan.changes(daemons, pods: [], revisions: [], nodes: [], now: epoch)
+        var backoff = DaemonBackoff()
+        let first = DaemonPlan.changes(daemons, pods: [], revisions: [], nodes: [], now: epoch, backoff: &backoff)
         let revisions = first.created(.controllerRevisions)
         try #require(revisions.count == 1)
-        return { _ = DaemonPlan.changes(daemons, pods: pods, revisions: revisions, nodes: nodes, now: epoch) }
+        return {
+            var backoff = DaemonBackoff()
+            _ = DaemonPlan.changes(
+                daemons, pods: pods, revisions: revisions, nodes: nodes, now: epoch, backoff: &backoff)
+        }
     },
     Load(testDescription: "the search for pods that make room") { count in
         var core = SchedulerCore()

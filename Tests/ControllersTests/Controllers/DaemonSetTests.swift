@@ -22,8 +22,10 @@ struct DaemonSetTests {
     private func plan(
         _ set: JSON, _ pods: [JSON], _ revisions: [JSON], _ nodes: [JSON], now: Int64 = epoch
     ) -> [Change] {
-        DaemonPlan.changes(
-            set, pods: pods.map { PodView($0) }, revisions: revisions, nodes: nodes.map { NodeView($0) }, now: now)
+        var backoff = DaemonBackoff()
+        return DaemonPlan.changes(
+            set, pods: pods.map { PodView($0) }, revisions: revisions, nodes: nodes.map { NodeView($0) }, now: now,
+            backoff: &backoff)
     }
 
     private func revision(of set: JSON) throws -> JSON {
@@ -116,18 +118,31 @@ struct DaemonSetTests {
         #expect(!summaries.contains { $0.contains("create pods") })
     }
 
-    @Test func `a failed daemon pod is replaced ten seconds after its creation, not before`() throws {
+    @Test func `a template that gains an empty selector is a new revision`() throws {
+        var set = sampleDaemonSet
+        set["spec", "template", "spec", "topologySpreadConstraints"] = [["maxSkew": 1]]
+        let first = try revision(of: set)
+        set["spec", "template", "spec", "topologySpreadConstraints"] = [["maxSkew": 1, "labelSelector": [:]]]
+        let names = plan(set, [], [first], []).created(.controllerRevisions).map(\.name)
+        #expect(names.count == 1 && names != [first.name])
+    }
+
+    @Test func `failed daemon pods are replaced at once, then after pauses that double to 15 minutes`() throws {
         let revision = try revision(of: sampleDaemonSet)
         let hash = revision.labels["controller-revision-hash"] ?? ""
-        let failed = daemon("ds-a", on: "w1", hash: hash, status: ["phase": "Failed"])
-        func changes(after milliseconds: Int64) -> [Change] {
-            plan(sampleDaemonSet, [failed], [revision], [node("w1")], now: epoch + milliseconds)
+        var (backoff, now) = (DaemonBackoff(), epoch)
+        for (number, seconds) in ([0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900] as [Int64]).enumerated() {
+            let failed = PodView(daemon("ds-\(number)", on: "w1", hash: hash, status: ["phase": "Failed"]))
+            func changes() -> [String] {
+                DaemonPlan.changes(
+                    sampleDaemonSet, pods: [failed], revisions: [revision], nodes: [NodeView(node("w1"))], now: now,
+                    backoff: &backoff
+                ).summaries.filter { $0.contains("pods") || $0.hasPrefix("again") }
+            }
+            if seconds > 0 { #expect(changes() == ["again \(seconds * 1000)"]) }
+            now += seconds * 1000
+            #expect(changes() == ["many [delete pods ds-\(number)]"])
         }
-        let early = changes(after: 4_000)
-        #expect(early.contains(.requeue(milliseconds: 6_000)))
-        #expect(!early.summaries.contains { $0.contains("pods") })
-        let late = changes(after: 10_000).summaries
-        #expect(late.contains("many [delete pods ds-a]") && !late.contains { $0.contains("create pods") })
     }
 
     @Test func `with a surge the new pod comes beside the old one, which goes when the new one is available`() throws {

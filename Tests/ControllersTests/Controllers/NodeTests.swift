@@ -102,14 +102,11 @@ struct NodeLifecycleTests {
         #expect(!round(["w1": 60_000]).restartsGrace)
     }
 
-    @Test func `pods on an unready node whose kubelet lives are marked once`() {
+    @Test func `pods on an unready node whose kubelet lives stay in their Services`() {
         let pods = [pod("a", on: "w1", status: readyStatus("10.0.0.1"))]
         var memory = NodeMemory()
         #expect(plan([node("w1"), node("w2")], &memory, pods: pods) == [])
         let unready = [node("w1", ready: "False"), node("w2")]
-        #expect(plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
-        #expect(plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
-        memory.podsWereMarked("w1")
         #expect(!plan(unready, &memory, pods: pods).summaries.contains("patch pods a/status"))
     }
 

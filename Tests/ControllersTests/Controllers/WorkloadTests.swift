@@ -297,6 +297,7 @@ struct ReplicaSetTests {
     @Test func `a pod goes early that shares its node with pods of a sibling set`() {
         var object = replicaSet
         object["spec", "replicas"] = 1
+        object["metadata", "ownerReferences"] = [["kind": "Deployment", "controller": true]]
         let mine = [
             pod("alone", on: "w1", status: readyStatus("10.0.0.1"), owner: object),
             pod("crowded", on: "w2", status: readyStatus("10.0.0.2"), owner: object)

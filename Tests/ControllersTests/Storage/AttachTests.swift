@@ -45,6 +45,22 @@ struct AttachPlanTests {
                 silences: silences))
     }
 
+    @Test(arguments: ["True", "False", "Unknown"], [true, false])
+    func `only a node that is not ready loses a volume after six minutes, unless that is disabled`(
+        ready: String, isEnabled: Bool
+    ) {
+        var holder = place("w1", inUse: [key])
+        holder["status", "conditions"] = [["type": "Ready", "status": .string(ready)]]
+        for waited: Int64 in [359_000, 360_000] {
+            var inputs = AttachInputs(
+                volume: volume(), driver: nil, attachments: [attachment("w1")], pods: [], nodes: ["w1": holder],
+                silences: ready == "Unknown" ? ["w1": waited] : [:])
+            (inputs.unneeded, inputs.detachesOnTimeout) = (["w1": waited], isEnabled)
+            let detaches = AttachPlan.changes(inputs).summaries.contains { $0.hasPrefix("delete") }
+            #expect(detaches == (isEnabled && ready != "True" && waited == 360_000))
+        }
+    }
+
     @Test func `a volume is attached to the node of its pod, which learns when that is done`() throws {
         let pods = [pod("a", on: "w1")]
         let made = try #require(plan(pods: pods, nodes: [place("w1")]).created(AttachedVolume.attachments).first)

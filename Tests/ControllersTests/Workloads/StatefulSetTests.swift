@@ -156,6 +156,10 @@ private struct SetStage {
         stage.set["spec", "podManagementPolicy"] = "Parallel"
         for _ in 0..<4 { stage.round(ready: false) }
         #expect(stage.names.map(stage.image) == ["web:1", "broken", "broken"])
+        // The broken pods use up the budget, and still get the corrected template.
+        stage.set["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
+        for _ in 0..<4 { stage.round(ready: false) }
+        #expect(stage.names.map(stage.image) == ["web:1", "web:2", "web:2"])
     }
 
     @Test func `an undo makes the old revision the last one`() {

@@ -26,7 +26,9 @@ package enum DeviceEvictionPlan {
 
     /// In milliseconds since 1970; nil if the taint is tolerated for ever.
     private static func deadline(_ taint: TimedTaint, _ tolerations: [JSON]) -> Int64? {
-        let matching: [JSON] = tolerations.filter { $0["effect"] == "NoExecute" && Toleration($0).tolerates(taint.taint) }
+        let matching: [JSON] = tolerations.filter {
+            $0["effect"] == "NoExecute" && Toleration($0).tolerates(taint.taint)
+        }
         let seconds: [Int64] = matching.compactMap { $0["tolerationSeconds"]?.int }
         guard seconds.count == matching.count else { return nil }
         return (taint.since ?? 0) + Int64(UInt32(clamping: seconds.min() ?? 0)) * 1000

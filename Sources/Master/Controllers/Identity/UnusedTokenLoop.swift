@@ -13,7 +13,8 @@ package enum UnusedTokenPlan {
         func day(_ time: Int64) -> String { String(Timestamp.seconds(time).prefix(10)) }
         func isDay(_ text: String) -> Bool { Timestamp.parse("\(text)T00:00:00Z") != nil }
         func isLongAgo(_ text: String) -> Bool { isDay(text) && text < day(now - period) }
-        guard secret.createdAt < now - period, !secret.isBeingDeleted, secret.labels[lastUsedLabel].map(isLongAgo) ?? true,
+        guard secret.createdAt < now - period, !secret.isBeingDeleted,
+            secret.labels[lastUsedLabel].map(isLongAgo) ?? true,
             account["secrets"]?.elements.contains(where: { $0["name"]?.string == secret.name }) == true
         else { return nil }
         guard let invalidSince = secret.labels[invalidSinceLabel], isDay(invalidSince) else {
@@ -22,7 +23,8 @@ package enum UnusedTokenPlan {
             return .update(.secrets, marked)
         }
         guard isLongAgo(invalidSince) else { return nil }
-        return .delete(.secrets, Target(secret), DeleteOptions(uid: secret.uid, resourceVersion: secret.resourceVersion))
+        return .delete(
+            .secrets, Target(secret), DeleteOptions(uid: secret.uid, resourceVersion: secret.resourceVersion))
     }
 
     /// Whether the name stands anywhere in a pod's spec. A false match only keeps a token.
@@ -39,7 +41,9 @@ struct UnusedTokenLoop: ControllerArea {
     init(_ setup: ControllerSetup) {
         let (caches, period) = (setup.caches, setup.options.settings.unusedTokenMilliseconds)
         self.caches = caches
-        loop = Loop("legacy-serviceaccount-token-cleaner-controller", setup, width: 1, seed: { caches.accountTokens.keys }) {
+        loop = Loop(
+            "legacy-serviceaccount-token-cleaner-controller", setup, width: 1, seed: { caches.accountTokens.keys }
+        ) {
             key, leader in
             guard let token = caches.accountTokens.get(key) else { return ReconcileResult() }
             let again = ReconcileResult(requeueAfter: min(period, Self.checkMilliseconds))
@@ -49,7 +53,9 @@ struct UnusedTokenLoop: ControllerArea {
         }
     }
 
-    private static func changes(_ token: AccountToken, _ period: Int64, _ leader: ActingLeader) async throws(StatusError) -> [Change] {
+    private static func changes(
+        _ token: AccountToken, _ period: Int64, _ leader: ActingLeader
+    ) async throws(StatusError) -> [Change] {
         let (client, namespace) = (leader.client, token.target.namespace)
         let secret: JSON = try await client.get(.secrets, namespace: namespace, name: token.target.name)
         let account: JSON = try await client.get(.serviceAccounts, namespace: namespace, name: token.account)

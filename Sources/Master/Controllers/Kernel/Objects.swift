@@ -26,8 +26,10 @@ extension JSON {
         (self["conditions"] ?? self["status", "conditions"])?.elements.first { $0["type"]?.string == type }
     }
 
+    private static let selectorKeys: Set<String> = ["labelSelector", "namespaceSelector"]
+
     /// The JSON without members that are null, empty objects or empty arrays. Comparing these forms ignores differences
-    /// that have no meaning.
+    /// that have no meaning. An empty selector stays: it selects everything, and an absent one nothing.
     var withoutEmptyFields: JSON {
         switch self {
         case .array(let values): .array(values.map(\.withoutEmptyFields))
@@ -38,7 +40,8 @@ extension JSON {
                         let value = member.value.withoutEmptyFields
                         switch value {
                         case .null, .array([]): return nil
-                        case .object(let inner) where inner.isEmpty: return nil
+                        case .object(let inner) where inner.isEmpty && !Self.selectorKeys.contains(member.key):
+                            return nil
                         default: return .init(key: member.key, value: value)
                         }
                     }))

@@ -60,7 +60,9 @@ struct QuotaLoop: ControllerArea {
 
     /// The milliseconds until the next recount. No event reports that a pod on a dead node has stopped counting.
     private static func nextRecount(_ pods: [JSON], now: Double) -> Int64 {
-        let waits: [Double] = pods.compactMap(QuotaUsage.chargedUntil).filter { $0 >= now }.map { ($0 - now) * 1000 + 1 }
+        let waits: [Double] = pods.compactMap(QuotaUsage.chargedUntil).filter { $0 >= now }.map {
+            ($0 - now) * 1000 + 1
+        }
         return Int64(min(waits.min() ?? .infinity, Double(periodMilliseconds)))
     }
 

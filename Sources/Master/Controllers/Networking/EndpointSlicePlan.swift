@@ -15,15 +15,16 @@ package enum EndpointSlicePlan {
     /// `slices` are the EndpointSlices that are labelled with the Service's name. `zones` maps node names to zones.
     /// `zoneHints` is given for a Service that asks for them, and replaces its `trafficDistribution`.
     package static func changes(
-        _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], zoneHints: ZoneHints? = nil, now: Int64
+        _ service: JSON?, pods: [PodView], slices: [JSON], zones: [String: String], zoneHints: ZoneHints? = nil,
+        now: Int64
     )
         -> [Change]
     {
         let managedSlices = slices.filter { $0.labels[managedByLabel] == manager && !$0.isBeingDeleted }
         // `ServiceEndpoints` is nil for an ExternalName Service or one without a selector. The slices of such a Service
         // are left alone; they are deleted only with the Service.
-        guard let service, !service.isBeingDeleted, ServiceEndpoints(service, pods: []) != nil else {
-            guard service == nil || service?.isBeingDeleted == true else { return [] }
+        guard let service, ServiceEndpoints(service, pods: []) != nil else {
+            guard service == nil else { return [] }
             return managedSlices.map { .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid)) }
         }
         var changes: [Change] = []
@@ -36,7 +37,8 @@ package enum EndpointSlicePlan {
         changes += managedSlices.filter { !handledUIDs.contains($0.uid) }.map {
             .delete(.endpointSlices, Target($0), DeleteOptions(uid: $0.uid))
         }
-        return changes
+        // A Service serves until its finalizers are gone, but a new slice would hold up a deletion in the foreground.
+        return changes.filter { if case .create = $0 { !service.isBeingDeleted } else { true } }
     }
 
     /// Plans the slices of one address family. Adds the UIDs of the slices that it has dealt with to `handledUIDs`; the
@@ -46,8 +48,7 @@ package enum EndpointSlicePlan {
         _ zones: [String: String], _ zoneHints: ZoneHints?, _ now: Int64
     ) -> [Change] {
         let hints = zoneHints?.hints(for: wanted.backends.map(\.pod).filter { isReady($0, wanted) }, zones: zones)
-        var groups = Dictionary(
-            grouping: wanted.backends.filter { !$0.ports.isEmpty || wanted.isHeadless }, by: \.ports)
+        var groups = Dictionary(grouping: wanted.backends, by: \.ports)
         // A Service without backends gets one empty slice without ports.
         if groups.isEmpty { groups = [[]: []] }
         var changes: [Change] = []

@@ -15,8 +15,8 @@ package enum EndpointsPlan {
     package static func changes(
         _ service: JSON?, pods: [PodView], existing: JSON?, isLeft: Bool = false, now: Int64
     ) -> [Change] {
-        guard let service, !service.isBeingDeleted else {
-            guard let existing, existing.labels[managedByLabel] != nil || (service == nil && isLeft) else { return [] }
+        guard let service else {
+            guard let existing, existing.labels[managedByLabel] != nil || isLeft else { return [] }
             return [.delete(.endpoints, Target(existing), DeleteOptions(uid: existing.uid))]
         }
         // Nil for an ExternalName Service or one without a selector, whose Endpoints are managed by users.
@@ -29,6 +29,7 @@ package enum EndpointsPlan {
         var annotations = existing?.annotations ?? [:]
         annotations[overCapacityAnnotation] = isTruncated ? "truncated" : nil
         guard var object = existing else {
+            if service.isBeingDeleted { return [] }
             annotations[triggerTimeAnnotation] = Timestamp.seconds(now)
             return [.create(.endpoints, makeEndpoints(service, labels, annotations, subsets))]
         }
@@ -69,7 +70,8 @@ package enum EndpointsPlan {
             left.key.lexicographicallyPrecedes(right.key, by: EndpointPort.isOrderedBefore)
         }
         let subsets = ordered.compactMap { ports, backends -> JSON? in
-            if ports.isEmpty && !wanted.isHeadless { return nil }
+            // A pod that lacks every named port is left out. Only a headless Service can have no ports itself.
+            if ports.isEmpty && wanted.service["spec", "ports"]?.elements.isEmpty == false { return nil }
             var subset: JSON = [:]
             let ready = backends.filter { $0.pod.isReady || wanted.publishesNotReady }
             let notReady = backends.filter { !($0.pod.isReady || wanted.publishesNotReady) }

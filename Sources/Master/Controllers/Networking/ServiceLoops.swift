@@ -48,7 +48,8 @@ struct ServiceLoops: ControllerArea {
             let slices = caches.endpointSlices.values("service:\(key)")
             let hints: ZoneHints? = service.map(ZoneHints.areWanted) == true ? ZoneHints(caches.nodes.all) : nil
             return await leader.perform(
-                EndpointSlicePlan.changes(service, pods: pods, slices: slices, zones: zones, zoneHints: hints, now: leader.now()))
+                EndpointSlicePlan.changes(
+                    service, pods: pods, slices: slices, zones: zones, zoneHints: hints, now: leader.now()))
         }
     }
 
@@ -92,7 +93,8 @@ struct ServiceLoops: ControllerArea {
             }
         }
         caches.nodes.onChange { [caches, endpointSlices] _, old, new in
-            if endpointSlices.isActive, old.map(ZoneHints.counts) != new.map(ZoneHints.counts) || old?.cpus != new?.cpus {
+            if endpointSlices.isActive, old.map(ZoneHints.counts) != new.map(ZoneHints.counts) || old?.cpus != new?.cpus
+            {
                 for service in caches.services.all(where: ZoneHints.areWanted) { endpointSlices.enqueue(service.key) }
             }
             guard let old, let new, old.zone != new.zone else { return }

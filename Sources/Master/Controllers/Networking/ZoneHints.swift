@@ -18,7 +18,8 @@ package struct ZoneHints: Sendable {
     }
 
     static func counts(_ node: NodeView) -> Bool {
-        node.ready == "True" && ["control-plane", "master"].allSatisfy { node.labels["node-role.kubernetes.io/\($0)"] == nil }
+        node.ready == "True"
+            && ["control-plane", "master"].allSatisfy { node.labels["node-role.kubernetes.io/\($0)"] == nil }
     }
 
     static func areWanted(by service: JSON) -> Bool {

@@ -1,5 +1,5 @@
 // The logic of the node lifecycle controller. It marks silent nodes as Unknown, turns conditions into taints, and marks
-// the pods of unready nodes as not ready. It plans for all nodes at once, because the action on one node depends on the
+// the pods of silent nodes as not ready. It plans for all nodes at once, because the action on one node depends on the
 // health of its zone. No I/O: the time and the heartbeat ages are arguments.
 
 import API
@@ -15,8 +15,6 @@ package struct NodeMemory: Sendable {
     package var evictionLimiter = EvictionRateLimiter()
     /// The nodes that were ready in the previous round.
     private var readyNodes: Set<String> = []
-    /// The nodes that became unready and whose pods have not yet been successfully marked as not ready.
-    private var podMarkingPending: Set<String> = []
     /// The names of all nodes in the previous round; nil before the first round.
     private var previousNames: Set<String>?
 
@@ -24,19 +22,14 @@ package struct NodeMemory: Sendable {
 
     var hasSeenRound: Bool { previousNames != nil }
 
-    /// Records a node's readiness. Returns true if the node has become unready and its pods have yet to be marked.
+    /// Records a node's readiness. Returns true if the node has become unready.
     mutating func recordReadiness(_ node: String, isReady: Bool) -> Bool {
         guard !isReady else {
             readyNodes.insert(node)
-            podMarkingPending.remove(node)
             return false
         }
-        if readyNodes.remove(node) != nil { podMarkingPending.insert(node) }
-        return podMarkingPending.contains(node)
+        return readyNodes.remove(node) != nil
     }
-
-    /// Records that the pods of a node have been marked as not ready.
-    package mutating func podsWereMarked(_ node: String) { podMarkingPending.remove(node) }
 
     /// Returns the nodes that were added or deleted since the previous round. The first round reports none.
     mutating func updateMembership(_ nodes: [NodeView]) -> (added: [NodeView], gone: [String]) {
@@ -47,7 +40,6 @@ package struct NodeMemory: Sendable {
             return ([], [])
         }
         readyNodes.formIntersection(names)
-        podMarkingPending.formIntersection(names)
         return (nodes.filter { !previousNames.contains($0.name) }, previousNames.subtracting(names).sorted())
     }
 }
@@ -111,10 +103,9 @@ package struct NodeLifecyclePlan: Sendable {
             if becameUnready {
                 changes.append(.event(node.event("NodeNotReady", "Node \(node.name) status is now: NodeNotReady")))
             }
-            // A kubelet that still reports would set its pods ready again, so they are marked only once. Pods of a
-            // silent node are marked in every round.
-            if becameUnready || isSilent { changes += markPodsNotReady(pods(node.name)) }
-            if becameUnready || !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
+            // A kubelet that still reports knows its pods best: they may serve while, for example, its runtime is down.
+            if isSilent { changes += markPodsNotReady(pods(node.name)) }
+            if !changes.isEmpty { round.nodes.append(NodeChanges(node: node.name, changes: changes)) }
         }
         return round
     }

@@ -110,11 +110,7 @@ struct NodeLoops: ControllerArea {
             }
             // A node is ready again after none was, so all nodes get a new grace period, as under a new leader.
             if round.restartsGrace { health.withLock { $0.restartGrace(now: steady) } }
-            var total = ReconcileResult()
-            for (node, nodeResult) in zip(round.nodes, await leader.performEach(round.nodes.map(\.changes))) {
-                if nodeResult.failures.isEmpty { memory.withLock { $0.podsWereMarked(node.node) } }
-                total.merge(nodeResult)
-            }
+            var total = await leader.perform(apart: round.nodes.map(\.changes))
             total.failures.removeAll { $0.error.isConflict }
             total.requeueAfter = min(total.requeueAfter ?? Int64.max, settings.monitorPeriodMilliseconds)
             return total

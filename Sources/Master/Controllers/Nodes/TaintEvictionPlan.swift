@@ -30,9 +30,15 @@ package struct TaintMemory: Sendable {
         taintTimes = Dictionary(times, uniquingKeysWith: { min($0, $1) })
         var changes: [[Change]] = []
         var deadlines: [String: Int64] = [:]
-        for pod in pods where pod.isActive {
-            guard let deadline = TaintEvictionPlan.deadline(of: pod, taintTimes, now: now) else {
-                if podsWithDeadline.contains(pod.key) { changes.append([TaintEvictionPlan.cancellation(pod)]) }
+        // An outage of the node leaves alone the pods that need no replacement: a finished one keeps its logs.
+        let outages: [String] = [NodeLifecyclePlan.notReady, NodeLifecyclePlan.unreachable]
+        let otherTimes: [Taint: Int64] = taintTimes.filter { !outages.contains($0.key.key) }
+        for pod in pods where !pod.isEvictedByTaint && !pod.isShutDown {
+            guard let deadline = TaintEvictionPlan.deadline(of: pod, pod.isActive ? taintTimes : otherTimes, now: now)
+            else {
+                if pod.isActive && podsWithDeadline.contains(pod.key) {
+                    changes.append([TaintEvictionPlan.cancellation(pod)])
+                }
                 continue
             }
             if deadline <= now {

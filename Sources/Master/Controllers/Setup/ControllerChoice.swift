@@ -54,7 +54,9 @@ package struct ControllerChoice: Sendable {
         Entry("disruption-controller", "disruption"),
         Entry("endpoints-controller", "endpoint", loops: ["endpoint-controller"]),
         Entry("endpointslice-controller", "endpointslice", loops: ["endpoint-slice-controller"]),
-        Entry("endpointslice-mirroring-controller", "endpointslicemirroring", loops: ["endpoint-slice-mirroring-controller"]),
+        Entry(
+            "endpointslice-mirroring-controller", "endpointslicemirroring",
+            loops: ["endpoint-slice-mirroring-controller"]),
         Entry("ephemeral-volume-controller", "ephemeral-volume"),
         Entry("garbage-collector-controller", "garbagecollector"),
         Entry("horizontal-pod-autoscaler-controller", "horizontalpodautoscaling", loops: ["horizontal-pod-autoscaler"]),
@@ -71,7 +73,9 @@ package struct ControllerChoice: Sendable {
         Entry("replicationcontroller-controller", "replicationcontroller", loops: ["replication-controller"]),
         Entry("resourceclaim-controller", "resource-claim-controller", loops: ["resource_claim"]),
         Entry("resourcequota-controller", "resourcequota"),
-        Entry("root-ca-certificate-publisher-controller", "root-ca-cert-publisher", loops: ["root-ca-certificate-publisher"]),
+        Entry(
+            "root-ca-certificate-publisher-controller", "root-ca-cert-publisher",
+            loops: ["root-ca-certificate-publisher"]),
         Entry("service-cidr-controller"),
         Entry("service-lb-controller", "service", loops: ["service-controller"]),
         Entry("serviceaccount-controller", "serviceaccount", loops: ["service-account-controller"]),
@@ -86,9 +90,11 @@ package struct ControllerChoice: Sendable {
         Entry("certificatesigningrequest-cleaner-controller", "csrcleaner", loops: ["certificate-controller"]),
         Entry("certificatesigningrequest-signing-controller", "csrsigning", loops: ["certificate-controller"]),
         Entry("persistentvolume-binder-controller", "persistentvolume-binder", loops: ["persistentvolume-controller"]),
-        Entry("persistentvolume-expander-controller", "persistentvolume-expander", loops: ["persistentvolume-controller"]),
+        Entry(
+            "persistentvolume-expander-controller", "persistentvolume-expander", loops: ["persistentvolume-controller"]),
         Entry("persistentvolume-protection-controller", "pv-protection", loops: ["storage-protection-controller"]),
-        Entry("persistentvolumeclaim-protection-controller", "pvc-protection", loops: ["storage-protection-controller"]),
+        Entry(
+            "persistentvolumeclaim-protection-controller", "pvc-protection", loops: ["storage-protection-controller"]),
         Entry("volumeattributesclass-protection-controller", loops: ["storage-protection-controller"]),
         Entry("bootstrap-signer-controller", "bootstrapsigner", loops: []),
         Entry("cloud-node-lifecycle-controller", "cloud-node-lifecycle", loops: []),

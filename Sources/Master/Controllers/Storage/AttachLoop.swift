@@ -26,7 +26,8 @@ struct AttachLoop: ControllerArea {
     }
 
     private static func reconcile(
-        _ key: String, _ caches: Caches, _ silent: Locked<SilentNodes>, _ unneeded: Locked<UnneededAttachments>, _ settings: ControllerSettings, _ leader: ActingLeader
+        _ key: String, _ caches: Caches, _ silent: Locked<SilentNodes>, _ unneeded: Locked<UnneededAttachments>,
+        _ settings: ControllerSettings, _ leader: ActingLeader
     ) async -> ReconcileResult {
         let storage = caches.storage
         guard let volume = storage.volumes.get(key), let driver = volume["spec", "csi", "driver"]?.string else {

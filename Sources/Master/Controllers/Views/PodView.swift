@@ -89,6 +89,8 @@ package final class PodView: Sendable {
     let isEdited: Bool
     /// Since when the pod is marked as a `DisruptionTarget` by the control plane, although it still runs; else nil.
     let markedForDisruptionAt: Int64?
+    /// Whether the pod is being deleted and says that a taint of its node is the reason.
+    let isEvictedByTaint: Bool
 
     package init(_ json: JSON) {
         let spec = json["spec"] ?? .null
@@ -132,6 +134,7 @@ package final class PodView: Sendable {
         let container = ComponentPod.isComponent(json) ? status["containerStatuses"]?.elements.first : nil
         programStart = container?["state", "running", "startedAt"]?.string
         isProgramReady = container?["ready"]?.bool ?? false
+        isEvictedByTaint = isBeingDeleted && json.condition("DisruptionTarget")?["reason"] == "DeletionByTaintManager"
         isEdited = json.generation > 1
         let isActive: Bool = !isBeingDeleted && phase != "Succeeded" && phase != "Failed"
         markedForDisruptionAt = isActive ? Self.disruptionTime(json) : nil

@@ -118,6 +118,12 @@ extension DeploymentPlan {
     /// scaled proportionally.
     mutating func scaleAll() {
         if let name = activeOrLatest() {
+            // An outdated `desired-replicas` on a set with replicas would make every round look like a scaling.
+            let isDone = all.contains {
+                $0.name == name && $0.replicas == replicas
+                    && (replicas == 0 || $0.object.annotations[Revision.desired] == "\(replicas)")
+            }
+            if isDone { return }
             if name == new?.name { _ = scaleNew(to: replicas) }
             if let i = old.firstIndex(where: { $0.name == name }) { scaleOld(i, to: replicas) }
             return

@@ -45,7 +45,9 @@ package struct ReplicaPlan: Sendable {
         var changes = ownership.changes(alive)
         let owned = alive.filter(ownership.ownsOrAdopts)
         let activePods = owned.filter { !$0.isBeingDeleted }
-        if !object.isBeingDeleted { changes += scale(activePods, related: activePods + siblings) }
+        // As in Kubernetes, a crowded node counts only for a set that has an owner.
+        let related: [PodView] = object.controllerReference == nil ? [] : activePods + siblings
+        if !object.isBeingDeleted { changes += scale(activePods, related: related) }
         changes += status(activePods, terminating: owned.count - activePods.count, failure: failure)
         return changes
     }

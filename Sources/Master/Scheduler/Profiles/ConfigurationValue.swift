@@ -19,7 +19,9 @@ struct ConfigurationValue {
         ConfigurationValue(json: json[key] ?? .null, path: path.isEmpty ? key : "\(path).\(key)")
     }
 
-    func refusal(_ problem: String) -> Failure { Failure(description: "\(path.isEmpty ? "the file" : path) \(problem)") }
+    func refusal(_ problem: String) -> Failure {
+        Failure(description: "\(path.isEmpty ? "the file" : path) \(problem)")
+    }
 
     /// Refuses everything but an absent value and a mapping with some of these keys.
     func allow(_ keys: [String]) throws(Failure) {

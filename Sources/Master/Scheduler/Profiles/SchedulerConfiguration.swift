@@ -42,7 +42,11 @@ package struct SchedulerConfiguration: Sendable {
         for item in try entry["pluginConfig"].items(with: ["name", "args"]) {
             let plugin: ScorePlugin = try plugin(item, among: [.resources, .spread])
             guard seen.insert(plugin).inserted else { throw item["name"].refusal("is that of an earlier entry") }
-            if plugin == .resources { resources = try scoring(item["args"]) } else { spread = try spreading(item["args"]) }
+            if plugin == .resources {
+                resources = try scoring(item["args"])
+            } else {
+                spread = try spreading(item["args"])
+            }
         }
         return SchedulerProfile(weights: try weights(entry["plugins"]), resources: resources, defaultSpread: spread)
     }
@@ -63,7 +67,9 @@ package struct SchedulerConfiguration: Sendable {
         var weights: [ScorePlugin: Int64] = [:]
         for point in [plugins["multiPoint"], plugins["score"]] {
             for item in try point["disabled"].items(with: ["name", "weight"]) {
-                for plugin in item["name"].json == "*" ? ScorePlugin.allCases : [try plugin(item)] { weights[plugin] = 0 }
+                for plugin in item["name"].json == "*" ? ScorePlugin.allCases : [try plugin(item)] {
+                    weights[plugin] = 0
+                }
             }
             for item in try point["enabled"].items(with: ["name", "weight"]) {
                 weights[try plugin(item)] = max(1, try item["weight"].number(in: 0...Int64(Int32.max), or: 1))
@@ -87,7 +93,8 @@ package struct SchedulerConfiguration: Sendable {
         for item in try settings["resources"].items(with: ["name", "weight"]) {
             resources.append((try item["name"].text(), max(1, try item["weight"].number(in: 0...100, or: 1))))
         }
-        return ResourceScoring(strategy: strategy, resources: resources.isEmpty ? [("cpu", 1), ("memory", 1)] : resources)
+        return ResourceScoring(
+            strategy: strategy, resources: resources.isEmpty ? [("cpu", 1), ("memory", 1)] : resources)
     }
 
     private static func shape(_ ratio: ConfigurationValue) throws(Failure) -> ResourceScoring.Strategy {

@@ -49,7 +49,9 @@ struct Scores {
                 case "ephemeral-storage": return (totals.usedStorage &+ pod.requests.ephemeralStorage, totals.storage)
                 default:
                     guard let request = pod.requests.extended[name], request > 0 else { return nil }
-                    return (node.requested.extended[name, default: 0] &+ request, node.view.allocatable.extended[name] ?? 0)
+                    return (
+                        node.requested.extended[name, default: 0] &+ request, node.view.allocatable.extended[name] ?? 0
+                    )
                 }
             }
         }

@@ -115,7 +115,8 @@ private struct AutoscalerRound {
                 return .success(sources.map { evaluator.outcome($0, .failure(MetricEvaluator.Failure(message: text))) })
             }
             try PodSelection.check(pods, of: autoscaler.key, target, others: otherSelectors)
-            evaluator = MetricEvaluator(target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now(), settings)
+            evaluator = MetricEvaluator(
+                target, pods: pods, behavior: autoscaler["spec", "behavior"], now: leader.now(), settings)
         } catch {
             return .failure(error)
         }

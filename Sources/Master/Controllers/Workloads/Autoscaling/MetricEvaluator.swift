@@ -41,10 +41,16 @@ package struct MetricEvaluator: Sendable {
     let running: Int64
 
     /// `pods` are the target's pods. `behavior` is the autoscaler's `spec.behavior`, which may set the tolerances.
-    package init(_ target: ScaleTarget, pods: [JSON], behavior: JSON?, now: Int64, _ settings: AutoscalerSettings = AutoscalerSettings()) {
-        func tolerance(_ rules: String) -> Double { Quantity(behavior?[rules]?["tolerance"])?.double ?? settings.tolerance }
+    package init(
+        _ target: ScaleTarget, pods: [JSON], behavior: JSON?, now: Int64,
+        _ settings: AutoscalerSettings = AutoscalerSettings()
+    ) {
+        func tolerance(_ rules: String) -> Double {
+            Quantity(behavior?[rules]?["tolerance"])?.double ?? settings.tolerance
+        }
         calculator = ReplicaCalculator(
-            pods: pods, current: target.replicas, now: now, tolerance: (tolerance("scaleDown"), tolerance("scaleUp")), settings)
+            pods: pods, current: target.replicas, now: now, tolerance: (tolerance("scaleDown"), tolerance("scaleUp")),
+            settings)
         running = target.running
     }
 

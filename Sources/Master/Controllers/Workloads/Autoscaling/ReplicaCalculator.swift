@@ -46,7 +46,10 @@ package struct ReplicaCalculator: Sendable {
     let tolerance: (down: Double, up: Double)
     private let settings: AutoscalerSettings
 
-    package init(pods: [JSON], current: Int64, now: Int64, tolerance: (down: Double, up: Double) = (0.1, 0.1), _ settings: AutoscalerSettings = AutoscalerSettings()) {
+    package init(
+        pods: [JSON], current: Int64, now: Int64, tolerance: (down: Double, up: Double) = (0.1, 0.1),
+        _ settings: AutoscalerSettings = AutoscalerSettings()
+    ) {
         self.pods = pods
         self.current = current
         self.now = now

@@ -47,7 +47,9 @@ package struct ScalingHistory: Sendable {
 
     /// Applies the stabilization windows. It scales up only to the lowest recommendation in the scale-up window, and
     /// down only to the highest recommendation in the scale-down window.
-    mutating func stabilized(_ wanted: Int64, current: Int64, behavior: JSON?, now: Int64, _ settings: AutoscalerSettings) -> Limited {
+    mutating func stabilized(
+        _ wanted: Int64, current: Int64, behavior: JSON?, now: Int64, _ settings: AutoscalerSettings
+    ) -> Limited {
         dropOldHistory(now)
         let upWindow = behavior?["scaleUp"]?["stabilizationWindowSeconds"]?.int ?? 0
         let downWindow = behavior?["scaleDown"]?["stabilizationWindowSeconds"]?.int ?? settings.downWindowSeconds

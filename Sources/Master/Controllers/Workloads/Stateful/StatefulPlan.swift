@@ -190,7 +190,6 @@ package struct StatefulPlan: Sendable {
         var owner = set
         owner["spec", "template"] = StatefulHistory.template(revision)
         var pod = PodTemplate.pod(of: owner, Self.kind)
-        pod["metadata", "generateName"] = nil
         pod["metadata", "name"] = .string(name)
         pod["metadata", "labels", StatefulHistory.revisionLabel] = .string(revision.name)
         pod["metadata", "labels", Self.nameLabel] = .string(name)
