@@ -40,7 +40,9 @@ struct Tern: AsyncParsableCommand {
         var arguments = Array(CommandLine.arguments.dropFirst())
         do {
             try requireKnownCommand(arguments.first ?? "")
-            if arguments.first == MasterCommand.configuration.commandName { try MasterCommand.refuseKubernetesFlags(arguments) }
+            if arguments.first == MasterCommand.configuration.commandName {
+                try MasterCommand.refuseKubernetesFlags(arguments)
+            }
             arguments = try translated(arguments)
         } catch { exit(withError: error) }
         await main(arguments)

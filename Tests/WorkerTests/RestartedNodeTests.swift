@@ -5,6 +5,7 @@ import Logging
 import NodeHost
 import Pods
 import Synchronization
+import System
 import TestSupport
 import Testing
 

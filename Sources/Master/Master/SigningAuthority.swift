@@ -14,12 +14,14 @@ package enum SigningAuthority {
     /// Builds the controllers' interface to the CA `authority`.
     /// `taken` returns the names and addresses that no kubelet's serving certificate may contain.
     static func make(
-        _ authority: NetPKI.CertificateAuthority, secondsMax: Int64, taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
+        _ authority: NetPKI.CertificateAuthority, secondsMax: Int64,
+        taken: @escaping @Sendable () -> TakenNames = { TakenNames() }
     ) -> Controllers.CertificateAuthority {
         Controllers.CertificateAuthority(
             inspect: { text in parseRequest(text).map(identity) },
             sign: { text, signer, usages, seconds in
-                try sign(text, for: signer, usages: usages, seconds: min(seconds ?? secondsMax, secondsMax), by: authority)
+                try sign(
+                    text, for: signer, usages: usages, seconds: min(seconds ?? secondsMax, secondsMax), by: authority)
             }, masterTicket: { MasterTicket.secretName($0) }, taken: taken)
     }
 

@@ -1,6 +1,7 @@
 // Further certificates of a listener, which it presents to clients that ask for one of their names (SNI). Clients that
 // connect by address send no name, and get the listener's own certificate.
 import NIOSSL
+import X509
 
 package struct NamedIdentities: Sendable {
     /// By lower-case DNS name, which may begin with `*.`.
@@ -25,7 +26,8 @@ package struct NamedIdentities: Sendable {
 
     /// The certificate and key for a client that asks for `name`.
     func override(for name: String?) -> NIOSSLContextConfigurationOverride {
-        guard let name = name?.lowercased(), let identity = identities[name] ?? identities["*" + name.drop { $0 != "." }]
+        guard let name = name?.lowercased(),
+            let identity = identities[name] ?? identities["*" + name.drop { $0 != "." }]
         else { return .noChanges }
         var override = NIOSSLContextConfigurationOverride()
         (override.certificateChain, override.privateKey) = (identity.chain, identity.key)

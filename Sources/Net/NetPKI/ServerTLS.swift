@@ -91,7 +91,8 @@ package final class ServerTLS: Sendable {
         self.policy = policy ?? (clientCAPEM == nil ? .none : .optional)
         self.alpn = alpn
         self.rules = rules
-        current = Mutex(try Self.makeState(identity, NamedIdentities(), clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
+        current = Mutex(
+            try Self.makeState(identity, NamedIdentities(), clientCAPEM, frontProxyCAPEM, self.policy, alpn, rules))
     }
 
     /// Creates the settings from certificates and a key in PEM.
@@ -169,7 +170,8 @@ package final class ServerTLS: Sendable {
         }
         do {
             return Current(
-                identity: identity, named: named, clientCAPEM: clientCAPEM, context: try NIOSSLContext(configuration: configuration),
+                identity: identity, named: named, clientCAPEM: clientCAPEM,
+                context: try NIOSSLContext(configuration: configuration),
                 trust: trust)
         } catch {
             throw .malformed("TLS configuration: \(error)")

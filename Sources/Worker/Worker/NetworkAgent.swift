@@ -30,7 +30,7 @@ package final class NetworkAgent: Sendable {
     private let isDamaged = Mutex(false)
     /// The error from the last failed attempt to create the overlay.
     private let setupError = Mutex<String?>(nil)
-    /// How long a problem must last before it makes the node NotReady, which removes its pods from Services. An address
+    /// How long a problem must last before it makes the node NotReady, which leads to the eviction of its pods. An address
     /// that is being renewed is missing only briefly.
     private static let problemGraceNanoseconds: Int64 = 5_000_000_000
     /// When `currentProblem` was first seen, in nanoseconds of the steady clock; nil while there is none.

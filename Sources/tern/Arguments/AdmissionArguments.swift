@@ -33,9 +33,12 @@ struct AdmissionArguments: ParsableArguments {
     func apply(to settings: inout AccessSettings, file: String?) throws {
         settings.plugins = try pluginChoice()
         if settings.plugins.enabled.contains(.podTolerationRestriction), let file,
-            try ConfigurationFile.read(file)["plugins"]?.elements.contains(where: { $0["name"] == "PodTolerationRestriction" }) == true
+            try ConfigurationFile.read(file)["plugins"]?.elements.contains(where: {
+                $0["name"] == "PodTolerationRestriction"
+            }) == true
         {
-            throw ValidationError("\(file): PodTolerationRestriction has no settings here; annotate the namespaces instead")
+            throw ValidationError(
+                "\(file): PodTolerationRestriction has no settings here; annotate the namespaces instead")
         }
         guard settings.plugins.enabled.contains(.eventRateLimit) else { return }
         guard let file else {

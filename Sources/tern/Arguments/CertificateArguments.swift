@@ -36,7 +36,9 @@ struct CertificateArguments: ParsableArguments {
         guard (tlsCertFile == nil) == (tlsPrivateKeyFile == nil) else {
             throw ValidationError("--tls-cert-file and --tls-private-key-file need each other")
         }
-        if let tlsCertFile, let tlsPrivateKeyFile { all.append(Source(certificate: tlsCertFile, key: tlsPrivateKeyFile)) }
+        if let tlsCertFile, let tlsPrivateKeyFile {
+            all.append(Source(certificate: tlsCertFile, key: tlsPrivateKeyFile))
+        }
         return all.filter { !$0.names.isEmpty } + all.filter(\.names.isEmpty)
     }
 
@@ -45,8 +47,11 @@ struct CertificateArguments: ParsableArguments {
         for source in try sources() {
             do {
                 try named.add(
-                    certificatePEM: try Self.pem(source.certificate), keyPEM: try Self.pem(source.key), names: source.names)
-            } catch { throw ValidationError("the certificate \(source.certificate) with the key \(source.key): \(error)") }
+                    certificatePEM: try Self.pem(source.certificate), keyPEM: try Self.pem(source.key),
+                    names: source.names)
+            } catch {
+                throw ValidationError("the certificate \(source.certificate) with the key \(source.key): \(error)")
+            }
         }
         return named
     }

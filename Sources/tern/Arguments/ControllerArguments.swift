@@ -21,7 +21,8 @@ struct ControllerArguments: ParsableArguments {
     var clusterSigningDuration = DurationArgument(seconds: 365 * 86_400)
     @Option(help: "Whether a lost node keeps its volumes until it is marked out of service: true or false.")
     var disableForceDetachOnTimeout: Bool = false
-    @Option(help: "How long a generated token Secret may be unused until it becomes invalid, and then until it is deleted.")
+    @Option(
+        help: "How long a generated token Secret may be unused until it becomes invalid, and then until it is deleted.")
     var legacyServiceAccountTokenCleanUpPeriod = DurationArgument(seconds: 365 * 86_400)
     @OptionGroup var nodes: NodeLifecycleArguments
     @OptionGroup var autoscaler: AutoscalerArguments
@@ -112,7 +113,9 @@ struct AutoscalerArguments: ParsableArguments {
 
     func validate() throws {
         let (flag, settings) = ("--horizontal-pod-autoscaler", settings)
-        guard settings.periodMilliseconds >= 1000 else { throw ValidationError("\(flag)-sync-period must be at least 1s") }
+        guard settings.periodMilliseconds >= 1000 else {
+            throw ValidationError("\(flag)-sync-period must be at least 1s")
+        }
         guard (0...3600).contains(settings.downWindowSeconds) else {
             throw ValidationError("\(flag)-downscale-stabilization must be from 0 to 1h")
         }

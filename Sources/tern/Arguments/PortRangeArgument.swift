@@ -9,7 +9,8 @@ struct PortRangeArgument: ExpressibleByArgument {
     init?(argument: String) {
         let parts: [Substring] = argument.split(omittingEmptySubsequences: false) { $0 == "-" || $0 == "+" }
         let numbers: [Int64] = parts.compactMap { UInt16($0) }.map { Int64($0) }
-        guard numbers.count == parts.count, parts.count <= 2, let first = numbers.first, let second = numbers.last else {
+        guard numbers.count == parts.count, parts.count <= 2, let first = numbers.first, let second = numbers.last
+        else {
             return nil
         }
         let last: Int64 = argument.contains("+") ? first + second : second

@@ -36,7 +36,9 @@ package struct AccessSettings: Sendable {
     package init() {}
 
     /// All CAs of client certificates in PEM.
-    func clientAuthorities(beside own: String) -> String { clientAuthorities.isEmpty ? own : own + "\n" + clientAuthorities }
+    func clientAuthorities(beside own: String) -> String {
+        clientAuthorities.isEmpty ? own : own + "\n" + clientAuthorities
+    }
 
     /// The configured chain of authorizers; nil if the master uses the default.
     func authorizers(

@@ -85,7 +85,9 @@ final class BootstrapTask: LeaderTask {
                     recordLeaderElection(term, client)
                 }
                 isBootstrapped = true
-                try await bootstrap.publish(masters: replica.status.members.map(\.host))
+                // Endpoints may not name loopback, where only a trial runs its masters.
+                let hosts: [String] = replica.status.members.map(\.host).filter { IPAddress($0)?.isLoopback != true }
+                try await bootstrap.publish(masters: hosts)
                 let currentCatalogue = catalogue.current
                 if lastCatalogue !== currentCatalogue || rounds % Self.roundsPerRepair == 0 {
                     try await bootstrap.reconcileAuthenticationConfigMap()

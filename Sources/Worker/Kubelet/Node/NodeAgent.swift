@@ -148,8 +148,7 @@ package final class NodeAgent: Sendable {
             onNode(node)
             reportDuplicateNode(node, now)
             updatePodCIDRs(node)
-            // Do not report NotReady just because the kubelet has restarted. That would remove running pods from
-            // Services.
+            // Do not report NotReady just because the kubelet has restarted. That would taint the node.
             if isStarting, NodeObject.isReady(node) { return .missed }
             let status = NodeObject.status(
                 await makeReport(problem, pressures, of: node), configuration, old: node["status"] ?? [:],
