@@ -18,9 +18,11 @@ import definitions
 import kinds
 import manifests
 from answers import Answers
+from charts import Charts
 from compare import Aspect
-from search import Limits, Search
+from search import Limits, Search, Tally
 from servers import ControlPlane, Kubernetes, Tern
+from settled import Settled
 from walks import Source
 
 
@@ -28,6 +30,9 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="sh Tests/Twin/run.sh", description=__doc__)
     parser.add_argument("--reference", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--program", type=Path, default=Path(".build/release/tern"), help="the program of Tern")
+    parser.add_argument("--mode", choices=["answers", "states", "charts"], default="answers",
+                        help="compare the API's answers, the states that the controllers reach, or Helm's releases")
+    parser.add_argument("--charts", type=Path, help="for the mode charts: a folder with NAME/old and NAME/new")
     parser.add_argument("--itself", action="store_true", help="compare Kubernetes with a second Kubernetes")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="of the first walk; default: random")
     parser.add_argument("--steps", type=int, default=2000, help="start no walk after this many actions")
@@ -63,17 +68,26 @@ def _sources(options: argparse.Namespace, planes: list[ControlPlane]) -> list[So
     return [source for source in found if not wanted or wanted & {source.name, source.full_name}]
 
 
+def _mode(options: argparse.Namespace, planes: list[ControlPlane]) -> Tally:
+    limits = Limits(options.steps, options.seconds, options.shrink_seconds, options.keep_going)
+    listed = [] if options.itself else accepted.read()
+    if options.mode == "states":
+        for plane in planes:
+            plane.start_controllers()
+        return Settled(planes, list(filter(None, options.kinds.split(","))), listed, limits)
+    if options.mode == "charts":
+        return Charts(planes, options.charts, listed, limits)
+    answers = Answers(planes, _sources(options, planes), Aspect.MANAGED_FIELDS not in options.ignore)
+    return Search(answers, listed, set(options.ignore), limits)
+
+
 def _search(options: argparse.Namespace, planes: list[ControlPlane]) -> bool:
     """Whether the servers agreed."""
-    mode = Answers(planes, _sources(options, planes), Aspect.MANAGED_FIELDS not in options.ignore)
-    limits = Limits(options.steps, options.seconds, options.shrink_seconds, options.keep_going)
-    search = Search(mode, [] if options.itself else accepted.read(), set(options.ignore), limits)
+    search = _mode(options, planes)
     print(f"from seed {options.seed}", flush=True)
     try:
         search.run(options.seed)
-    except (OSError, http.client.HTTPException, RuntimeError) as error:
-        seed = options.seed + search.walk_count
-        print(f"twin: the walk of seed {seed} failed ({mode.replay_options(seed)}): {error!r}", file=sys.stderr)
+    except (OSError, http.client.HTTPException, RuntimeError):
         for plane in planes:
             plane.check()
         raise

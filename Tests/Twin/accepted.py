@@ -11,16 +11,21 @@ FILE = Path(__file__).with_name("accepted.toml")
 
 @dataclass(frozen=True)
 class Accepted:
-    """Each field but `reason` is a regular expression, which is searched for in its part of a difference."""
+    """Each field but `reason` is a regular expression: see accepted.toml."""
     reason: str
     signature: str
     kind: str = ""
     tern: str = ""
     kubernetes: str = ""
+    command: str = ""
+    apart_from: str = ""
 
-    def covers(self, kind: str, difference: Difference) -> bool:
+    def covers(self, kind: str, difference: Difference, command: str = "") -> bool:
+        rests = {re.sub(self.apart_from, "", side) for side in (difference.ours, difference.theirs)}
+        if self.apart_from and len(rests) > 1:
+            return False
         pairs = [(self.signature, difference.signature), (self.kind, kind), (self.tern, difference.ours),
-                 (self.kubernetes, difference.theirs)]
+                 (self.kubernetes, difference.theirs), (self.command, command)]
         return all(re.search(pattern, words) for pattern, words in pairs)
 
 

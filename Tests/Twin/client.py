@@ -4,6 +4,9 @@ import json
 import re
 import ssl
 import subprocess
+import threading
+import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,6 +14,7 @@ from tree import JSON, text
 
 PORT = 6443
 REQUEST_SECONDS_MAX = 30
+IDLE_SECONDS_MAX = 60
 
 
 @dataclass(frozen=True)
@@ -30,12 +34,12 @@ class Credentials:
 
 
 class Client:
-    """One connection to one API server. Only one thread at a time may use it."""
+    """One API server. Each thread has a connection of its own."""
 
     def __init__(self, address: str, credentials: Credentials, kubectl: Path, folder: Path) -> None:
         context = ssl.create_default_context(cafile=credentials.authority)
         context.load_cert_chain(credentials.certificate, credentials.key)
-        self.connection = http.client.HTTPSConnection(address, PORT, context=context, timeout=REQUEST_SECONDS_MAX)
+        self.address, self.context, self.local = address, context, threading.local()
         self.folder = folder
         self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
         cluster = {"server": f"https://{address}:{PORT}", "certificate-authority": str(credentials.authority)}
@@ -44,6 +48,29 @@ class Client:
             "apiVersion": "v1", "kind": "Config", "current-context": "twin",
             "clusters": [{"name": "twin", "cluster": cluster}], "users": [{"name": "twin", "user": user}],
             "contexts": [{"name": "twin", "context": {"cluster": "twin", "user": "twin"}}]}))
+
+    def _connect(self, timeout: float | None) -> http.client.HTTPSConnection:
+        return http.client.HTTPSConnection(self.address, PORT, context=self.context, timeout=timeout)
+
+    @property
+    def connection(self) -> http.client.HTTPSConnection:
+        """A server closes a connection that has been idle for long."""
+        if time.monotonic() > getattr(self.local, "expiry", 0):
+            self.local.connection = self._connect(REQUEST_SECONDS_MAX)
+        self.local.expiry = time.monotonic() + IDLE_SECONDS_MAX
+        return self.local.connection
+
+    def watch(self, collection: str) -> Iterator[JSON]:
+        """The events of a collection, without end. The existing objects come first."""
+        version = "0"
+        while True:
+            connection = self._connect(None)
+            connection.request("GET", f"{collection}?watch=true&timeoutSeconds=86400&resourceVersion={version}")
+            for event in map(json.loads, connection.getresponse()):
+                if event.get("type") not in ("ADDED", "MODIFIED", "DELETED"):
+                    raise RuntimeError(f"the watch of {collection}: {text(event)}")
+                version = event["object"]["metadata"]["resourceVersion"]
+                yield event
 
     def send(self, method: str, path: str, body: JSON = None, form: str = "json", user: str = "") -> Answer:
         """`form` is the media type after `application/`. `user` is a user to impersonate."""

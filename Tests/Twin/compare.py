@@ -100,7 +100,7 @@ def _statuses(ours: JSON, theirs: JSON) -> list[Difference]:
         return without(without(status, ("details", "causes")), ("message",))
 
     found = _sets(Aspect.CAUSES, each(ours, "reason"), each(theirs, "reason"))
-    found += _nodes(Aspect.CAUSES, rest(ours), rest(theirs), "")
+    found += nodes(Aspect.CAUSES, rest(ours), rest(theirs), "")
     if _causes(ours) or _causes(theirs):
         return found or _sets(Aspect.MESSAGE, each(ours, "message"), each(theirs, "message"))
     return found + _sets(Aspect.MESSAGE, *[status.get("message", "").split("\n") for status in (ours, theirs)])
@@ -122,7 +122,7 @@ def _sets(aspect: Aspect, ours: list[str], theirs: list[str]) -> list[Difference
 
 
 def _objects(ours: JSON, theirs: JSON) -> Iterator[Difference]:
-    yield from _nodes(Aspect.OBJECT, content(ours), content(theirs), "")
+    yield from nodes(Aspect.OBJECT, content(ours), content(theirs), "")
     mine, other = _entries(ours), _entries(theirs)
     for name in sorted({*mine, *other}):
         role = " ".join(name[1:3]).strip()
@@ -131,7 +131,7 @@ def _objects(ours: JSON, theirs: JSON) -> Iterator[Difference]:
             yield Difference(Aspect.MANAGED_FIELDS, f"{'adds' if name in mine else 'lacks'} an entry of {role}", *sides)
             continue
         rests = [without(side[name], ("fieldsV1",)) for side in (mine, other)]
-        yield from _nodes(Aspect.MANAGED_FIELDS, rests[0], rests[1], role)
+        yield from nodes(Aspect.MANAGED_FIELDS, rests[0], rests[1], role)
         owned = [_owned(side[name]) for side in (mine, other)]
         for field in sorted(owned[0] ^ owned[1]):
             sides = [f"{name[0]} {'owns' if field in side else 'does not own'} {field}" for side in owned]
@@ -161,16 +161,16 @@ def _step(key: str) -> str:
     return ".(itself)" if key == "." else f".{key[2:]}" if key.startswith("f:") else f"[{key}]"
 
 
-def _nodes(aspect: Aspect, ours: JSON, theirs: JSON, at: str) -> Iterator[Difference]:
+def nodes(aspect: Aspect, ours: JSON, theirs: JSON, at: str) -> Iterator[Difference]:
     if isinstance(ours, dict) and isinstance(theirs, dict):
         for key in sorted({*ours, *theirs}):
-            yield from _nodes(aspect, ours.get(key, ABSENT), theirs.get(key, ABSENT), f"{at}.{key}".lstrip("."))
+            yield from nodes(aspect, ours.get(key, ABSENT), theirs.get(key, ABSENT), f"{at}.{key}".lstrip("."))
     elif isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
         if ours != theirs and sorted(map(text, ours)) == sorted(map(text, theirs)):
             yield Difference(aspect, f"order of {at}", text(ours), text(theirs))
             return
         for mine, other in zip(ours, theirs, strict=True):
-            yield from _nodes(aspect, mine, other, f"{at}[]")
+            yield from nodes(aspect, mine, other, f"{at}[]")
     elif ours != theirs or isinstance(ours, bool) != isinstance(theirs, bool):
         change = "lacks " if ours == ABSENT else "adds " if theirs == ABSENT else ""
         shown = [side if side == ABSENT else text(side) for side in (ours, theirs)]

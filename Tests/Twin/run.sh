@@ -4,7 +4,7 @@
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 reference=$root/.build/tools/conda-twin
-wanted="kubernetes-server=1.34 kubernetes-client=1.34 etcd"
+wanted="kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd"
 fail() { echo "twin: $*" >&2; exit 2; }
 
 if [ "$(cat "$reference/installed" 2>/dev/null)" != "$wanted" ]; then
@@ -22,4 +22,4 @@ unshare $isolate true || fail "it needs root or user namespaces, for a network n
 PATH=$PATH:/usr/sbin:/sbin
 # shellcheck disable=SC2086
 exec unshare $isolate sh -c 'ip link set lo up && exec "$@"' sh \
-  python3 "$root/Tests/Twin" --reference "$reference/bin" "$@"
+  python3 -B "$root/Tests/Twin" --reference "$reference/bin" "$@"

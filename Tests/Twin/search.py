@@ -1,4 +1,5 @@
-"""The loop that every mode shares: plan a walk from a seed, play it, and confirm, shrink and print what differs."""
+"""Counts and prints differences. `Search` plans walks from seeds, plays them, and confirms and shrinks what differs."""
+import sys
 import time
 from collections import Counter
 from dataclasses import dataclass, field, replace
@@ -11,6 +12,7 @@ from compare import Aspect, Difference
 from shrink import shrink
 
 VALUE_CHARACTERS_MAX = 600
+DIFFERENCES_SHOWN = 6
 
 
 @dataclass(frozen=True)
@@ -45,9 +47,11 @@ class Finding:
     kinds: Counter[str] = field(default_factory=Counter)
 
 
-class Search:
-    def __init__(self, mode: Mode, accepted: list[Accepted], ignored: set[Aspect], limits: Limits) -> None:
-        self.mode, self.accepted, self.ignored, self.limits = mode, accepted, ignored, limits
+class Tally:
+    """What a mode has done and found."""
+
+    def __init__(self, limits: Limits) -> None:
+        self.limits = limits
         self.findings: dict[str, Finding] = {}
         self.codes: Counter[int] = Counter()
         self.excused: Counter[str] = Counter()
@@ -56,11 +60,11 @@ class Search:
         self.started = time.monotonic()
 
     def run(self, seed: int) -> None:
-        while self.codes.total() < self.limits.steps and time.monotonic() < self.started + self.limits.seconds:
-            self._walk(seed + self.walk_count)
-            self.walk_count += 1
-            if self.findings and not self.limits.keeps_going:
-                return
+        raise NotImplementedError
+
+    def is_over(self, steps: int) -> bool:
+        return (steps >= self.limits.steps or time.monotonic() >= self.started + self.limits.seconds
+                or bool(self.findings) and not self.limits.keeps_going)
 
     def summary(self) -> str:
         codes = ", ".join(f"{code}: {count}" for code, count in sorted(self.codes.items()))
@@ -73,14 +77,30 @@ class Search:
             lines.append(f"{finding.kinds.total():5} {signature} ({', '.join(finding.kinds)}; seed {finding.seed})")
         return "\n".join(lines)
 
+
+class Search(Tally):
+    def __init__(self, mode: Mode, accepted: list[Accepted], ignored: set[Aspect], limits: Limits) -> None:
+        super().__init__(limits)
+        self.mode, self.accepted, self.ignored = mode, accepted, ignored
+
+    def run(self, seed: int) -> None:
+        while not self.is_over(self.codes.total()):
+            try:
+                self._walk(seed)
+            except Exception:
+                print(f"twin: the walk of seed {seed} failed ({self.mode.replay_options(seed)})", file=sys.stderr)
+                raise
+            seed, self.walk_count = seed + 1, self.walk_count + 1
+
     def _walk(self, seed: int) -> None:
-        walk = self.mode.plan(seed)
-        for index, step in enumerate(self._steps(walk)):
+        whole = self.mode.plan(seed)
+        for index, step in enumerate(self._steps(whole)):
+            walk = replace(whole, actions=whole.actions[:index + 1])
             self.codes[step.reference_code] += 1
             self.excused.update({reason for each in step.differences if (reason := self._excuse(walk, each))})
             # Only the gravest difference of a step counts: the others mostly follow from it.
             for difference in self._unlisted(walk, step)[:1]:
-                self._record(seed, replace(walk, actions=walk.actions[:index + 1]), difference)
+                self._record(seed, walk, difference)
             if self.findings and not self.limits.keeps_going:
                 return
 
@@ -90,7 +110,8 @@ class Search:
         return steps[:next((index + 1 for index, step in enumerate(steps) if step.has_diverged), len(steps))]
 
     def _excuse(self, walk: Walk, difference: Difference) -> str:
-        return next((entry.reason for entry in self.accepted if entry.covers(walk.subject.kind, difference)), "")
+        kind, command = walk.subject.kind, commands(replace(walk, definition=None))[-1]
+        return next((entry.reason for entry in self.accepted if entry.covers(kind, difference, command)), "")
 
     def _unlisted(self, walk: Walk, step: Step) -> list[Difference]:
         return [each for each in step.differences if each.aspect not in self.ignored and not self._excuse(walk, each)]
@@ -128,14 +149,19 @@ class Search:
         return shrink(walk, shows), found
 
     def _report(self, seed: int, walk: Walk, found: list[Difference]) -> str:
-        lines = [f"\nDIFFERENCE {found[0].signature}", *(f"  {command}" for command in commands(walk))]
-        for difference in found[:3]:
-            lines += [f"  # {difference.aspect}: {difference.place}",
-                      f"  #   Tern:       {_excerpt(difference.ours)}",
-                      f"  #   Kubernetes: {_excerpt(difference.theirs)}"]
+        lines = report(commands(walk), found)
         options = self.mode.replay_options(seed) + "".join(f" --ignore {aspect}" for aspect in sorted(self.ignored))
         options += " --keep-going" if self.limits.keeps_going else ""
         return "\n".join([*lines, f"  # replay: make twin SEED={seed} STEPS=1 OPTIONS='{options}'"])
+
+
+def report(steps: list[str], found: list[Difference]) -> list[str]:
+    lines = [f"\nDIFFERENCE {found[0].signature}", *(f"  {command}" for command in steps)]
+    for difference in found[:DIFFERENCES_SHOWN]:
+        lines += [f"  # {difference.aspect}: {difference.place}",
+                  f"  #   Tern:       {_excerpt(difference.ours)}",
+                  f"  #   Kubernetes: {_excerpt(difference.theirs)}"]
+    return lines
 
 
 def _excerpt(words: str) -> str:

@@ -10,9 +10,13 @@ from pathlib import Path
 from client import Client, Credentials
 
 USER = "twin"
-START_SECONDS_MAX = 60
+START_SECONDS_MAX = 180
+# The simulated nodes send no heartbeats, and the failed nodes of one walk must not hold back those of another.
+NODE_OPTIONS = ["--node-monitor-grace-period=24h", "--node-monitor-period=1s", "--node-eviction-rate=100",
+                "--unhealthy-zone-threshold=1"]
 # Features that are off by default in the reference's version, and on in the version that Tern serves.
-GATES = """ContainerRestartRules DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource
+GATES = """ClearingNominatedNodeNameAfterBinding
+    ContainerRestartRules DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource
     DRAPartitionableDevices DeploymentReplicaSetTerminatingReplicas EnvFiles HPAConfigurableTolerance HostnameOverride
     ImageVolume MutableCSINodeAllocatableCount PodTopologyLabelsAdmission RelaxedServiceNameValidation
     ResourceHealthStatus StrictIPCIDRValidation""".split()
@@ -36,6 +40,15 @@ class ControlPlane:
     def start(self) -> None:
         self.client = Client(self.address, self.launch(), self.reference / "kubectl", self.folder)
         self.wait("it is ready", lambda: self.client.send("GET", "/readyz").code == 200)
+        self.add_defaults()
+
+    def add_defaults(self) -> None:
+        """Adds the objects with which a cluster of Tern begins."""
+
+    def start_controllers(self) -> None:
+        """Returns when the controllers run."""
+        account = "/api/v1/namespaces/default/serviceaccounts/default"
+        self.wait("the controllers run", lambda: self.client.send("GET", account).code == 200)
 
     def spawn(self, program: Path, *options: str) -> None:
         with open(self.folder / f"{program.name}.log", "wb") as log:
@@ -79,11 +92,14 @@ class Tern(ControlPlane):
         self.program = program
 
     def launch(self) -> Credentials:
+        # A released program, on which the twin must find that release's faults, lacks some of the options.
+        known = subprocess.run([self.program, "master", "--help"], capture_output=True, text=True, check=True).stdout
         self.spawn(
             self.program, "master", "--name=m1", f"--data-dir={self.folder}/data", f"--bind-address={self.address}",
             f"--advertise-address={self.address}", f"--initial-cluster=m1=https://{self.address}:2380",
             "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
-            "--default-unreachable-toleration-seconds=300")
+            "--default-unreachable-toleration-seconds=300",
+            *(option for option in NODE_OPTIONS if option.partition("=")[0] in known))
         self.wait("it has an identity", lambda: self._kubeconfig() != "")
         config = self._kubeconfig()
         files = [self.folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
@@ -98,7 +114,7 @@ class Tern(ControlPlane):
 
 
 class Kubernetes(ControlPlane):
-    """kube-apiserver on one member of etcd."""
+    """kube-apiserver on one member of etcd, and on demand the controller manager and the scheduler."""
     name = "Kubernetes"
 
     def launch(self) -> Credentials:
@@ -125,6 +141,21 @@ class Kubernetes(ControlPlane):
             "--runtime-config=certificates.k8s.io/v1beta1=true,certificates.k8s.io/v1alpha1=true",
             "--feature-gates=" + ",".join(f"{gate}=true" for gate in GATES))
         return Credentials(self.folder / "certificate.pem", self.folder / "certificate.pem", self.folder / "key.pem")
+
+    def add_defaults(self) -> None:
+        self.client.require("POST", "/apis/storage.k8s.io/v1/storageclasses", {
+            "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+            "provisioner": "example.com/none", "volumeBindingMode": "WaitForFirstConsumer"})
+
+    def start_controllers(self) -> None:
+        shared = ["--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=1000",
+                  "--kube-api-burst=1000", "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true"]
+        self.spawn(self.reference / "kube-scheduler", *shared)
+        self.spawn(
+            self.reference / "kube-controller-manager", *shared, *NODE_OPTIONS, "--root-ca-file=certificate.pem",
+            "--service-account-private-key-file=key.pem", "--allocate-node-cidrs", "--cluster-cidr=10.244.0.0/16",
+            "--pvclaimbinder-sync-period=2s", f"--flex-volume-plugin-dir={self.folder}/plugins")
+        super().start_controllers()
 
     def _is_store_healthy(self) -> bool:
         connection = http.client.HTTPConnection(self.address, 2379, timeout=5)

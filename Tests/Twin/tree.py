@@ -36,7 +36,7 @@ def has(value: JSON, path: Path) -> bool:
 def get(value: JSON, *path: str | int) -> JSON:
     """The node at `path`, or None."""
     for key in path:
-        value = dict(children(value)).get(key)
+        value = (value if isinstance(value, dict) else dict(children(value))).get(key)
     return value
 
 

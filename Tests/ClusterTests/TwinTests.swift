@@ -1,0 +1,22 @@
+// Short runs of the twin, with fixed seeds: Tern beside the real control plane. `make twin` runs fresh ones.
+import TestSupport
+import Testing
+
+@Suite(
+    .enabled(
+        if: TernProgram.path != nil && Shell.has("micromamba"), "needs the program beside the tests, and micromamba"))
+struct TwinTests {
+    private static let folder = #filePath.split(separator: "/").dropLast(2).reduce("") { "\($0)/\($1)" } + "/Twin"
+
+    @Test func `the twin's comparisons, normalisation and shrinking work`() {
+        let output = Shell.run("python3 -B -m unittest discover -s \(Self.folder)")
+        #expect(output.hasSuffix("OK\n"), "\(output)")
+    }
+
+    @Test(.serialized, arguments: ["--mode answers --steps 400", "--mode states --steps 80"])
+    func `Tern and Kubernetes agree`(options: String) {
+        let output = Shell.run(
+            "sh \(Self.folder)/run.sh --program \(TernProgram.command) --seed 1 \(options) && echo agreed")
+        #expect(output.hasSuffix("\n0 distinct differences\nagreed\n"), "\(output)")
+    }
+}
