@@ -44,9 +44,9 @@ import Testing
         "daemonMissesDeletions": 14, "deletionIsForced": 20, "endpointsOutliveService": 11, "finalizersAreStripped": 58,
         "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 38,
         "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 200, "leaseRetryOverflows": 7,
-        "newLeaderTrustsOldCaches": 22, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
-        "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 18,
-        "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 513
+        "newLeaderTrustsOldCaches": 33, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
+        "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 19,
+        "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15
     ]
 
     static let searches = simulate(
