@@ -23,6 +23,22 @@ struct TwinFindingTests {
         }
     }
 
+    @Test func `a strategic patch replaces a budget's selector, and OpenAPI tells clients so`() async throws {
+        try await withServer { server in
+            let budgets = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+            let budget: JSON = ["metadata": ["name": "b"], "spec": ["selector": ["matchLabels": ["a": "1", "b": "2"]]]]
+            #expect(try server.json("POST", budgets, body: budget).status == 201)
+            let selector: JSON = ["matchLabels": ["a": "1"]]
+            let patched = try server.json(
+                "PATCH", "\(budgets)/b", body: ["spec": ["selector": selector]],
+                contentType: "application/strategic-merge-patch+json")
+            #expect(patched.body["spec", "selector"] == selector)
+            let schemas = try server.json("GET", "/openapi/v3/apis/policy/v1").body["components", "schemas"]
+            let field = schemas?["io.k8s.api.policy.v1.PodDisruptionBudgetSpec"]?["properties"]?["selector"]
+            #expect(field?["x-kubernetes-patch-strategy"] == "replace")
+        }
+    }
+
     @Test func `an Event goes at once whatever the propagation, and another object says that it is being deleted`()
         async throws
     {

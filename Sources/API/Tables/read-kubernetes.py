@@ -223,6 +223,7 @@ def field_row(name, schema, number, go, folder, is_required):
         "r" if is_required else "", list_rule(schema),
         "M" + schema.get("x-kubernetes-patch-merge-key", "") if "merge" in strategies else "",
         "K" if "retainKeys" in strategies else "",
+        "R" if "replace" in strategies else "",
         "D" + default if default not in ("", '""', "0", "false") else "",
         "E" + "|".join(sorted(set(values))) if values else "",
         emptiness(code, go_type, omits, is_required),

@@ -66,8 +66,8 @@ struct StrategicMerge {
         switch (change.value, result[change.key]) {
         case (.null, _): result[change.key] = nil
         case (.object(let inner), let existing):
-            let merged = try merge(inner, into: existing?.object ?? [:], schema(of: field))
-            result[change.key] = merged
+            let kept = field?.isReplacedByPatch == true ? nil : existing?.object
+            result[change.key] = try merge(inner, into: kept ?? [:], schema(of: field))
         case (.array(let items), let existing):
             let old = existing?.array ?? []
             result[change.key] = .array(try mergeList(items, into: old, field, order: order))

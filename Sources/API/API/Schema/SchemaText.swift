@@ -145,7 +145,7 @@ struct SchemaScan {
 
 /// One `F` row: name, type, field numbers, then attributes: `r` required, `L` list type, `A` atomic map, `M` merge key
 /// of patches, `K` retained keys, `D` default, `E` values of an enumeration, `z` zero equals absent, `e` an empty
-/// string is significant, `g` the name of its Go type.
+/// string is significant, `R` a patch replaces the object, `g` the name of its Go type.
 struct FieldRow {
     let field: FieldSchema
 
@@ -161,6 +161,7 @@ struct FieldRow {
             enumValues: (flags["E"] ?? "").split(separator: "|").map(String.init),
             listType: flags["L"].map(Self.parseListType),
             isAtomicMap: flags["A"] != nil, mergesPatch: flags["M"] != nil, retainsKeys: flags["K"] != nil,
+            isReplacedByPatch: flags["R"] != nil,
             mergeKey: flags["M"].flatMap { $0.isEmpty ? nil : $0 }, dropsZero: flags["z"] != nil,
             keepsEmpty: flags["e"] != nil,
             goType: flags["g"])

@@ -64,6 +64,8 @@ package struct FieldSchema: Sendable {
     package let mergesPatch: Bool
     /// Whether the field has the patch strategy `retainKeys`.
     package let retainsKeys: Bool
+    /// Whether a strategic merge patch replaces this object instead of merging into it.
+    package let isReplacedByPatch: Bool
     /// The key by which a strategic merge patch merges this list of objects.
     package let mergeKey: String?
     /// Whether 0 or false means the same as absent, and is dropped.

@@ -112,6 +112,7 @@ struct OpenAPISchemas {
         if !strategies.isEmpty {
             json["x-kubernetes-patch-strategy"] = .string(strategies.count == 2 ? "merge,retainKeys" : strategies[0])
         }
+        if field.isReplacedByPatch { json["x-kubernetes-patch-strategy"] = "replace" }
         if let key = field.mergeKey { json["x-kubernetes-patch-merge-key"] = .string(key) }
         return json
     }
