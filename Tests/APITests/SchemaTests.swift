@@ -173,7 +173,7 @@ import Testing
                     "restartPolicy": "Always", "terminationGracePeriodSeconds": 30, "dnsPolicy": "ClusterFirst",
                     "securityContext": [:],
                     "schedulerName": "default-scheduler"
-                ]
+                ], "metadata": [:]
             ],
             "strategy": ["type": "RollingUpdate", "rollingUpdate": ["maxUnavailable": "25%", "maxSurge": "25%"]],
             "revisionHistoryLimit": 10, "progressDeadlineSeconds": 600
@@ -259,6 +259,6 @@ import Testing
 
     @Test func `stringData becomes data`() {
         let secret = defaulted(["data": ["a": "eA=="], "stringData": ["b": "plain"]], "", "Secret")
-        #expect(secret == ["data": ["a": "eA==", "b": "cGxhaW4="], "type": "Opaque"])
+        #expect(secret == ["data": ["a": "eA==", "b": "cGxhaW4="], "type": "Opaque", "metadata": [:]])
     }
 }

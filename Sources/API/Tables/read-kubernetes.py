@@ -82,7 +82,7 @@ class GoPackage:
 
     @staticmethod
     def fields(body):
-        """(JSON name or "" for an embedded structure, Go type, omits empty values, default)"""
+        """(JSON name or "" for an embedded structure, Go type, options that omit values, default)"""
         default = ""
         for line in body.split("\n"):
             default = line.split("+default=")[1].strip() if "+default=" in line else default
@@ -90,7 +90,7 @@ class GoPackage:
             if match:
                 name, *options = match[2].split(",")
                 if name != "-":
-                    yield name, match[1], "omitempty" in options or "omitzero" in options, default
+                    yield name, match[1], set(options) & {"omitempty", "omitzero"}, default
                 default = ""
 
 
@@ -106,7 +106,7 @@ class Kubernetes:
         return self.packages[folder]
 
     def go_fields(self, definition):
-        """JSON name -> (Go type, omits empty values, default, values of its enumeration)"""
+        """JSON name -> (Go type, options that omit values, default, values of its enumeration)"""
         _, folder, name = family(definition)
         return self.struct_fields(folder, name)
 
@@ -208,15 +208,16 @@ def go_name(kind, folder):
 
 
 def emptiness(code, go_type, omits, is_required):
-    """z: a zero is the same as absent; e: an empty string says something."""
-    is_optional = omits and not go_type.startswith("*")
-    if is_required or code not in "ilbds":
-        return ""
-    return ("" if is_optional else "e") if code == "s" else ("z" if is_optional else "")
+    """z: a zero is the same as absent; e: an empty string says something; w, wn: written as zero, null if absent."""
+    if go_type.startswith("*"):
+        return "wn" if not omits and not is_required else "e" if code == "s" else ""
+    if not omits or code[0] in "@|qotux" and "omitzero" not in omits:
+        return "w"
+    return "z" if code in "ilbd" else ""
 
 
 def field_row(name, schema, number, go, folder, is_required):
-    go_type, omits, default, values = go or ("", True, "", [])
+    go_type, omits, default, values = go or ("", {"omitzero"}, "", [])
     code = type_code(schema)
     strategies = schema.get("x-kubernetes-patch-strategy", "").split(",")
     attributes = [

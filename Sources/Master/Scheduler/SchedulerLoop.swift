@@ -65,7 +65,8 @@ package final class SchedulerLoop: Sendable {
         storage = StorageInformers(client)
         devices = DeviceInformers(client)
         let name: String = SchedulerConfiguration.defaultName
-        recorder = EventRecorder(component: name, host: "\(name)-\(options.identity)", now: options.now)
+        // The latest reason why a pod waits must always show, so these events have no limit.
+        recorder = EventRecorder(component: name, host: "\(name)-\(options.identity)", limits: nil, now: options.now)
         state = Mutex(State(core: SchedulerCore()))
         connect()
         storage.connect(now: Self.monotonicNow) { [weak self] in self?.updateCore($0) }

@@ -62,6 +62,16 @@ struct EventTests {
     private let about = ObjectReference(
         apiVersion: "v1", kind: "Pod", namespace: "n", name: "p", uid: "u", resourceVersion: "1")
 
+    @Test func `events with ever new messages are folded, and their writes limited`() {
+        var limits = EventLimits()
+        let source = EventLimits.Source(about, component: "c", isWarning: true)
+        let verdicts = (0..<400).map {
+            limits.note(source, reason: "R", message: "\($0)", now: epoch + Int64($0) * 1000)
+        }
+        #expect(verdicts.indices.filter { !verdicts[$0].isFolded } == Array(0..<9))
+        #expect(verdicts.indices.filter { verdicts[$0].isWritten } == Array(0..<25) + [300])
+    }
+
     @Test func `a repeated event is counted, and another message makes a new event`() {
         var counter = EventCounter()
         func record(_ message: String, _ now: Int64) -> EventCounter.Write {

@@ -31,7 +31,7 @@ struct UpkeepTests {
     }
 
     @Test(arguments: [
-        ("ab", "ab", "ab"), ("ab", "aaaa", "aabb"), ("aab", "abb", "aba"), ("ab", "aab", ""), ("aa", "aa", "")
+        ("ab", "ab", "ab"), ("ab", "aaaa", "bbaa"), ("aab", "abb", "aab"), ("ab", "aab", ""), ("aa", "aa", "")
     ])
     func `zones get endpoints by their CPUs, or none if one would be overloaded`(
         nodes: String, pods: String, wanted: String

@@ -94,7 +94,7 @@ extension TypedFields {
 
     private func valueWhenAbsent(_ name: String, _ members: Members) -> JSON? {
         guard case .builtIn(let type) = members, let index = type.index(of: name) else { return nil }
-        return type.valuesWhenAbsent[index]
+        return type.fields[index].valueWhenAbsent
     }
 
     private func difference(_ old: [JSON], _ new: [JSON], _ elements: Elements, _ shape: Shape) -> Difference {

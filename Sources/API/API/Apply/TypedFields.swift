@@ -131,7 +131,7 @@ struct TypedFields {
             let type = table.type(id)
             guard let field = type.field(key) else { return nil }
             if type.goName == "LocalObjectReference" { return "" }
-            return field.defaultValue ?? GoShapes.valueWhenAbsent(field, of: type.goName)
+            return field.defaultValue ?? field.valueWhenAbsent
         case .structural(let schema, _): return schema.properties[key]?.defaultValue
         default: return nil
         }

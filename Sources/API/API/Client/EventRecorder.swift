@@ -54,7 +54,7 @@ package struct EventCounter: Sendable {
     private struct EventKey: Hashable {
         var involvedObject: ObjectReference
         var reason: String
-        var message: String
+        var message: String?
         var component: String
     }
     /// The Event object of a repeated event: its name, its count, and its first and last time in milliseconds.
@@ -74,15 +74,18 @@ package struct EventCounter: Sendable {
 
     package init() {}
 
-    /// Counts one occurrence and returns the write that records it. `now` is in milliseconds since 1970.
+    /// Counts one occurrence and returns the write that records it. `now` is in milliseconds since 1970. Folded
+    /// events of one reason share an Event, which has the latest message.
     package mutating func record(
         _ involvedObject: ObjectReference, warning: Bool, reason: String, message: String, component: String,
         host: String,
-        now: Int64
+        now: Int64, isFolded: Bool = false
     ) -> Write {
         var unversioned = involvedObject
         unversioned.resourceVersion = ""
-        let key = EventKey(involvedObject: unversioned, reason: reason, message: message, component: component)
+        let key = EventKey(
+            involvedObject: unversioned, reason: reason, message: isFolded ? nil : message, component: component)
+        let message: String = isFolded ? "(combined from similar events): " + message : message
         let namespace = involvedObject.namespace.isEmpty ? "default" : involvedObject.namespace
         var series =
             seriesByKey[key]
@@ -105,7 +108,8 @@ package struct EventCounter: Sendable {
             "reportingComponent": .string(component), "reportingInstance": .string(host)
         ]
         guard series.count > 1 else { return .create(event) }
-        let patch: JSON = ["count": .int(series.count), "lastTimestamp": .string(Timestamp.seconds(now))]
+        var patch: JSON = ["count": .int(series.count), "lastTimestamp": .string(Timestamp.seconds(now))]
+        if isFolded { patch["message"] = event["message"] }
         return .incrementCount(namespace: namespace, name: series.name, patch, otherwise: event)
     }
 
@@ -139,10 +143,14 @@ package final class EventRecorder: Sendable {
     private let host: String
     private let now: @Sendable () -> Int64
     private let counter = Mutex(EventCounter())
+    private let limits: Mutex<EventLimits?>
     private let queues: [WriteQueue.Continuation]
 
     /// `component` is what `kubectl describe` shows under From; `now` gives milliseconds since 1970.
-    package init(component: String, host: String = "", now: @escaping @Sendable () -> Int64) {
+    package init(
+        component: String, host: String = "", limits: EventLimits? = EventLimits(), now: @escaping @Sendable () -> Int64
+    ) {
+        self.limits = Mutex(limits)
         self.component = component
         self.host = host
         self.now = now
@@ -161,12 +169,15 @@ package final class EventRecorder: Sendable {
         component: String? = nil,
         through client: any ObjectClient
     ) {
+        let source = EventLimits.Source(involvedObject, component: component ?? self.component, isWarning: warning)
+        let verdict = limits.withLock { $0?.note(source, reason: reason, message: message, now: now()) }
         let write = counter.withLock {
             $0.record(
                 involvedObject, warning: warning, reason: reason, message: message,
                 component: component ?? self.component,
-                host: host, now: now())
+                host: host, now: now(), isFolded: verdict?.isFolded ?? false)
         }
+        if verdict?.isWritten == false { return }
         let queueIndex = Int(FNV.hash(involvedObject.name.utf8) % UInt64(Self.queueCount))
         queues[queueIndex].yield((write, client))
     }

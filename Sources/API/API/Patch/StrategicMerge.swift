@@ -68,6 +68,10 @@ struct StrategicMerge {
         case (.object(let inner), let existing):
             let kept = field?.isReplacedByPatch == true ? nil : existing?.object
             result[change.key] = try merge(inner, into: kept ?? [:], schema(of: field))
+        // A new list is taken as it is, also with a key twice.
+        case (.array(let items), let existing) where existing?.array == nil:
+            let kept: [JSON] = items.filter { $0["$patch"] == nil }.map(withoutDirectives)
+            result[change.key] = .array(ordered(kept, by: order, key: field?.mergeKey, serverOrder: []))
         case (.array(let items), let existing):
             let old = existing?.array ?? []
             result[change.key] = .array(try mergeList(items, into: old, field, order: order))
@@ -132,10 +136,10 @@ extension StrategicMerge {
     ) throws(StatusError)
         -> [JSON]
     {
-        guard let field, field.mergesPatch else { return patch.map(withoutDirectives) }
+        guard let field, field.mergesPatch else { return patch }
         if let key = field.mergeKey { return try mergeObjects(patch, into: old, field, key, order) }
-        let existing = ValueIndex(old)
-        let merged = old + patch.filter { !existing.contains($0) }
+        var seen: Set<JSON> = []
+        let merged = (old + patch).filter { seen.insert($0).inserted }
         return ordered(merged, by: order ?? .array(patch), key: nil, serverOrder: old)
     }
 
@@ -172,7 +176,9 @@ extension StrategicMerge {
             }
         }
         let elementOrder = order ?? .array(items.filter { $0["$patch"] != "delete" })
-        return ordered(result, by: elementOrder, key: key, serverOrder: old)
+        // With `$setElementOrder`, Kubernetes counts as many new elements as it has deleted among the server's last.
+        let serverOrder: [JSON] = order == nil ? old : Array(result.prefix(old.count))
+        return ordered(result, by: elementOrder, key: key, serverOrder: serverOrder)
     }
 
     private func mergeKeyValue(_ item: JSON, _ key: String) throws(StatusError) -> JSON {
@@ -187,17 +193,18 @@ extension StrategicMerge {
         // An element is identified by the value of its merge key, or else by its whole value.
         let identity = { (value: JSON) in key.flatMap { value[$0] } ?? value }
         let requestedOrder = ValueIndex(order.map(identity))
-        var otherElements: [JSON] = []
-        var orderedElements: [JSON?] = order.map { _ in nil }
+        let serverPositions = ValueIndex(serverOrder.map(identity))
+        // Elements with the same key end up side by side.
+        var orderedElements: [[JSON]] = order.map { _ in [] }
+        var otherElements = [[JSON]](repeating: [], count: serverOrder.count + 1)
         for value in values {
-            if let index = requestedOrder.firstIndex(of: identity(value)), orderedElements[index] == nil {
-                orderedElements[index] = value
+            if let index = requestedOrder.firstIndex(of: identity(value)) {
+                orderedElements[index].append(value)
             } else {
-                otherElements.append(value)
+                otherElements[serverPositions.firstIndex(of: identity(value)) ?? serverOrder.count].append(value)
             }
         }
-        return interleaved(
-            orderedElements.compactMap { $0 }, otherElements, ValueIndex(serverOrder.map(identity)), identity)
+        return interleaved(orderedElements.flatMap { $0 }, otherElements.flatMap { $0 }, serverPositions, identity)
     }
 
     /// Interleaves two lists and keeps the order within each. An element of `otherElements` goes before the first

@@ -39,11 +39,4 @@ enum AdmissionDefaults {
         match.setDefault("matchPolicy", "Equivalent", keepEmpty: true)
         for selector in ["namespaceSelector", "objectSelector"] { match.setDefault(selector, [:]) }
     }
-
-    /// Adds the empty fields that upstream serializes even when they are unset.
-    static func addZeroFields(_ object: inout JSON, _ kind: String) {
-        guard !kind.hasSuffix("WebhookConfiguration") else { return }
-        object.setIfAbsent("spec", [:])
-        if kind == "ValidatingAdmissionPolicy" { object.setIfAbsent("status", [:]) }
-    }
 }

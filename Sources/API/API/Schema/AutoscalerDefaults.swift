@@ -7,7 +7,9 @@ enum AutoscalerDefaults {
     }
 
     static func apply(to object: inout JSON, _ version: String) {
+        let hasOtherMetrics: Bool = object["metadata", "annotations", "autoscaling.alpha.kubernetes.io/metrics"] != nil
         object.withObject("spec") { spec in
+            if version == "v1" && !hasOtherMetrics { spec.setDefault("targetCPUUtilizationPercentage", 80) }
             spec.setDefault("minReplicas", 1)
             // `autoscaling/v1` has neither `metrics` nor `behavior`.
             guard version != "v1" else { return }

@@ -6,9 +6,13 @@
 extension SchemaTable {
     /// Sets what upstream's defaulting sets for this kind.
     package func applyDefaults(_ object: inout JSON, as kind: GroupVersionKind) {
+        applyChosenDefaults(&object, as: kind)
+        object = withZeroFields(object, as: kind, keepsEmptyLists: true)
+    }
+
+    /// Like `applyDefaults`, without the empty fields that upstream always serializes.
+    package func applyChosenDefaults(_ object: inout JSON, as kind: GroupVersionKind) {
         Defaults.apply(to: &object, kind)
-        // Adds the empty fields that upstream always serializes, such as `lastProbeTime: null`.
-        ZeroFields.add(&object, kind)
     }
 }
 
@@ -91,6 +95,13 @@ enum Defaults {
     }
 
     private static func defaultNode(_ object: inout JSON) {
+        // If `podCIDR` and the first of `podCIDRs` differ, the older field wins.
+        let first: JSON? = object["spec", "podCIDRs"]?.elements.first
+        if let range = object["spec", "podCIDR"], range != "" {
+            if first != range { object["spec", "podCIDRs"] = [range] }
+        } else if let first {
+            object["spec", "podCIDR"] = first
+        }
         guard let capacity = object["status", "capacity"], object["status", "allocatable"] == nil else { return }
         object["status", "allocatable"] = capacity
     }
@@ -143,7 +154,7 @@ enum Defaults {
             || (type == "ClusterIP" && !(spec["externalIPs"]?.elements ?? []).isEmpty)
         if isExternal { spec.setDefault("externalTrafficPolicy", "Cluster") }
         if ["ClusterIP", "NodePort", "LoadBalancer"].contains(type) {
-            spec.setDefault("internalTrafficPolicy", "Cluster")
+            spec.setDefault("internalTrafficPolicy", "Cluster", keepEmpty: true)
         }
         if type == "LoadBalancer" { spec.setDefault("allocateLoadBalancerNodePorts", true) }
     }
@@ -184,6 +195,11 @@ extension Defaults {
 
     private static func defaultAppsKind(_ object: inout JSON, _ kind: String) {
         guard kind != "ControllerRevision" else { return }
+        // The server counts the templates here. A writer that leaves the annotation out changes it, and so owns it.
+        let counter: String = "deprecated.daemonset.template.generation"
+        if kind == "DaemonSet", object["metadata", "annotations", counter] == nil {
+            object["metadata", "annotations", counter] = "0"
+        }
         object.withObject("spec") { spec in
             switch kind {
             case "Deployment": defaultDeployment(&spec)

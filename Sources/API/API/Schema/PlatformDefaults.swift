@@ -1,4 +1,4 @@
-// Defaults and always-serialized fields of the kinds for storage, networking, limits, flow control and devices. Never
+// Defaults of the kinds for storage, networking, limits, flow control and devices. Never
 // changes a value that is set.
 // `Defaults.apply` calls this; the helpers on `JSON` (`setDefault`, `ifPresent`, ...) are in Defaults.swift.
 
@@ -6,8 +6,8 @@ enum PlatformDefaults {
     static func apply(to object: inout JSON, _ kind: GroupVersionKind) {
         switch (kind.group, kind.kind) {
         case ("storage.k8s.io", "StorageClass"):
-            object.setDefault("reclaimPolicy", "Delete")
-            object.setDefault("volumeBindingMode", "Immediate")
+            object.setDefault("reclaimPolicy", "Delete", keepEmpty: true)
+            object.setDefault("volumeBindingMode", "Immediate", keepEmpty: true)
         case ("storage.k8s.io", "CSIDriver"): object.withObject("spec") { defaultCSIDriver(&$0) }
         case ("networking.k8s.io", "IngressClass"):
             object.ifPresent("spec") {
@@ -20,7 +20,9 @@ enum PlatformDefaults {
             object.ifPresent("spec") { defaultPriorityLevel(&$0) }
         case ("certificates.k8s.io", "PodCertificateRequest"):
             object.withObject("spec") { $0.setDefault("maxExpirationSeconds", 86_400) }
-        case ("resource.k8s.io", "ResourceClaim"): object.ifPresent("spec") { defaultResourceClaim(&$0) }
+        case ("resource.k8s.io", "ResourceClaim"):
+            object.ifPresent("spec") { defaultResourceClaim(&$0) }
+            object.ifPresent("status") { $0.ifPresent("allocation") { $0.ifPresent("devices", defaultResults) } }
         case ("resource.k8s.io", "ResourceClaimTemplate"):
             object.ifPresent("spec") { $0.ifPresent("spec") { defaultResourceClaim(&$0) } }
         default: break
@@ -70,57 +72,13 @@ enum PlatformDefaults {
         }
     }
 
+    private static func defaultResults(_ devices: inout JSON) {
+        devices.forEachElement("results") { $0.forEachElement("tolerations") { $0.setDefault("operator", "Equal") } }
+    }
+
     private static func defaultDeviceRequest(_ request: inout JSON) {
+        request.forEachElement("tolerations") { $0.setDefault("operator", "Equal") }
         request.setDefault("allocationMode", "ExactCount")
         if request["allocationMode"] == "ExactCount" { setDefaultIfZero(&request, "count", 1) }
-    }
-}
-
-// Empty fields that upstream serializes even when they are unset.
-extension PlatformDefaults {
-    private static let kindsAlwaysWithSpec: Set<String> = [
-        "PersistentVolume", "PersistentVolumeClaim", "ResourceQuota", "LimitRange", "CSINode", "Ingress",
-        "IngressClass", "NetworkPolicy", "ServiceCIDR", "IPAddress", "PriorityLevelConfiguration", "DeviceClass",
-        "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice", "VolumeAttachment", "ClusterTrustBundle",
-        "PodCertificateRequest"
-    ]
-    private static let kindsAlwaysWithStatus: Set<String> = [
-        "ResourceQuota", "Ingress", "ServiceCIDR", "PriorityLevelConfiguration", "FlowSchema", "ResourceClaim",
-        "VolumeAttachment", "PodCertificateRequest"
-    ]
-
-    /// Called by `ZeroFields.add`. Unlike `setDefault`, `setIfAbsent` leaves a null or an empty string as it is.
-    static func addZeroFields(_ object: inout JSON, _ kind: GroupVersionKind) {
-        if kindsAlwaysWithSpec.contains(kind.kind) { object.setIfAbsent("spec", [:]) }
-        if kindsAlwaysWithStatus.contains(kind.kind) { object.setIfAbsent("status", [:]) }
-        switch kind.kind {
-        case "Ingress": object.ifPresent("status") { $0.setIfAbsent("loadBalancer", [:]) }
-        case "VolumeAttachment":
-            object.ifPresent("status") { $0.setIfAbsent("attached", false) }
-            object.ifPresent("spec") { $0.setIfAbsent("source", [:]) }
-        case "LimitRange": object.ifPresent("spec") { $0.setIfAbsent("limits", .null) }
-        case "CSINode": object.ifPresent("spec") { $0.setIfAbsent("drivers", .null) }
-        case "PersistentVolumeClaim":
-            object.ifPresent("spec") { $0.setIfAbsent("resources", [:]) }
-            addNullConditionTimes(&object, ["lastProbeTime", "lastTransitionTime"])
-        case "PodCertificateRequest":
-            object.ifPresent("spec") { spec in
-                for name in ["pkixPublicKey", "proofOfPossession", "stubPKCS10Request"] {
-                    spec.setIfAbsent(name, .null)
-                }
-            }
-        case "NetworkPolicy": object.ifPresent("spec") { $0.setIfAbsent("podSelector", [:]) }
-        case "ResourceClaim": object.ifPresent("spec") { $0.setIfAbsent("devices", [:]) }
-        case "FlowSchema", "PriorityLevelConfiguration": addNullConditionTimes(&object, ["lastTransitionTime"])
-        default: break
-        }
-    }
-
-    private static func addNullConditionTimes(_ object: inout JSON, _ timeFields: [String]) {
-        object.ifPresent("status") { status in
-            status.forEachElement("conditions") { condition in
-                for name in timeFields { condition.setIfAbsent(name, .null) }
-            }
-        }
     }
 }

@@ -14,6 +14,9 @@ package final class SchemaTable: Sendable {
     private let byKind: [GroupVersionKind: Int]
     private let definitionTable: DefinitionTable
 
+    /// The built-in kinds, for code that needs no others.
+    package static let standard = SchemaTable()
+
     /// The table that is built into the binary.
     package convenience init() {
         let scan = SchemaScan(SchemaText.embedded)

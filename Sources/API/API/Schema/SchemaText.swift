@@ -145,7 +145,8 @@ struct SchemaScan {
 
 /// One `F` row: name, type, field numbers, then attributes: `r` required, `L` list type, `A` atomic map, `M` merge key
 /// of patches, `K` retained keys, `D` default, `E` values of an enumeration, `z` zero equals absent, `e` an empty
-/// string is significant, `R` a patch replaces the object, `g` the name of its Go type.
+/// string is significant, `w` written even if absent (`wn` as null), `R` a patch replaces the object,
+/// `g` the name of its Go type.
 struct FieldRow {
     let field: FieldSchema
 
@@ -154,8 +155,9 @@ struct FieldRow {
         for attribute in row.dropFirst(4) {
             if let letter = attribute.first { flags[letter] = String(attribute.dropFirst()) }
         }
+        let type: FieldType = Self.parseType(row[2][...], resolve)
         field = FieldSchema(
-            name: row[1], type: Self.parseType(row[2][...], resolve), isRequired: flags["r"] != nil,
+            name: row[1], type: type, isRequired: flags["r"] != nil,
             protoPath: row[3].split(separator: ".").compactMap { UInt32($0) },
             defaultValue: flags["D"].flatMap(Self.parseDefault),
             enumValues: (flags["E"] ?? "").split(separator: "|").map(String.init),
@@ -163,7 +165,8 @@ struct FieldRow {
             isAtomicMap: flags["A"] != nil, mergesPatch: flags["M"] != nil, retainsKeys: flags["K"] != nil,
             isReplacedByPatch: flags["R"] != nil,
             mergeKey: flags["M"].flatMap { $0.isEmpty ? nil : $0 }, dropsZero: flags["z"] != nil,
-            keepsEmpty: flags["e"] != nil,
+            keepsEmpty: flags["e"] != nil || flags["w"] != nil,
+            valueWhenAbsent: flags["w"].map { $0.isEmpty ? type.zero : JSON.null },
             goType: flags["g"])
     }
 

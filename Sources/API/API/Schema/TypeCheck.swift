@@ -90,7 +90,7 @@ struct TypeCheck {
     static func isOmittedAsEmpty(_ value: JSON, _ field: FieldSchema) -> Bool {
         // `keepsEmpty` and `dropsZero` come from the schema table: an empty value is significant, or 0 and false mean
         // absent. `.raw` is arbitrary JSON, and `.either` is a union type in a CRD's schema.
-        if field.isRequired || field.keepsEmpty || field.type == .raw { return false }
+        if field.keepsEmpty || field.type == .raw { return false }
         if case .either = field.type { return false }
         switch value {
         case .string(let text): return text.isEmpty && field.type != .intOrString

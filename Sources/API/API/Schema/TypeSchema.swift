@@ -72,6 +72,9 @@ package struct FieldSchema: Sendable {
     package let dropsZero: Bool
     /// Whether an empty string or list is significant, and is kept.
     package let keepsEmpty: Bool
+    /// The value that Go serializes if the field is absent; nil if it omits the field. Such a field is never added or
+    /// removed, so a write that leaves it empty does not own it.
+    let valueWhenAbsent: JSON?
     /// The name of the element's Go type for error messages, if it is not a built-in type: `v1.Protocol`.
     package let goType: String?
 }
@@ -93,8 +96,8 @@ package final class TypeSchema: Sendable {
     let wireRanks: [Int?]
     /// Whether server-side apply replaces the struct as a whole.
     let isAtomic: Bool
-    /// For each field, the value that Go serializes if it is absent.
-    let valuesWhenAbsent: [JSON?]
+    /// The fields that Go serializes even if they are absent, with the values that they then have.
+    let zeroFields: [JSONObject.Member]
 
     init(id: TypeID, name: String, fields: [FieldSchema]) {
         self.id = id
@@ -109,7 +112,7 @@ package final class TypeSchema: Sendable {
             .sorted { fields[$0].protoPath.lexicographicallyPrecedes(fields[$1].protoPath) }
         wireRanks = fields.indices.map(protobufOrder.firstIndex)
         isAtomic = GoShapes.isAtomic(name, goType: goType)
-        valuesWhenAbsent = fields.map { [goName] in GoShapes.valueWhenAbsent($0, of: goName) }
+        zeroFields = fields.compactMap { field in field.valueWhenAbsent.map { .init(key: field.name, value: $0) } }
     }
 
     package func field(_ name: String) -> FieldSchema? { indexByName[name].map { fields[$0] } }

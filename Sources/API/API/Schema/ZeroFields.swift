@@ -1,81 +1,80 @@
 // Adds the fields that upstream serializes even when they are unset, because they are not optional in its Go types
-// (`lastProbeTime: null`, `state: {}`). Typed clients send them back and compare objects, so Tern's objects must have
-// them too. Never changes a value that is set.
+// (`lastProbeTime: null`, `state: {}`). Clients compare objects and patch such paths, so Tern's objects must have them
+// too. The schema table marks these fields.
 
-enum ZeroFields {
-    /// Adds the fields that upstream always serializes for this kind.
-    /// `ifPresent` and `forEachElement` (Defaults.swift) change a member in place, and do nothing if it is absent.
-    static func add(_ object: inout JSON, _ kind: GroupVersionKind) {
-        switch (kind.group, kind.kind) {
-        case ("", "Pod"): addPodFields(&object)
-        case ("", "Node"):
-            addNullConditionTimes(&object, ["lastHeartbeatTime", "lastTransitionTime"])
-            object.ifPresent("status") { status in
-                status.forEachElement("addresses") { address in
-                    for name in ["type", "address"] { address.setIfAbsent(name, "") }
-                }
-            }
-        case ("", "Namespace"), ("", "ReplicationController"), ("apps", "ReplicaSet"), ("apps", "DaemonSet"):
-            addNullConditionTimes(&object, ["lastTransitionTime"])
-        case ("apps", "Deployment"): addNullConditionTimes(&object, ["lastUpdateTime", "lastTransitionTime"])
-        case ("", "Event"):
-            for name in ["involvedObject", "source"] { object.setIfAbsent(name, [:]) }
-            for name in ["firstTimestamp", "lastTimestamp", "eventTime"] { object.setIfAbsent(name, .null) }
-            for name in ["reportingComponent", "reportingInstance"] { object.setIfAbsent(name, "") }
-            object.ifPresent("series") { $0.setIfAbsent("lastObservedTime", .null) }
-        case ("discovery.k8s.io", "EndpointSlice"):
-            for name in ["endpoints", "ports"] { object.setIfAbsent(name, .null) }
-            object.forEachElement("endpoints") { $0.setIfAbsent("conditions", [:]) }
-        case ("events.k8s.io", "Event"):
-            for name in ["regarding", "deprecatedSource"] { object.setIfAbsent(name, [:]) }
-            for name in ["eventTime", "deprecatedFirstTimestamp", "deprecatedLastTimestamp"] {
-                object.setIfAbsent(name, .null)
-            }
-        case ("coordination.k8s.io", "Lease"): object.setIfAbsent("spec", [:])
-        case ("scheduling.k8s.io", "PriorityClass"): object.setIfAbsent("value", 0)
-        case ("rbac.authorization.k8s.io", "Role"), ("rbac.authorization.k8s.io", "ClusterRole"):
-            object.setIfAbsent("rules", .null)
-        case ("admissionregistration.k8s.io", _): AdmissionDefaults.addZeroFields(&object, kind.kind)
-        default: PlatformDefaults.addZeroFields(&object, kind)
-        }
-    }
-
-    private static func addPodFields(_ object: inout JSON) {
-        object.ifPresent("status") { status in
-            status.forEachElement("conditions") { condition in
-                for name in ["lastProbeTime", "lastTransitionTime"] { condition.setIfAbsent(name, .null) }
-            }
-            for list in ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"] {
-                status.forEachElement(list) { container in
-                    for name in ["state", "lastState"] {
-                        container.setIfAbsent(name, [:])
-                        container.ifPresent(name) { addContainerStateFields(&$0) }
-                    }
-                }
-            }
-        }
-    }
-
-    private static func addContainerStateFields(_ state: inout JSON) {
-        state.ifPresent("running") { $0.setIfAbsent("startedAt", .null) }
-        state.ifPresent("terminated") { terminated in
-            for name in ["startedAt", "finishedAt"] { terminated.setIfAbsent(name, .null) }
-        }
-    }
-
-    private static func addNullConditionTimes(_ object: inout JSON, _ timeFields: [String]) {
-        object.ifPresent("status") { status in
-            status.forEachElement("conditions") { condition in
-                for name in timeFields { condition.setIfAbsent(name, .null) }
-            }
-        }
+extension SchemaTable {
+    /// The object with all fields that upstream always serializes. An empty list among them becomes null, as in
+    /// upstream's store, unless `keepsEmptyLists`.
+    package func withZeroFields(_ object: JSON, as kind: GroupVersionKind, keepsEmptyLists: Bool = false) -> JSON {
+        let zeroFields = ZeroFields(table: self, keepsEmptyLists: keepsEmptyLists)
+        return type(of: kind).flatMap { zeroFields.completed(object, .reference($0.id)) } ?? object
     }
 }
 
-extension JSON {
-    /// Adds a member that is absent.
-    mutating func setIfAbsent(_ key: String, _ value: JSON) {
-        guard case .object(let object) = self, object[key] == nil else { return }
-        self[key] = value
+private struct ZeroFields {
+    let table: SchemaTable
+    let keepsEmptyLists: Bool
+
+    /// Nil if the value is complete, which then is not copied.
+    func completed(_ value: JSON, _ type: FieldType) -> JSON? {
+        switch (type, value) {
+        case (.reference(let id), .object(let object)): return completed(object, table.type(id)).map { .object($0) }
+        case (.list(let element), .array(var items)):
+            var isChanged: Bool = false
+            for index in items.indices {
+                if let item = completed(items[index], element) { (items[index], isChanged) = (item, true) }
+            }
+            return isChanged ? .some(.array(items)) : .none
+        case (.map(.reference(let id)), .object(let object)):
+            var members: [JSONObject.Member] = object.members
+            let isChanged: Bool = complete(&members) { _ in .reference(id) }
+            return isChanged ? .some(.object(JSONObject(uniqueMembers: members))) : .none
+        default: return .none
+        }
+    }
+
+    private func completed(_ object: JSONObject, _ schema: TypeSchema) -> JSONObject? {
+        var (members, isChanged) = (object.members, false)
+        for zero in schema.zeroFields {
+            if let index = object.index(of: zero.key) {
+                guard !keepsEmptyLists, members[index].value.array?.isEmpty == true,
+                    case .list = schema.field(zero.key)?.type
+                else {
+                    continue
+                }
+                members[index] = zero
+            } else {
+                members.append(zero)
+            }
+            isChanged = true
+        }
+        if complete(&members, { schema.index(of: $0).map { schema.fields[$0].type } }) { isChanged = true }
+        return isChanged ? JSONObject(uniqueMembers: members) : nil
+    }
+
+    /// Returns whether a member has changed.
+    private func complete(_ members: inout [JSONObject.Member], _ typeOf: (String) -> FieldType?) -> Bool {
+        var isChanged: Bool = false
+        for index in members.indices where members[index].value.isContainer {
+            guard let type = typeOf(members[index].key), let value = completed(members[index].value, type) else {
+                continue
+            }
+            (members[index].value, isChanged) = (value, true)
+        }
+        return isChanged
+    }
+}
+
+extension FieldType {
+    /// What Go serializes for the zero value of this type.
+    var zero: JSON {
+        switch self {
+        case .reference: .object([:])
+        case .string: .string("")
+        case .int32, .int64, .double, .intOrString: .int(0)
+        case .bool: .bool(false)
+        case .quantity: .string("0")
+        default: .null
+        }
     }
 }

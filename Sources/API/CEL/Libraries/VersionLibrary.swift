@@ -25,7 +25,7 @@ package struct SemanticVersion: Sendable, Hashable {
     private let preRelease: [Identifier]
     private let build: [String]
 
-    init(_ text: String) throws(CELFailure) {
+    package init(_ text: String) throws(CELFailure) {
         if text.isEmpty { throw CELFailure("Version string empty") }
         let parts = text.split(separator: ".", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3 else { throw CELFailure("No Major.Minor.Patch elements found") }

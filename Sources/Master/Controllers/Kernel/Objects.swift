@@ -26,6 +26,12 @@ extension JSON {
         (self["conditions"] ?? self["status", "conditions"])?.elements.first { $0["type"]?.string == type }
     }
 
+    /// The form in which the `data` of revisions compare: `{spec: {template: …}}`. Releases differ in the empty fields
+    /// that they store, which must not start a rollout.
+    var comparableRevisionData: JSON {
+        SchemaTable.standard.withZeroFields(self, as: GroupVersionKind("apps", "v1", "DaemonSet")).withoutEmptyFields
+    }
+
     private static let selectorKeys: Set<String> = ["labelSelector", "namespaceSelector"]
 
     /// The JSON without members that are null, empty objects or empty arrays. Comparing these forms ignores differences

@@ -38,7 +38,7 @@ package struct ZoneHints: Sendable {
         guard shares.count > 1, served.count == zones.count, least.values.reduce(0, +) <= Double(zones.count) else {
             return nil
         }
-        var own: [String: [Int]] = Dictionary(grouping: served.indices) { served[$0] }
+        var own: [String: [Int]] = Dictionary(grouping: served.indices.reversed()) { served[$0] }
         var surplus: [String: Double] = [:]
         for (zone, wanted) in even.merging(least, uniquingKeysWith: max) {
             surplus[zone] = Double(own[zone]?.count ?? 0) - wanted
@@ -56,6 +56,8 @@ package struct ZoneHints: Sendable {
 
     /// The hints of these ready pods, by UID. `zones` maps node names to zones.
     func hints(for pods: [PodView], zones: [String: String]) -> [String: JSON] {
+        // As in Kubernetes, the oldest pods serve the other zones.
+        let pods: [PodView] = pods.sorted { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }
         let pairs: [(String, JSON)] = zip(pods, assign(pods.map { zones[$0.nodeName] }) ?? []).map {
             ($0.uid, ["forZones": [["name": .string($1)]]])
         }

@@ -16,8 +16,8 @@ struct DaemonHistory: Sendable {
         owned = revisions.filter { $0.controllerReference?["uid"]?.string == set.uid }
             .sorted { ($0.number("revision"), $0.name) < ($1.number("revision"), $1.name) }
         orphans = RevisionOwnership.orphans(revisions, for: set)
-        let wanted = Self.data(set).withoutEmptyFields
-        current = owned.last { ($0["data"] ?? .null).withoutEmptyFields == wanted }
+        let wanted = Self.data(set).comparableRevisionData
+        current = owned.last { ($0["data"] ?? .null).comparableRevisionData == wanted }
     }
 
     /// Builds a revision's `data`: a patch that restores the pod template. Its keys are sorted, because clients compare

@@ -177,7 +177,8 @@ package struct DeploymentPlan: Sendable {
     static func comparableTemplate(_ template: JSON?) -> JSON {
         var template = template ?? .null
         template["metadata", "labels", Revision.hashLabel] = nil
-        return template.withoutEmptyFields
+        let data: JSON = ["spec": ["template": template]]
+        return data.comparableRevisionData["spec", "template"] ?? .null
     }
 
     /// Whether `spec.replicas` has changed: an active ReplicaSet's `desired-replicas` annotation has a different value.

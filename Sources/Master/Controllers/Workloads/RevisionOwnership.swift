@@ -34,7 +34,7 @@ enum RevisionOwnership {
                 .controllerRevisions, namespace: wanted.namespace, name: wanted.name)
             let isOurs =
                 existing.controllerReference?["uid"]?.string == set.uid || !orphans([existing], for: set).isEmpty
-            if isOurs && existing["data"]?.withoutEmptyFields == wanted["data"]?.withoutEmptyFields {
+            if isOurs && existing["data"]?.comparableRevisionData == wanted["data"]?.comparableRevisionData {
                 return ReconcileResult(requeueAfter: 20)
             }
         } catch {

@@ -23,8 +23,8 @@ struct StatefulHistory: Sendable {
             .sorted { ($0.number("revision"), $0.createdAt, $0.name) < ($1.number("revision"), $1.createdAt, $1.name) }
         orphans = RevisionOwnership.orphans(revisions, for: set)
         // A revision's `data` has the same form as for a DaemonSet: a patch that restores the pod template.
-        let wanted = DaemonHistory.data(set).withoutEmptyFields
-        matching = self.revisions.last { ($0["data"] ?? .null).withoutEmptyFields == wanted }
+        let wanted = DaemonHistory.data(set).comparableRevisionData
+        matching = self.revisions.last { ($0["data"] ?? .null).comparableRevisionData == wanted }
     }
 
     /// The revision to which pods are updated; nil until `changes` is carried out.
