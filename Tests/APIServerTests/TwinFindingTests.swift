@@ -54,6 +54,53 @@ struct TwinFindingTests {
         }
     }
 
+    @Test func `a DaemonSet has the fields that Go always writes, and its creator owns the counter`() async throws {
+        try await withServer { server in
+            let container: JSON = ["name": "c", "image": "i", "lifecycle": ["preStop": ["sleep": [:]]]]
+            let template: JSON = ["metadata": ["labels": ["a": "1"]], "spec": ["containers": [container]]]
+            let spec: JSON = ["selector": ["matchLabels": ["a": "1"]], "template": template]
+            let path = "/apis/apps/v1/namespaces/default/daemonsets"
+            let made = try server.json("POST", path, body: ["metadata": ["name": "a"], "spec": spec]).body
+            #expect(made.text.contains(#""sleep":{"seconds":0}"#))
+            #expect(made.text.contains("f:deprecated.daemonset.template.generation"))
+        }
+    }
+
+    @Test func `an update cannot begin a deletion, and an accent hides no backstep`() async throws {
+        try await withServer { server in
+            var map = try server.json("POST", "\(core)/configmaps", body: ["metadata": ["name": "a"]]).body
+            map["metadata", "deletionTimestamp"] = "2020-01-01T00:00:00Z"
+            #expect(try server.json("PUT", "\(core)/configmaps/a", body: map).status == 422)
+            let volume: JSON = ["metadata": ["name": "v"], "spec": ["hostPath": ["path": "/a/../\u{301}"]]]
+            let refusal = try server.json("POST", "/api/v1/persistentvolumes", body: volume).body
+            #expect(refusal["message"]?.string?.contains("must not contain '..'") == true)
+        }
+    }
+
+    @Test func `an update that removes a Service's last finalizer keeps none of its new node ports`() async throws {
+        try await withServer { server in
+            let spec: JSON = ["type": "NodePort", "ports": [["port": 80, "nodePort": 30012]]]
+            let held: JSON = [
+                "metadata": ["name": "a", "finalizers": ["example.com/a"]], "spec": ["ports": [["port": 80]]]
+            ]
+            _ = try server.json("POST", "\(core)/services", body: held)
+            _ = try server.json("DELETE", "\(core)/services/a")
+            #expect(
+                try server.json("PUT", "\(core)/services/a", body: ["metadata": ["name": "a"], "spec": spec]).status
+                    == 200)
+            #expect(
+                try server.json("POST", "\(core)/services", body: ["metadata": ["name": "b"], "spec": spec]).status
+                    == 201)
+        }
+    }
+
+    @Test func `only a Namespace has finalizers in its spec`() {
+        let custom: JSON = ["apiVersion": "example.com/v1", "kind": "Thing", "spec": ["finalizers": ["a"]]]
+        let decision = Removal().decide(custom, grace: 0, defaultPropagation: "Background", now: 0)
+        if case .remove = decision { return }
+        Issue.record("\(decision)")
+    }
+
     @Test func `a NetworkPolicy without a spec isolates ingress`() async throws {
         try await withServer { server in
             let path = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"

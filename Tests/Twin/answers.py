@@ -4,6 +4,7 @@ Tern's master runs controllers, and the reference runs none. So both get an admi
 twin's user write the twin's objects.
 """
 from concurrent.futures import ThreadPoolExecutor
+from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime
 from random import Random
@@ -95,7 +96,9 @@ def _play(plane: ControlPlane, walk: Walk) -> list[Outcome]:
         stored = read(plane.client, walk.subject)
         warnings = tuple(normaliser.text(warning) for warning in answer.warnings)
         seen = normaliser.document(stored)
-        answer = replace(answer, body=normaliser.document(answer.body), warnings=warnings)
+        # What a dry run has chosen is stored nowhere, so it takes no number from later values.
+        body = (deepcopy(normaliser) if action.is_dry else normaliser).document(answer.body)
+        answer = replace(answer, body=body, warnings=warnings)
         outcomes.append(Outcome(answer, seen, _revision(before) != _revision(stored)))
     if stored is not None:
         remove(plane.client, walk.subject)

@@ -17,39 +17,13 @@ struct NodeKind: StoredKind {
         }
         write.object.setValue(nil, at: ["spec", "configSource"])
         write.object.setValue(nil, at: ["status", "config"])
-        syncPodCIDR(&write.object)
-        addEmptyStatusFields(&write.object)
-    }
-
-    /// Adds the empty status fields that upstream always serializes.
-    private func addEmptyStatusFields(_ node: inout JSON) {
-        let fields = [
-            "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion",
-            "machineID", "operatingSystem", "osImage", "systemUUID"
-        ]
-        for field in fields where node["status", "nodeInfo", field] == nil { node["status", "nodeInfo", field] = "" }
-        if node["status", "daemonEndpoints", "kubeletEndpoint", "Port"] == nil {
-            node["status", "daemonEndpoints", "kubeletEndpoint", "Port"] = 0
-        }
     }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         if subresource == "status" {
             write.object.setValue(nil, at: ["status", "config"])
-            addEmptyStatusFields(&write.object)
         } else {
             write.object.setValue(nil, at: ["spec", "configSource"])
-            syncPodCIDR(&write.object)
-        }
-    }
-
-    /// Makes `podCIDR` and the first of `podCIDRs` agree. If they differ, the older field `podCIDR` wins.
-    private func syncPodCIDR(_ node: inout JSON) {
-        let first = node["spec", "podCIDRs"]?.elements.first
-        if let range = node["spec", "podCIDR"]?.string, !range.isEmpty {
-            if first?.string != range { node["spec", "podCIDRs"] = [.string(range)] }
-        } else if let first {
-            node["spec", "podCIDR"] = first
         }
     }
 
@@ -58,7 +32,9 @@ struct NodeKind: StoredKind {
         return hasExternalID ? ["spec.externalID: this field is deprecated, and is unused by Kubernetes"] : []
     }
 
-    func check(_ object: JSON, _ issues: inout Issues) {
+    func check(_ object: JSON, _ issues: inout Issues) { check(object, oldRanges: [], &issues) }
+
+    private func check(_ object: JSON, oldRanges: [JSON], _ issues: inout Issues) {
         validateTaints(object["spec", "taints"], &issues)
         validateResources(object, &issues)
         let path: FieldPath = "spec.podCIDRs"
@@ -66,6 +42,9 @@ struct NodeKind: StoredKind {
         // `Names.cidrText` is the message "must be a valid CIDR value ...".
         for (i, range) in ranges.enumerated() where !Names.isCIDR(range.string ?? "") {
             issues.invalid(path[i], range, Names.cidrText)
+        }
+        for (i, range) in ranges.enumerated() where Names.isCIDR(range.string ?? "") && !oldRanges.contains(range) {
+            issues.invalid(path[i], range, AddressRules.rangeProblems(range.string ?? ""))
         }
         let malformedIndex = ranges.firstIndex { !Names.isCIDR($0.string ?? "") }
         // As in upstream, a malformed CIDR among several causes two more errors, with exactly this wording.
@@ -129,9 +108,13 @@ struct NodeKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource == "status" { validateResources(new, &issues) } else { check(new, &issues) }
-        validateAddresses(new, &issues)
         let oldRanges = old["spec", "podCIDRs"]?.elements ?? []
+        if subresource == "status" {
+            validateResources(new, &issues)
+        } else {
+            check(new, oldRanges: oldRanges, &issues)
+        }
+        validateAddresses(new, &issues)
         let newRanges = new["spec", "podCIDRs"]?.elements ?? []
         // Allow adding a second pod CIDR, which a node gets when the cluster becomes dual-stack. The first one must
         // stay.

@@ -72,7 +72,7 @@ extension Removal {
 
     /// Whether no finalizer holds the object. A Namespace also has finalizers in its spec.
     static func hasNoFinalizers(_ object: JSON) -> Bool {
-        object.finalizers.isEmpty && (object["spec", "finalizers"]?.elements ?? []).isEmpty
+        object.finalizers.isEmpty && (!isNamespace(object) || (object["spec", "finalizers"]?.elements ?? []).isEmpty)
     }
 
     static func isGracePeriodOver(_ object: JSON) -> Bool {
@@ -100,7 +100,8 @@ extension Removal {
     /// request.
     package func decide(_ stored: JSON, grace: Int, defaultPropagation: String, now: Double) -> RemovalDecision {
         var object = stored
-        object["metadata", "finalizers"] = Self.finalizerList(finalizers(stored, defaultPropagation))
+        let wanted: [String] = finalizers(stored, defaultPropagation)
+        if Set(wanted) != Set(stored.finalizers) { object["metadata", "finalizers"] = Self.finalizerList(wanted) }
         let hasFinalizers = !Self.hasNoFinalizers(object)
         if stored.isBeingDeleted {
             return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now)
@@ -126,7 +127,7 @@ extension Removal {
             // Namespaces and CRDs (`Definition.kind`) have no grace period.
             let hasGrace = !Self.isNamespace(object) && object.kind != Definition.kind.kind
             if hasGrace { object["metadata", "deletionGracePeriodSeconds"] = 0 }
-            if !hasFinalizers { return .remove(object) }
+            if !hasFinalizers { return .remove(pendingGrace == 0 ? stored : object) }
             return object == stored ? .unchanged(stored) : .keep(object)
         }
         if grace < pendingGrace {

@@ -102,6 +102,7 @@ extension ResourceStore {
         // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
+        write.object = schema.withZeroFields(write.object, as: call.resource.kind)
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
         outcome.object["metadata", "managedFields"] = owners.tree
         let value = encodedWithinLimit(&outcome.object, call, view)

@@ -31,7 +31,7 @@ extension ResourceStore {
         // A client can replace the entries, or end the tracking with none or an empty one. It is ignored if
         // they are unreadable.
         if call.subresource.isEmpty, let requested = new["metadata", "managedFields"], requested != stored {
-            if requested == [[:]] || requested == [] { owners = ManagedFields() }
+            if requested == [[:]] || requested == [] && call.resource.custom == nil { owners = ManagedFields() }
             if let replacement = ManagedFields(requested), !replacement.isEmpty { owners = replacement }
         }
         guard !owners.isEmpty || Self.beginsTracking(call, isCreation: old == nil) else { return owners }

@@ -18,7 +18,11 @@ extension ResourceStore {
         }
         let decoded = try decoder.check(raw.tree, as: call.resource.kind, duplicateKeys: raw.duplicateKeys)
         try Self.requireMatchingName(decoded.object, call)
-        return try await update(call) { (_) throws(StatusError) in decoded }
+        do { return try await update(call) { (_) throws(StatusError) in decoded } } catch {
+            var refusal: StatusError = error
+            if refusal.warnings.isEmpty { refusal.warnings = decoded.warnings }
+            throw refusal
+        }
     }
 
     /// Applies a patch to the stored object, again for each attempt.

@@ -46,10 +46,14 @@ extension ResourceStore {
     /// Plans the update of `old`, which is stored as `kv`, to `newObject`: preconditions, admission, validation and
     /// quota.
     func planUpdate(
-        _ originalCall: WriteCall, old: JSON, kv: KeyValue, _ newObject: JSON, _ view: KVView
+        _ originalCall: WriteCall, old stored: JSON, kv: KeyValue, _ newObject: JSON, _ view: KVView
     )
         throws(StatusError) -> WritePlan
     {
+        // An earlier release may have stored the object without some empty fields. Adding them is no change.
+        let kind: GroupVersionKind = originalCall.resource.kind
+        let old: JSON = schema.withZeroFields(stored, as: kind)
+        let isWholeObject: Bool = originalCall.subresource.isEmpty && originalCall.fieldSubresource == nil
         let (call, requested) = try adaptedToDefinition(originalCall, newObject, view)
         let behavior = behavior(call)
         try checkPreconditions(call, old: old, requested, behavior)
@@ -57,7 +61,7 @@ extension ResourceStore {
         let reader = reader(view)
         var write = WriteRequest(
             operation: .update, attributes: call.attributes, kind: call.resource.kind,
-            object: Self.keepingSystemFields(object, of: old), old: old,
+            object: schema.withZeroFields(Self.keepingSystemFields(object, of: old), as: kind), old: old,
             isDryRun: call.isDryRun, now: call.consultation.now(now))
         write.fieldManager = call.fieldManager
         write.warnings = call.warnings + duplicateWarnings
@@ -74,7 +78,8 @@ extension ResourceStore {
         }
         if !isServerBuilt {
             try throwIfInvalid(
-                behavior.validateUpdate(write, subresource: call.subresource) + Self.finalizerErrors(write), call, write
+                behavior.validateUpdate(write, subresource: call.subresource) + Self.finalizerErrors(write)
+                    + (isWholeObject ? Self.deletionMarkErrors(object, old) : []), call, write
             )
         }
         try admission.validate(&write)
@@ -108,10 +113,11 @@ extension ResourceStore {
         let guards: [Compare] = [.modRevision(of: call.key, is: kv.modRevision)] + write.guards
         if old.isBeingDeleted && Removal.hasNoFinalizers(object) && Removal.isGracePeriodOver(object) {
             outcome.isRemoved = true
+            // The update itself is not stored, so it allocates nothing.
             return WritePlan(
                 txn: Txn(
                     compares: guards,
-                    success: [.delete(call.key)] + behavior.release(object, view: view) + write.effects),
+                    success: [.delete(call.key)] + behavior.release(old, view: view)),
                 outcome: outcome)
         }
         // The answer if nothing has changed. A custom resource that a webhook must convert is compared again after the
@@ -181,12 +187,22 @@ extension ResourceStore {
         return object
     }
 
+    /// The errors for an update that would begin a deletion or change its grace period.
+    private static func deletionMarkErrors(_ requested: JSON, _ old: JSON) -> [FieldError] {
+        var issues = Issues()
+        for field in (old.isBeingDeleted ? [] : ["deletionTimestamp"]) + ["deletionGracePeriodSeconds"] {
+            guard let value = requested["metadata", field] else { continue }
+            issues.immutable(FieldPath("metadata")[field], value, old["metadata", field])
+        }
+        return issues.list
+    }
+
     /// The errors for finalizers that are added to an object that is being deleted.
     static func finalizerErrors(_ write: WriteRequest) -> [FieldError] {
         guard let old = write.old, old.isBeingDeleted else { return [] }
         let added = write.object.finalizers.filter { !old.finalizers.contains($0) }
         if added.isEmpty { return [] }
-        let list = added.map { Go.quote($0) }.joined(separator: ", ")
+        let list = Set(added).sorted().map { Go.quote($0) }.joined(separator: ", ")
         let error = FieldError(
             reason: "FieldValueForbidden",
             message:

@@ -58,7 +58,9 @@ package final class Authenticator: Sendable {
     private static func user(_ certificate: Credentials.Certificate) -> UserInfo {
         var groups = certificate.organizations
         if certificate.commonName == Self.kubeletClientName { groups.removeAll { $0 == "system:masters" } }
-        return UserInfo(name: certificate.commonName, groups: groups)
+        var user = UserInfo(name: certificate.commonName, groups: groups)
+        user.extra["authentication.kubernetes.io/credential-id"] = certificate.fingerprint.map { ["X509SHA256=" + $0] }
+        return user
     }
 
     /// Fetches the issuer's keys if the bearer token is an OpenID Connect token that needs them, then calls `done`.

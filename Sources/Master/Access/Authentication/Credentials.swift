@@ -11,6 +11,8 @@ package struct Credentials: Sendable, Hashable {
         package var organizations: [String]
         /// The UID attributes of the subject. A valid certificate has at most one.
         package var userIDs: [String] = []
+        /// The SHA-256 of the certificate, in hexadecimal.
+        package var fingerprint: String?
         package init(commonName: String, organizations: [String]) {
             self.commonName = commonName
             self.organizations = organizations

@@ -38,7 +38,9 @@ package enum MasterService {
             "metadata": [
                 "name": "kube-dns", "namespace": "kube-system",
                 "labels": [
-                    "k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"
+                    "k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS",
+                    // Other proxies, such as Cilium, would refuse the packets to a Service without endpoints.
+                    "service.kubernetes.io/service-proxy-name": "tern"
                 ]
             ],
             "spec": spec(

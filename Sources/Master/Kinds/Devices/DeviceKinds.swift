@@ -32,11 +32,16 @@ struct ResourceClaimKind: StoredKind {
                 path,
                 "new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set")
         }
+        DeviceStatusValidation.check(status, old: oldStatus, &issues)
         if oldStatus.has("allocation") && status.has("allocation") {
             issues.immutable("status.allocation", status["allocation"], oldStatus["allocation"])
         } else if let allocation = status["allocation"] {
             DeviceClaimValidation(old["spec"] ?? [:]).validateAllocation(allocation, at: "status.allocation", &issues)
         }
+    }
+
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if subresource == "status" { DeviceStatusValidation.dropDeallocated(&write.object, old: old) }
     }
 }
 

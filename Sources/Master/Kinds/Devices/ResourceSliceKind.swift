@@ -1,5 +1,6 @@
 // Validation of ResourceSlices, in which a driver publishes the devices of a node or of the whole cluster.
 import API
+import CEL
 import Objects
 
 struct ResourceSliceKind: StoredKind {
@@ -11,6 +12,7 @@ struct ResourceSliceKind: StoredKind {
     static let counterSetsMax = 8
     static let attributesAndCapacitiesMax = 32
     static let taintsMax = 16
+    static let attributeBytesMax: Int = 64
     private static let nodeSelectionFields = ["nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"]
 
     func prepareNewObject(_ write: inout WriteRequest) { dateTaints(&write) }
@@ -50,11 +52,43 @@ struct ResourceSliceKind: StoredKind {
         let countersPath = path["sharedCounters"]
         DeviceClaimValidation.validateEach(counters, at: countersPath, max: Self.counterSetsMax, &issues) {
             item, itemPath, issues in
-            // `invalid` adds one error per problem in the list, so none for a valid value.
-            issues.invalid(itemPath["name"], .string(item[text: "name"]), Names.label(item[text: "name"]))
-            if item["counters"]?.object?.isEmpty ?? true { issues.required(itemPath["counters"]) }
+            validateCounters(item, named: "name", at: itemPath, &issues)
         }
         DeviceClaimValidation.validateUnique(counters.map { $0[text: "name"] }, at: countersPath, &issues)
+    }
+
+    /// Checks a set of counters, or a device's use of one.
+    private func validateCounters(_ set: JSON, named field: String, at path: FieldPath, _ issues: inout Issues) {
+        // `invalid` adds one error per problem in the list, so none for a valid value.
+        issues.invalid(path[field], .string(set[text: field]), Names.label(set[text: field]))
+        let names: [String] = set["counters"]?.object?.keys ?? []
+        if names.isEmpty { issues.required(path["counters"]) }
+        for name in names { issues.invalid(path["counters"], .string(name), Names.label(name)) }
+    }
+
+    private func validateAttribute(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+        if value.object?.count != 1 { issues.invalid(path, "", "exactly one value must be specified") }
+        for field in ["string", "version"] where value[text: field].utf8.count > Self.attributeBytesMax {
+            issues.tooLong(path[field], bytesMax: Self.attributeBytesMax)
+        }
+        guard let version = value["version"]?.string else { return }
+        do { _ = try SemanticVersion(version) } catch {
+            issues.invalid(path["version"], .string(version), "must be a string compatible with semver.org spec 2.0.0")
+        }
+    }
+
+    private func validateBindingConditions(_ device: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let fields: [String] = ["bindingConditions", "bindingFailureConditions"]
+        var seen: Set<JSON> = []
+        for (field, other) in zip(fields, fields.reversed()) {
+            for (index, type) in device[list: field].enumerated() {
+                issues.invalid(path[field][index], type, Names.qualifiedName(type.string ?? ""))
+                if !seen.insert(type).inserted { issues.duplicate(path[field][index], type) }
+            }
+            if device.has(other) && !device.has(field) {
+                issues.invalid(path[field], nil, "\(field) are required to use \(other)")
+            }
+        }
     }
 
     private func validatePool(_ pool: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -110,21 +144,21 @@ struct ResourceSliceKind: StoredKind {
         for entry in capacity where entry.value.has("requestPolicy") && device["allowMultipleAllocations"] != true {
             issues.forbidden(path["capacity"].key(entry.key)["requestPolicy"], "allowMultipleAllocations must be true")
         }
-        for field in ["bindingConditions", "bindingFailureConditions"] {
-            for (index, type) in device[list: field].enumerated() {
-                issues.invalid(path[field][index], type, Names.qualifiedName(type.string ?? ""))
-            }
+        validateBindingConditions(device, at: path, &issues)
+        let uses: [JSON] = device[list: "consumesCounters"]
+        for (index, use) in uses.enumerated() {
+            validateCounters(use, named: "counterSet", at: path["consumesCounters"][index], &issues)
         }
+        DeviceClaimValidation.validateUnique(uses.map { $0[text: "counterSet"] }, at: path["consumesCounters"], &issues)
         for entry in attributes {
             DeviceNames.validateAttributeName(entry.key, at: path["attributes"], &issues)
-            if entry.value.object?.count != 1 {
-                issues.invalid(path["attributes"].key(entry.key), "", "exactly one value must be specified")
-            }
+            validateAttribute(entry.value, at: path["attributes"].key(entry.key), &issues)
         }
         let taints = device[list: "taints"]
         DeviceClaimValidation.validateEach(taints, at: path["taints"], max: Self.taintsMax, &issues) {
             taint, itemPath, issues in
             issues.invalid(itemPath["key"], .string(taint[text: "key"]), Names.qualifiedName(taint[text: "key"]))
+            issues.invalid(itemPath["value"], taint["value"], Names.labelValue(taint[text: "value"]))
             issues.requireOneOf(taint, "effect", DeviceNames.effects, at: itemPath)
         }
         let setFields = ["nodeName", "nodeSelector", "allNodes"].filter(device.has)

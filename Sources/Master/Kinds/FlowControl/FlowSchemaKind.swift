@@ -7,7 +7,6 @@ struct FlowSchemaKind: StoredKind {
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
-    var createsOnUpdate: Bool { true }
     static let precedenceMax: Int64 = 10_000
     private static let verbs = [
         "create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"

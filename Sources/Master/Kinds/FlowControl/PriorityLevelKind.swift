@@ -8,7 +8,6 @@ struct PriorityLevelKind: StoredKind {
     var isNamespaced: Bool { false }
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
-    var createsOnUpdate: Bool { true }
     static let queuesMax: Int64 = 10_000_000
     /// The bits of a flow's hash that are available for choosing its queues.
     static let hashBitsMax = 60

@@ -108,7 +108,7 @@ struct MountValidation {
     ) {
         if target.isEmpty { issues.required(path) }
         if targets.contains(target) { issues.invalid(path, .string(target), "must be unique") }
-        if target.split(separator: "/").contains("..") {
+        if target.pathSteps.contains("..") {
             issues.invalid(path, .string(target), "can not contain backsteps ('..')")
         } else {
             targets.insert(target)

@@ -11,9 +11,16 @@ struct StorageClassKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) {
         ClassParameters.validateDriverName(object[text: "provisioner"], at: "provisioner", &issues)
         ClassParameters.check(object["parameters"], at: "parameters", &issues)
-        issues.oneOf("reclaimPolicy", object["reclaimPolicy"], ["Delete", "Retain"])
+        if object["reclaimPolicy"] != "" {
+            issues.oneOf("reclaimPolicy", object["reclaimPolicy"], ["Delete", "Retain"])
+        }
         issues.requireOneOf(object, "volumeBindingMode", ["Immediate", "WaitForFirstConsumer"], at: .root)
+        // Kubernetes calls an empty term a duplicate too.
+        var terms: Set<Set<JSON>> = [[]]
         for (i, term) in object[list: "allowedTopologies"].enumerated() {
+            if !terms.insert(Set(term[list: "matchLabelExpressions"])).inserted {
+                issues.duplicate(FieldPath("allowedTopologies")[i]["matchLabelExpressions"], "")
+            }
             validateTopologyTerm(term, at: FieldPath("allowedTopologies")[i], &issues)
         }
     }

@@ -15,7 +15,8 @@ struct DaemonSetKind: StoredKind {
 
     func prepareNewObject(_ write: inout WriteRequest) {
         GatedFields.dropFromTemplate(&write.object, old: nil)
-        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = "1"
+        let given: Int64 = write.object.annotations[Self.templateGenerationAnnotation].flatMap { Int64($0) } ?? 1
+        write.object["metadata", "annotations", Self.templateGenerationAnnotation] = .string(String(max(1, given)))
         for count in ["currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady"] {
             write.object["status", count] = 0
         }

@@ -81,7 +81,7 @@ extension Issues {
     }
 
     package mutating func validateNoBacksteps(_ path: FieldPath, _ text: String) {
-        if text.split(separator: "/").contains("..") { invalid(path, .string(text), "must not contain '..'") }
+        if text.pathSteps.contains("..") { invalid(path, .string(text), "must not contain '..'") }
     }
 
     /// Like `validateDescendingPath`, but also rejects names that begin with `..`, which the kubelet reserves.
