@@ -7,6 +7,7 @@ extension RaftCore {
     package mutating func saved(_ id: SaveID) {
         guard fault == nil else { return }
         while let save = pendingSaves.first, save.id <= id {
+            measureSync()
             pendingSaves.removeFirst()
             if let through = save.through { log.markDurable(through: through) }
             if let metadata = save.snapshot { finishInstall(metadata) }
@@ -121,10 +122,4 @@ extension RaftCore {
         handedToApply = entries.last?.index ?? handedToApply
         return entries
     }
-
-    /// Whether a save has been in progress for `saveStallTicks` or longer.
-    var isSaveStalled: Bool { saveAge >= UInt64(settings.saveStallTicks) }
-
-    /// The age of the oldest running save in ticks; 0 if there is none.
-    var saveAge: UInt64 { pendingSaves.first.map { ticks - $0.startTick } ?? 0 }
 }

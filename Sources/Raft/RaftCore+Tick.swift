@@ -5,6 +5,7 @@ extension RaftCore {
     package mutating func tick() {
         guard fault == nil else { return }
         ticks += 1
+        noteSavesOfOthers()
         if isLeader { tickLeader() } else { tickFollower() }
     }
 
@@ -27,12 +28,14 @@ extension RaftCore {
             if delay <= 1 { return campaignEarly() }
         }
         // `promiseUnitsLeft` is the remaining time of a promise not to campaign, given to a leader for lease reads.
-        if electionElapsed >= electionTimeout + extraTimeoutTicks, promiseUnitsLeft == 0 { preCampaign() }
+        if electionElapsed >= electionTimeout + extraTimeoutTicks + ticksForVotersDisks, promiseUnitsLeft == 0 {
+            preCampaign()
+        }
     }
 
     /// True while a save is running and there is no leader. The election timer pauses then, because otherwise disks
     /// that are as slow as the election timeout would prevent every election.
-    private var isWaitingForOwnDisk: Bool { leader == nil && !pendingSaves.isEmpty && !isSaveStalled }
+    private var isWaitingForOwnDisk: Bool { leader == nil && !pendingSaves.isEmpty }
 
     private mutating func tickLeader() {
         leaderState.heartbeatElapsed += 1
@@ -52,11 +55,11 @@ extension RaftCore {
         }
     }
 
-    /// Transfers leadership if the leader's disk hangs, and steps down if that takes too long. Returns whether this
-    /// peer still leads.
+    /// Transfers leadership if the leader's disk hangs or is far slower than the others', and steps down if that takes
+    /// too long. Returns whether this peer still leads.
     private mutating func checkDisk() -> Bool {
         // A single voter continues leading and serves reads: no other peer can lead.
-        guard isSaveStalled, configuration.allVoters != [id] else { return true }
+        guard isOutpaced, configuration.allVoters != [id] else { return true }
         transferLeadershipAtOnce()
         guard saveAge >= UInt64(settings.saveStallTicks + settings.electionTicksMin) else { return true }
         becomeFollower(term: term, leader: nil)

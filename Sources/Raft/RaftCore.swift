@@ -57,6 +57,9 @@ package struct RaftCore: Sendable {
     /// The saves that the shell has not reported as done, oldest first.
     var pendingSaves: [PendingSave] = []
     var lastSave = SaveID(rawValue: 0)
+    /// When the last sync ended, and how many ticks it took.
+    var lastSavedTick: UInt64 = 0
+    var lastSyncTicks: UInt64 = 0
     /// Whether the term or the vote has changed since the last `Save`.
     var isHardStateDirty = false
     /// The snapshot that is being installed, until its save is done.
@@ -121,6 +124,8 @@ struct PendingSave: Sendable {
     var messages: [Message]
     /// The value of `RaftCore.ticks` when the save was handed out.
     var startTick: UInt64
+    /// The ticks after which the other peers had saved these entries; nil until this peer knows that they have.
+    var ticksOfOthers: UInt64?
 
     /// Adds a message to send after this save. Of several acknowledgements to one leader only the highest is kept,
     /// because every heartbeat would add another while the disk hangs.

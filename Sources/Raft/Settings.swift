@@ -11,8 +11,8 @@ package struct RaftSettings: Hashable, Sendable {
     /// The limit on the extra time that a peer waits when it runs late itself (`RaftCore.extendTimeouts`).
     /// 0 disables that.
     package var extraTimeoutTicksMax = 50
-    /// A leader whose save takes this long transfers leadership. It steps down `electionTicksMin` ticks later, even if
-    /// the transfer failed.
+    /// A leader whose save takes this long transfers leadership if the others save much faster. It steps down
+    /// `electionTicksMin` ticks later, even if the transfer failed.
     package var saveStallTicks = 50
     /// The ticks after which an unanswered forwarded read is sent again, with a new context. A late answer is still
     /// accepted.
