@@ -278,6 +278,9 @@ package final class Replica: Sendable {
     /// Equals `status.hasJoined`, without copying the whole status.
     package var hasJoined: Bool { loop.status.withLock { $0.hasJoined } }
 
+    /// Whether this member's disk keeps it behind the others. It stays true for a second, across the end of a slow sync.
+    package var isTrailing: Bool { loop.status.withLock { $0.lastTrailedAt }.map { .now - $0 < .seconds(1) } ?? false }
+
     /// Equals `status.leaderlessSince`, without copying the whole status.
     package var leaderlessSince: ContinuousClock.Instant? { loop.status.withLock { $0.leaderlessSince } }
 

@@ -1,6 +1,6 @@
 // Disconnects clients gracefully from a master that has no leader, so that a load balancer routes them to a master that
 // can serve them. The master cannot know whether another one has a leader, so it repeats this at growing intervals. If
-// no master has a leader, clients reconnect and get 503.
+// no master has a leader, clients reconnect and get 503. A master whose disk keeps it behind does the same.
 import KVCore
 import KVReplica
 import Logging
@@ -19,6 +19,7 @@ final class ClientDisconnector: Sendable {
         /// The task that disconnects clients. It runs only while there is no leader.
         var task: Task<Void, Never>?
         var isStopped = false
+        var diskWatch: Task<Void, Never>?
     }
     private let state = Mutex(State())
 
@@ -36,6 +37,7 @@ final class ClientDisconnector: Sendable {
 
     /// Follows leadership changes from now on.
     func start() {
+        state.withLock { $0.diskWatch = Task { await self.watchDisk() } }
         replica.onLeadership { [weak self] leadership in
             if case .following(leader: nil) = leadership { self?.leaderLost() } else { self?.leaderFound() }
         }
@@ -43,7 +45,22 @@ final class ClientDisconnector: Sendable {
 
     func stop() {
         state.withLock { $0.isStopped = true }
+        state.withLock { $0.diskWatch.take() }?.cancel()
         leaderFound()
+    }
+
+    /// Asks the clients to reconnect while the disk trails, at growing intervals.
+    private func watchDisk() async {
+        var trailing: (since: ContinuousClock.Instant, next: ContinuousClock.Instant)?
+        while true {
+            do { try await Task.sleep(for: Self.gracePeriod / 2) } catch { return }
+            let now = ContinuousClock.now
+            trailing = replica.isTrailing ? trailing ?? (now, now) : nil
+            guard let (since, next) = trailing, next <= now else { continue }
+            disconnectClients()
+            logger.warning("the disk hangs or is far slower than the other masters': asking clients to go to them")
+            trailing = (since, now + Self.pause(after: now - since))
+        }
     }
 
     private func leaderLost() {

@@ -86,7 +86,7 @@ package final class MasterNode: Sendable {
         let keys = try KeyService(directory: configuration.identityDirectory, restart: configuration.restart)
         replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.forComponent("etcd")))
         encryption = try ValueEncryption(configuration, replica, group: group, logger: logger)
-        let schema = SchemaTable()
+        let schema = SchemaTable.standard
         let metrics = MetricsRegistry()
         (self.metrics, self.group) = (metrics, group)
         var settings = try Self.serverSettings(configuration, identity, replica)
@@ -244,6 +244,9 @@ package final class MasterNode: Sendable {
             dataDirectory: configuration.storeDirectory, id: me.id, name: me.name, clusterID: cluster,
             initialPeers: configuration.peers, listenHost: configuration.listenHost, listenPort: configuration.peerPort,
             tls: try peerTLS(configuration, identity), logger: logger)
+        try result.useTimings(
+            heartbeatMilliseconds: configuration.heartbeatMilliseconds,
+            electionMilliseconds: configuration.electionMilliseconds)
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues

@@ -92,6 +92,8 @@ package struct BackendTable: Sendable {
     /// Whether a backend that is not marked as failed has failed its last probe. The next probe should then come soon.
     package var hasSuspectBackend: Bool { rows.values.contains { $0.state != .failed && $0.failures > 0 } }
 
+    var hasHealthyBackend: Bool { rows.values.contains(where: \.isHealthy) }
+
     /// Whether every backend is active and none is cut off.
     package var isSettled: Bool { rows.values.allSatisfy { $0.state == .active && !$0.isCutOff } }
 
@@ -185,7 +187,7 @@ package struct BackendTable: Sendable {
     /// Returns the failed backends whose connections must be closed now. Each is returned once per failure, and only
     /// while another backend is healthy.
     private mutating func selectBackendsToDisconnect() -> [Backend] {
-        guard rows.values.contains(where: \.isHealthy) else { return [] }
+        guard hasHealthyBackend else { return [] }
         let failedRows = rows.filter { $0.value.state == .failed && !$0.value.isDisconnected && !$0.value.isDraining }
         let selected = failedRows.keys.sorted()
         for backend in selected { rows[backend]?.isDisconnected = true }

@@ -69,6 +69,7 @@ extension Balancer {
         for backend in backends where healthByBackend[backend] == .failed {
             if await isRefusingConnections(backend) { refusing.append(backend) }
         }
+        closeStalledConnections(to: backends.filter { healthByBackend[$0] != .failed })
         let (failed, cutOff): ([Backend], [Backend]) = state.withLock { state in
             guard !state.isStopped else { return ([], []) }
             for connection in state.connections.values {
@@ -94,6 +95,18 @@ extension Balancer {
         }
         logCutOff(cutOff)
         disconnectFailed(failed)
+    }
+
+    private func closeStalledConnections(to answering: [Backend]) {
+        let cutoff: NIODeadline = .now() - configuration.stalledConnectionMax
+        let stalled: [Connection] = state.withLock { state in
+            let returned: [Backend] = answering.filter { state.table.state(of: $0) == .failed }
+            guard !returned.isEmpty else { return [] }
+            return state.connections.values.filter {
+                returned.contains($0.backend) && ($0.responseWait.waitingSince ?? .distantFuture) <= cutoff
+            }
+        }
+        for connection in stalled { connection.channel.close(promise: nil) }
     }
 
     private func checkHealth(_ backend: Backend, _ limit: TimeAmount) async -> BackendHealth {

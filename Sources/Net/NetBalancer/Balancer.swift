@@ -10,6 +10,11 @@ import Synchronization
 
 package struct BalancerConfiguration: Sendable {
     package var connectTimeout: TimeAmount = .milliseconds(500)
+    /// The time for a connection while no backend answers its probes quickly, as over a slow link.
+    package var connectTimeoutMax: TimeAmount = .seconds(3)
+    /// A connection that has waited this long for a failed backend is closed when that backend answers again. TCP would
+    /// repeat its lost bytes only many seconds later.
+    package var stalledConnectionMax: TimeAmount = .seconds(4)
     /// Time between rounds of probes while every backend is active and no client waits for one.
     package var idleProbeInterval: TimeAmount = .seconds(1)
     /// Time between rounds while a backend is failed or recovering.
@@ -158,9 +163,14 @@ package final class Balancer: Sendable {
     ) {
         guard let backend = candidates.first else { return joined.fail(ChannelError.ioOnClosedChannel) }
         let loop = connectGroup.next()
+        let timeout: TimeAmount = state.withLock { state in
+            max(
+                configuration.connectTimeout,
+                state.table.hasHealthyBackend ? state.probeTimeout.limit : configuration.connectTimeoutMax)
+        }
         loop.execute { [self] in
             ClientBootstrap(group: loop)
-                .connectTimeout(configuration.connectTimeout)
+                .connectTimeout(timeout)
                 .channelOption(.autoRead, value: false)
                 .channelOption(.allowRemoteHalfClosure, value: true)
                 .channelOption(.tcpOption(.tcp_nodelay), value: 1)

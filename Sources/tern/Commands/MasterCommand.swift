@@ -103,10 +103,22 @@ struct MasterCommand: AsyncParsableCommand {
     @Option(help: "How long Events are kept: 24h, or seconds.")
     var eventTtl = DurationArgument(seconds: 3600)
     @OptionGroup var controllers: ControllerArguments
-    @Option(help: "Seconds that pods tolerate a node that is not ready, unless they say otherwise.")
-    var defaultNotReadyTolerationSeconds = 10
-    @Option(help: "Seconds that pods tolerate a node that cannot be reached, unless they say otherwise.")
-    var defaultUnreachableTolerationSeconds = 10
+    @Option(
+        help: """
+            Seconds that pods tolerate a node that is not ready, unless they say otherwise. [default: 10 for replicas \
+            that can move, else 300]
+            """)
+    var defaultNotReadyTolerationSeconds: Int64?
+    @Option(
+        help: """
+            Seconds that pods tolerate a node that cannot be reached, unless they say otherwise. [default: 10 for \
+            replicas that can move, else 300]
+            """)
+    var defaultUnreachableTolerationSeconds: Int64?
+    @Option(help: "Milliseconds between the leader's heartbeats; the same on every master. [default: 50]")
+    var heartbeatInterval: Int?
+    @Option(help: "Milliseconds without a heartbeat before an election; the same on every master. [default: 150]")
+    var electionTimeout: Int?
     @Option(help: "An AdmissionConfiguration as kube-apiserver reads it, for Pod Security and EventRateLimit.")
     var admissionControlConfigFile: String?
     @Option(help: "none, or static: load balancers get addresses from --load-balancer-addresses.")
@@ -239,8 +251,9 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.hasSeccompDefault = podLimits.seccompDefault
         configuration.podProcessesMax = podLimits.podMaxPids
         try controllers.apply(to: &configuration, logger)
-        configuration.notReadyTolerationSeconds = Int64(defaultNotReadyTolerationSeconds)
-        configuration.unreachableTolerationSeconds = Int64(defaultUnreachableTolerationSeconds)
+        configuration.notReadyTolerationSeconds = defaultNotReadyTolerationSeconds
+        configuration.unreachableTolerationSeconds = defaultUnreachableTolerationSeconds
+        (configuration.heartbeatMilliseconds, configuration.electionMilliseconds) = (heartbeatInterval, electionTimeout)
         configuration.podSecurity = try podSecurity()
         configuration.tracing = try tracing.settings()
         configuration.serviceAccounts = try serviceAccounts.settings()

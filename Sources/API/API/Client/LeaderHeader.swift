@@ -3,7 +3,7 @@
 
 package enum LeaderHeader {
     package static let name = "tern-leader"
-    /// The header's values: the master knows a leader, or it knows none.
+    /// The header's values: the master knows a leader, or it knows none or cannot keep up with it.
     package static let known = "known"
     package static let none = "none"
 }

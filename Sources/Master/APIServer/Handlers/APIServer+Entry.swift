@@ -217,6 +217,7 @@ extension APIServer {
             certificate: certificate, bearerToken: hasInvalidCertificate ? "" : token, impersonation: impersonation,
             now: now)
         credentials.path = path
+        credentials.certificate?.fingerprint = peerCertificate?.fingerprintSHA256
         if let peerCertificate, !peerCertificate.userIDs.isEmpty {
             credentials.certificate?.userIDs = peerCertificate.userIDs
         }

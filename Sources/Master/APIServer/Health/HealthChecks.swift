@@ -24,6 +24,7 @@ struct HealthChecks: Sendable {
     static let livenessChecks = ["ping", "log", "etcd"]
     static let readinessChecks = ["ping", "log", "etcd", "etcd-readiness", "storage-space", "informer-sync", "shutdown"]
     private static let withheldReason = "reason withheld"
+    private static let trailingReason: String = "this master's disk hangs, or is far slower than the others'"
     private static let noSpaceReason =
         "writes that need room are refused: the store is at its limit, or too many masters' disks are nearly full"
 
@@ -48,6 +49,12 @@ struct HealthChecks: Sendable {
         let excluded = Set(exchange.request.queryAll("exclude"))
         guard root == "readyz" else {
             sendResults(exchange, root, names, singleCheck, excluded, failed: pluginFailures)
+            return true
+        }
+        // A read would wait for the disk.
+        if store.isTrailing {
+            let failed: [String: String] = ["etcd": Self.trailingReason, "etcd-readiness": Self.trailingReason]
+            sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
             return true
         }
         // Readiness needs a successful ReadIndex. The store's checks keep kube-apiserver's names, `etcd` and so on.
@@ -100,7 +107,9 @@ struct HealthChecks: Sendable {
 
     /// The headers that tell load balancers whether this master has a leader.
     private var leaderHeaders: [(String, String)] {
-        guard let since = store.leaderlessSince else { return [(LeaderHeader.name, LeaderHeader.known)] }
+        guard let since = store.leaderlessSince else {
+            return [(LeaderHeader.name, store.isTrailing ? LeaderHeader.none : LeaderHeader.known)]
+        }
         let headers = [(LeaderHeader.name, LeaderHeader.none)]
         return .now - since < Self.leaderlessGracePeriod ? headers : headers + [("retry-after", "1")]
     }

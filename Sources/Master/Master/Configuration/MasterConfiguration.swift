@@ -96,9 +96,12 @@ package struct MasterConfiguration: Sendable {
     package var nodeLifecycle = NodeLifecycleOptions()
     package var controllers = ControllerSettings()
     package var scheduler = SchedulerConfiguration()
-    /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints.
-    package var notReadyTolerationSeconds: Int64 = 10
-    package var unreachableTolerationSeconds: Int64 = 10
+    /// The default `tolerationSeconds` of pods for the `not-ready` and `unreachable` taints; nil for one by pod.
+    package var notReadyTolerationSeconds: Int64?
+    package var unreachableTolerationSeconds: Int64?
+    /// The store's timings in milliseconds; nil for the defaults.
+    package var heartbeatMilliseconds: Int?
+    package var electionMilliseconds: Int?
     /// Defaults and exemptions of Pod Security.
     package var podSecurity = PodSecurityConfiguration()
     /// Authentication, audit, priority and fairness.

@@ -97,6 +97,7 @@ package final class EncryptedStore: ReplicatedStore {
     }
 
     package var leaderlessSince: ContinuousClock.Instant? { store.leaderlessSince }
+    package var isTrailing: Bool { store.isTrailing }
     package var isLeaderless: Bool { store.isLeaderless }
     package var isBehind: Bool { store.isBehind }
     package var isQuarantined: Bool { store.isQuarantined }

@@ -24,6 +24,8 @@ package protocol ReplicatedStore: Sendable {
     var leaderlessSince: ContinuousClock.Instant? { get }
     /// Whether there has been no leader for longer than requests wait for one.
     var isLeaderless: Bool { get }
+    /// Whether this peer's disk hangs or is far slower than the others', so that its clients should go to them.
+    var isTrailing: Bool { get }
     /// Whether this peer lags too far behind to answer from memory.
     var isBehind: Bool { get }
     /// Whether this peer's state is missing or wrong: no read may use it before the peer has received a new one.
@@ -40,6 +42,7 @@ package protocol ReplicatedStore: Sendable {
 
 /// The default implementations, for a store without encryption.
 extension ReplicatedStore {
+    package var isTrailing: Bool { false }
     package var opener: (any ValueOpener)? { nil }
     package func sealed(_ txn: Txn) async throws(StatusError) -> Txn { txn }
     package func sealed(_ value: [UInt8], at key: Key) throws(StatusError) -> [UInt8] { value }
