@@ -37,6 +37,17 @@ struct ForwardedAnswerTests {
             ForwardedAnswer(decoding: try answer(name, records, code: code, authority: authority), to: question))
     }
 
+    @Test func `addresses come in varying order, with a short TTL`() throws {
+        let records = try (1...4).map { try Self.record("a.org", .a([192, 0, 2, UInt8($0)]), seconds: 3600) }
+        let (answer, query) = (try Self.forwarded("a.org", records), try DNSQuery(decoding: try Self.query("a.org")))
+        let sent = try (0..<100).map { _ in
+            let bytes = answer.shuffled().encoded(for: query, age: 1, bytesMax: 512)
+            return try #require(ForwardedAnswer(decoding: bytes, to: query.question)).answers
+        }
+        #expect(Set(sent).count > 1 && sent.allSatisfy { Set($0.map(\.data)) == Set(records.map(\.data)) })
+        #expect(sent[0].map(\.secondsToLive) == [29, 29, 29, 29])
+    }
+
     @Test func `the target of an SRV record is written in full`() throws {
         let name = "_sql._tcp.db.example.org"
         let target = try #require(DNSName("a.db.example.org"))

@@ -17,6 +17,7 @@ package enum DNSType {
     package static let cname: UInt16 = 5
     package static let soa: UInt16 = 6
     package static let ptr: UInt16 = 12
+    package static let mx: UInt16 = 15
     package static let txt: UInt16 = 16
     package static let aaaa: UInt16 = 28
     package static let srv: UInt16 = 33
@@ -37,6 +38,7 @@ enum DNSFlag {
     static let truncated: UInt16 = 0x0200
     static let recursionDesired: UInt16 = 0x0100
     static let recursionAvailable: UInt16 = 0x0080
+    static let authenticData: UInt16 = 0x0020
     static let checkingDisabled: UInt16 = 0x0010
     static let codeMask: UInt16 = 0x000f
 }
@@ -133,6 +135,8 @@ package struct DNSQuery: Hashable, Sendable {
     package var recursionDesired: Bool
     /// The client checks signatures itself (CD).
     package var checkingDisabled: Bool
+    /// The client wants to know whether the server has checked signatures (AD).
+    package var wantsAuthenticity: Bool
     package var question: DNSQuestion
     /// The question's name as received, because clients compare its case with that of their query.
     var nameBytes: [UInt8]
@@ -152,6 +156,7 @@ package struct DNSQuery: Hashable, Sendable {
         opcode = UInt8((flags & DNSFlag.opcodeMask) >> DNSFlag.opcodeShift)
         recursionDesired = (flags & DNSFlag.recursionDesired) != 0
         checkingDisabled = (flags & DNSFlag.checkingDisabled) != 0
+        wantsAuthenticity = (flags & DNSFlag.authenticData) != 0
         let questionCount = try reader.u16()
         let answerCount = Int(try reader.u16())
         let authorityCount = Int(try reader.u16())
@@ -191,6 +196,8 @@ package struct DNSResponse: Hashable, Sendable {
     package var authority: [DNSRecord]
     /// Records that the client will probably ask for next; left out when there is no room.
     package var additional: [DNSRecord]
+    /// Whether `answers` lacks records that a query over TCP would get.
+    package var isTruncated: Bool = false
 
     package init(
         code: UInt8 = DNSCode.noError, isAuthoritative: Bool = true, answers: [DNSRecord] = [],
@@ -226,7 +233,7 @@ package struct DNSResponse: Hashable, Sendable {
         flags |= UInt16(query.opcode) << DNSFlag.opcodeShift
         flags |= UInt16(code) & DNSFlag.codeMask
         if isAuthoritative { flags |= DNSFlag.authoritative }
-        if kept.count < answers.count { flags |= DNSFlag.truncated }
+        if isTruncated || kept.count < answers.count { flags |= DNSFlag.truncated }
         if query.recursionDesired { flags |= DNSFlag.recursionDesired }
         if query.checkingDisabled { flags |= DNSFlag.checkingDisabled }
         writer.u16(flags)
@@ -260,6 +267,7 @@ package func encodeDNSQuery(id: UInt16, _ question: DNSQuestion, onBehalfOf quer
     let flagsOffset = 3
     let additionalCountOffset = 11
     if query.checkingDisabled { bytes[flagsOffset] |= UInt8(DNSFlag.checkingDisabled) }
+    if query.wantsAuthenticity { bytes[flagsOffset] |= UInt8(DNSFlag.authenticData) }
     guard query.hasEDNS else { return bytes }
     bytes[additionalCountOffset] = 1
     return bytes + EDNS.record(udpBytes: EDNS.upstreamUDPBytes, extendedCode: 0, wantsSignatures: query.wantsSignatures)

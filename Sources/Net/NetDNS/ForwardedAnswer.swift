@@ -24,7 +24,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
     /// The server's answer did not fit into a UDP packet.
     package let isTruncated: Bool
     /// The message without its EDNS record.
-    private let bytes: [UInt8]
+    private var bytes: [UInt8]
     /// The records, each with its `Section`.
     private let records: [(section: Int, record: RawRecord)]
     /// The offset in `bytes` at which the question ends and the records begin.
@@ -111,13 +111,32 @@ package struct ForwardedAnswer: Hashable, Sendable {
         let nameRange = Self.headerBytes..<(questionEnd - Self.typeAndClassBytes)
         if query.nameBytes.count == nameRange.count { out.replaceSubrange(nameRange, with: query.nameBytes) }
         for (_, record) in records[..<kept] {
-            let remainingTTL = record.ttl > age ? record.ttl - age : 0
+            let remainingTTL = Self.remaining(record.ttl, age: age)
             // Overwrites the TTL, which is four big-endian bytes.
             for byteIndex in 0..<4 {
                 out[record.ttlOffset + byteIndex] = UInt8(truncatingIfNeeded: remainingTTL >> (24 - 8 * byteIndex))
             }
         }
         return out + edns
+    }
+
+    /// The TTL for a client. It is capped like the cache's own, so that pods follow a changed name as soon.
+    package static func remaining(_ ttl: UInt32, age: UInt32) -> UInt32 { max(min(ttl, secondsMax), age) - age }
+
+    /// The answer with each name's addresses in a random order, since most clients use only the first.
+    package func shuffled() -> ForwardedAnswer {
+        var result: ForwardedAnswer = self
+        for (type, length) in [(DNSType.a, 4), (DNSType.aaaa, 16)] {
+            let addresses: [RawRecord] = records.lazy.filter { $0.section == Section.answer }.map(\.record)
+                .filter { $0.type == type && $0.data.count == length }
+            guard addresses.count > 1 else { continue }
+            for ofOneName in Dictionary(grouping: addresses, by: \.owner).values {
+                for (place, source) in zip(ofOneName, ofOneName.shuffled()) {
+                    result.bytes.replaceSubrange(place.data, with: bytes[source.data])
+                }
+            }
+        }
+        return result
     }
 
     private static func setHeaderWord(_ index: Int, to value: UInt16, in message: inout [UInt8]) {
@@ -130,7 +149,7 @@ package struct ForwardedAnswer: Hashable, Sendable {
         kept == 0 ? questionEnd : records[kept - 1].record.data.upperBound
     }
 
-    /// The answer records of the types A, AAAA, CNAME and TXT, decoded so that they can be put into another message.
+    /// The answer records of the types A, AAAA, CNAME, MX, SRV and TXT, in a form that another message can hold.
     package var answers: [DNSRecord] {
         records.filter { $0.section == Section.answer }.compactMap { _, record in
             let content = Array(bytes[record.data])
@@ -143,6 +162,13 @@ package struct ForwardedAnswer: Hashable, Sendable {
             case DNSType.cname:
                 var reader = DNSReader(bytes).positioned(record.data.lowerBound)
                 do { data = .cname(try reader.name()) } catch { return nil }
+            case DNSType.mx, DNSType.srv:
+                // Numbers, then a name that may point into this message.
+                let numbers: ArraySlice<UInt8> = content.prefix(record.type == DNSType.mx ? 2 : 6)
+                var reader = DNSReader(bytes).positioned(record.data.lowerBound + numbers.count)
+                var writer = DNSWriter()
+                do { writer.name(try reader.name()) } catch { return nil }
+                data = .other(record.type, numbers + writer.bytes)
             default: return nil
             }
             return DNSRecord(name: record.owner, secondsToLive: record.ttl, data: data)

@@ -13,11 +13,13 @@ package struct AnswerCache: Sendable {
         var question: DNSQuestion
         var wantsSignatures: Bool
         var checkingDisabled: Bool
+        var wantsAuthenticity: Bool
 
         /// `query` supplies only the flags. `question` differs from its question when the target of an alias is
         /// resolved.
         package init(_ query: DNSQuery, _ question: DNSQuestion) {
             self.question = question
+            wantsAuthenticity = query.wantsAuthenticity
             (wantsSignatures, checkingDisabled) = (query.wantsSignatures, query.checkingDisabled)
         }
     }

@@ -124,6 +124,8 @@ final class DNSForwarder: Sendable {
         _ server: SocketAddress, _ bytes: [UInt8], _ makeWaiter: @escaping @Sendable () -> AnswerWaiter
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: loop)
+            // Some servers ignore the size that a query allows.
+            .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 16 << 10))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([DatagramPayloadCodec(server), makeWaiter()])

@@ -105,7 +105,7 @@ final class DNSResolver: Sendable {
     private func forward(_ request: DNSRequest) {
         ask(request.query.question, request) { answer, age in
             guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
-            request.reply(answer.encoded(for: request.query, age: age, bytesMax: request.bytesMax))
+            request.reply(answer.shuffled().encoded(for: request.query, age: age, bytesMax: request.bytesMax))
         }
     }
 
@@ -115,12 +115,14 @@ final class DNSResolver: Sendable {
         let question = DNSQuestion(name: target, type: request.query.question.type)
         ask(question, request) { answer, age in
             guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
-            let records = answer.answers.map { record in
+            let records = answer.shuffled().answers.map { record in
                 var record = record
-                record.secondsToLive -= min(age, record.secondsToLive)
+                record.secondsToLive = ForwardedAnswer.remaining(record.secondsToLive, age: age)
                 return record
             }
-            request.answer(DNSResponse(code: answer.code, answers: aliases + records))
+            var response = DNSResponse(code: answer.code, answers: aliases + records)
+            response.isTruncated = answer.isTruncated
+            request.answer(response)
         }
     }
 
