@@ -213,6 +213,8 @@ final class GRPCPinger: ChannelInboundHandler {
         switch event {
         case is StreamOpened:
             openStreams += 1
+            // The kernel reports the end of a Unix socket's peer, and grpc-go hangs up on a client that pings often.
+            if case .unixDomainSocket = context.remoteAddress { return }
             if timer == nil, let interval = configuration.pingInterval { schedule(context, interval) }
         case is StreamClosed:
             openStreams -= 1

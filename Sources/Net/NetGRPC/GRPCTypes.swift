@@ -48,8 +48,8 @@ package struct GRPCChannelConfiguration: Sendable {
     package var windowBytes = 1 << 20
     /// The limit on the HTTP/2 control frames of one connection in 30 seconds (grpc-go pings often).
     package var controlFramesMax = 100_000
-    /// The interval of PINGs while calls are open; nil sends none. A dead peer is detected after this interval plus the
-    /// PING timeout.
+    /// The interval of PINGs over TCP while calls are open; nil sends none. A dead peer is detected after this interval
+    /// plus the PING timeout.
     package var pingInterval: TimeAmount? = .seconds(10)
     package var pingTimeout: TimeAmount = .seconds(10)
     /// Creates the name resolver for each dial, on the dial's event loop; nil selects the system's resolver.

@@ -55,6 +55,9 @@ extension HTTP2Connection {
         case .ping: try receivePing(head, body)
         case .windowUpdate: try receiveWindowUpdate(head, body)
         case .push: throw HTTP2ConnectionError(.protocolError, "PUSH_PROMISE from a client")
+        case .priority where head.stream == 0, .goAway where head.stream != 0:
+            throw HTTP2ConnectionError(.protocolError, "stream \(head.stream)")
+        case .priority where head.length != 5: throw HTTP2ConnectionError(.frameSize, "PRIORITY")
         case .priority, .goAway, nil: try countControlFrame()
         }
         return true
@@ -191,7 +194,8 @@ extension HTTP2Connection {
         let fields = try input.decoder.decode(block.bytes)
         if let stream = streams[block.stream] {
             guard !stream.isInputEnded else { return try reject(stream, .streamClosed) }
-            guard block.isLast else { return try reject(stream, .protocolError) }
+            let hasPseudoHeader: Bool = fields.contains { $0.name.utf8.first == UInt8(ascii: ":") }
+            guard block.isLast, !hasPseudoHeader else { return try reject(stream, .protocolError) }
             stream.isInputEnded = true
             return endInput(of: stream)
         }

@@ -26,6 +26,7 @@ package struct HTTP2ConnectionError: Error {
 /// The identifiers in a SETTINGS frame (RFC 9113 §6.5.2).
 enum HTTP2SettingID {
     static let headerTableSize: UInt16 = 1
+    static let enablePush: UInt16 = 2
     static let maxConcurrentStreams: UInt16 = 3
     static let initialWindowSize: UInt16 = 4
     static let maxFrameSize: UInt16 = 5
@@ -94,6 +95,7 @@ struct HTTP2PeerSettings {
         case HTTP2SettingID.initialWindowSize:
             guard value <= UInt32(HTTP2.windowMax) else { throw HTTP2ConnectionError(.flowControl, "initial window") }
             window = Int(value)
+        case HTTP2SettingID.enablePush where value > 1: throw HTTP2ConnectionError(.protocolError, "ENABLE_PUSH")
         case HTTP2SettingID.maxFrameSize:
             // Only validated, because the server never sends frames above the smallest allowed value.
             guard (16_384...16_777_215).contains(value) else {

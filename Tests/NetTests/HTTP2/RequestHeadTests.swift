@@ -25,6 +25,11 @@ struct HTTP2RequestHeadTests {
         #expect(HTTP2RequestHead(HPACKHeaders(get + fields)) == nil)
     }
 
+    @Test func `split cookies are joined`() {
+        let head = HTTP2RequestHead(HPACKHeaders(get + [("cookie", "a=1"), ("x", "y"), ("cookie", "b=2")]))
+        #expect(head?.headers["cookie"] == ["a=1; b=2"])
+    }
+
     @Test(arguments: 0..<3) func `method, scheme and path are required`(_ missing: Int) {
         var fields = get
         fields.remove(at: missing)

@@ -18,10 +18,13 @@ package struct HTTP2RequestHead {
         var headers: [(String, String)] = []
         headers.reserveCapacity(fields.count)
         var contentLength: Int?
+        var cookies: [String] = []
         for (name, value, _) in fields {
             if name.utf8.first == UInt8(ascii: ":") {
                 // Pseudo-headers come first, and each comes once.
-                guard headers.isEmpty, Self.isValidValue(value, allowsWhitespace: false) else { return nil }
+                guard headers.isEmpty, cookies.isEmpty, Self.isValidValue(value, allowsWhitespace: false) else {
+                    return nil
+                }
                 switch name {
                 case ":method" where pseudo.method == nil: pseudo.method = value
                 case ":path" where pseudo.path == nil: pseudo.path = value
@@ -39,8 +42,10 @@ package struct HTTP2RequestHead {
                 guard let length = Int(value), length >= 0, (contentLength ?? length) == length else { return nil }
                 contentLength = length
             }
-            headers.append((name, value))
+            if name == "cookie" { cookies.append(value) } else { headers.append((name, value)) }
         }
+        // HTTP/2 may split the field, and HTTP/1.1 servers expect one (§8.2.3).
+        if !cookies.isEmpty { headers.append(("cookie", cookies.joined(separator: "; "))) }
         guard let method = pseudo.method else { return nil }
         let hasRequiredPseudoHeaders =
             method == "CONNECT"
