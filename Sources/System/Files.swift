@@ -249,13 +249,16 @@ package enum Files {
     }
 
     /// Returns the mount points below a directory, in the order in which they were mounted.
+    /// The paths begin with `directory`, also if it has symbolic links, which the kernel's list has resolved.
     package static func mountPoints(below directory: String) throws(FileError) -> [String] {
-        try text("/proc/self/mountinfo").split(separator: "\n").compactMap { line in
+        let prefix = ((realPath(directory) ?? directory) + "/").utf8
+        return try text("/proc/self/mountinfo").split(separator: "\n").compactMap { line in
             // The fifth field is the mount point.
             let fields = line.split(separator: " ")
             guard fields.count > 4 else { return nil }
             let path = unescapingOctal(fields[4])
-            return path.hasPrefix(directory + "/") ? path : nil
+            guard path.utf8.starts(with: prefix) else { return nil }
+            return directory + "/" + String(decoding: path.utf8.dropFirst(prefix.count), as: UTF8.self)
         }
     }
 

@@ -62,7 +62,8 @@ private func pod(_ uid: String, _ volume: JSON = ["persistentVolumeClaim": ["cla
         "apiVersion": "v1", "kind": "Pod",
         "metadata": ["name": .string(uid), "namespace": "default", "uid": .string(uid)],
         "spec": [
-            "containers": [["name": "c", "image": "i"]], "volumes": [named], "serviceAccountName": "robot",
+            "containers": [["name": "c", "image": "i", "volumeMounts": [["name": "data"]]]], "volumes": [named],
+            "serviceAccountName": "robot",
             "securityContext": ["fsGroup": 4711]
         ]
     ]
@@ -332,6 +333,49 @@ struct DriverVolumeTests {
         }
     }
 
+    @Test func `a volume for one pod goes to the next when the first has ended`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            _ = try await bench.client.patch(
+                .persistentVolumes, namespace: nil, name: "pv", subresource: nil, type: .merge,
+                ["spec": ["accessModes": ["ReadWriteOncePod"]]])
+            let life = try await bench.kubelet()
+            #expect(await life.run(.prepare, pod("a")) == .prepared)
+            #expect("\(await life.run(.prepare, pod("b")))".contains("already in use by another pod"))
+            #expect(await life.run(.release, pod("a")) == .released)
+            #expect(try bench.mounts() == [])
+            #expect(await life.run(.prepare, pod("b")) == .prepared)
+            await life.kill()
+        }
+    }
+
+    @Test func `an expansion that the driver refuses shows in the claim`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            #expect(await life.run(.prepare, pod("a")) == .prepared)
+            _ = try await bench.client.patch(
+                .persistentVolumes, namespace: nil, name: "pv", subresource: nil, type: .merge,
+                ["spec": ["capacity": ["storage": "2Gi"]]])
+            bench.driver.refuse(GRPCStatus(.outOfRange, "too large"))
+            #expect(await life.run(.refreshVolumes, pod("a")) == .refreshed)
+            let status = bench.client.object(.persistentVolumeClaims, "default", "c")?["status"]
+            #expect(status?["allocatedResourceStatuses", "storage"] == "NodeResizeInfeasible")
+            #expect(status?["conditions"]?[0]?["type"] == "NodeResizeError")
+            await life.kill()
+        }
+    }
+
+    @Test func `a volume that the driver refuses to stage is not unstaged`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            bench.driver.refuse(GRPCStatus(.invalidArgument, "no"))
+            #expect(await life.run(.prepare, pod("a")) != .prepared)
+            _ = bench.driver.takeLog()
+            #expect(await life.run(.cleanUp, pod("a")) == .cleaned)
+            #expect(bench.driver.takeLog() == [])
+            await life.kill()
+        }
+    }
+
     @Test func `an inline volume lives with its pod, and its driver gets the pod's tokens`() async throws {
         let spec: JSON = [
             "attachRequired": false, "volumeLifecycleModes": ["Ephemeral"], "podInfoOnMount": true,
@@ -364,8 +408,11 @@ struct DriverVolumeTests {
                 .persistentVolumes, namespace: nil, name: "pv", subresource: nil, type: .merge,
                 ["spec": ["volumeMode": "Block"]])
             let life = try await bench.kubelet()
-            let ready = try await life.executor.volumes.prepare(pod("a"), PodFacts())
             let container: JSON = ["name": "c", "volumeDevices": [["name": "data", "devicePath": "/dev/disk"]]]
+            var user = pod("a")
+            await #expect(throws: VolumeError.self) { try await life.executor.volumes.prepare(user, PodFacts()) }
+            user["spec", "containers"] = [container]
+            let ready = try await life.executor.volumes.prepare(user, PodFacts())
             let devices = try VolumeMounts.devices(container, volumes: ready)
             #expect(devices.map(\.container) == ["/dev/disk"] && devices.map(\.permissions) == ["mrw"])
             #expect(try #require(Files.status(devices[0].host)).hasFileType(S_IFCHR))

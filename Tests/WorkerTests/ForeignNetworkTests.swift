@@ -93,11 +93,16 @@ struct ForeignNetworkTests {
             let plugins = CNIPlugins(folder: folder, sources: sources)
             for _ in 0..<2 {
                 #expect(plugins.linkIntoOneDirectory(logger) == folder)
-                #expect(Files.names(in: folder) == ["bridge", "istio-cni", "ptp", "theirs", "vlan"])
+                #expect(Files.names(in: folder) == [".tern", "bridge", "istio-cni", "ptp", "theirs", "vlan"])
             }
             #expect(try Files.text("\(folder)/ptp") == "debian" && Files.text("\(folder)/vlan") == "fedora")
             #expect(try Files.text("\(folder)/bridge") == "theirs" && Files.text("\(root)/lib/bridge") == "debian")
             #expect(Files.readLink("\(folder)/theirs") == "/nowhere/else")
+            try Files.write("newer!", to: "\(root)/lib/ptp", mode: 0o755)
+            _ = plugins.linkIntoOneDirectory(logger)
+            // A pod that mounts only the folder has none of the distribution's files.
+            try Files.removeTree("\(root)/lib")
+            #expect(try Files.text("\(folder)/ptp") == "newer!")
         }
     }
 

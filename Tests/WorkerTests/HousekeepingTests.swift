@@ -18,8 +18,13 @@ func inScratch(_ body: (String) async throws -> Void) async throws {
     var template = Array("/tmp/kubelet-housekeeping-XXXXXX".utf8CString)
     guard let made = mkdtemp(&template) else { throw FileError("mkdtemp", "/tmp") }
     let directory = String(cString: made)
-    defer { do { try Files.removeTree(directory) } catch { Issue.record("\(error)") } }
+    defer { do { try unmountAndRemove(directory) } catch { Issue.record("\(error)") } }
     try await body(directory)
+}
+
+func unmountAndRemove(_ directory: String) throws {
+    for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) }
+    try Files.removeTree(directory)
 }
 
 struct LogRotationTests {

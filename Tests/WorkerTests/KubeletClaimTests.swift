@@ -38,7 +38,7 @@ struct KubeletClaimTests {
 
     @Test func `the directory of a provisioned volume is made once and keeps its content`() async throws {
         let root = try scratch()
-        defer { do { try Files.removeTree(root) } catch { Issue.record("\(error)") } }
+        defer { do { try unmountAndRemove(root) } catch { Issue.record("\(error)") } }
         let client = MemoryClient()
         Self.fill(client)
         let claimed = ClaimedVolumes(rootDirectory: root, client: client)
@@ -48,11 +48,16 @@ struct KubeletClaimTests {
         try Files.write("kept", to: ready.path + "/file")
         let again = try await claimed.prepare(Self.volume, claim: "c", Self.pod, group: nil)
         #expect(try Files.text(again.path + "/file") == "kept")
+        // Backup tools look here.
+        let mount = "/pods/u1/volumes/kubernetes.io~local-volume/pvc-1"
+        #expect(try Files.text(root + mount + "/file") == "kept")
+        try Files.link(root, at: root + "/link")
+        #expect(try Files.mountPoints(below: root + "/link") == [root + "/link" + mount])
     }
 
     @Test func `the files of a local volume belong to the group of the first pod that uses it`() async throws {
         let root = try scratch()
-        defer { do { try Files.removeTree(root) } catch { Issue.record("\(error)") } }
+        defer { do { try unmountAndRemove(root) } catch { Issue.record("\(error)") } }
         let disk = root + "/disk"
         try Files.makeDirectory(disk + "/deep")
         let client = MemoryClient()
@@ -70,10 +75,10 @@ struct KubeletClaimTests {
         }
         #expect(try await group(after: "u1", 1234) == 1234)
         #expect(try await group(after: "u2", 4321) == 1234)
-        try Files.removeTree(root + "/pods")
+        try unmountAndRemove(root + "/pods")
         #expect(try await group(after: "u3", nil) == 1234)
         #expect(try await group(after: "u4", 4321) == 1234)
-        try Files.removeTree(root + "/pods")
+        try unmountAndRemove(root + "/pods")
         #expect(try await group(after: "u5", 4321) == 4321)
     }
 
@@ -94,7 +99,7 @@ struct KubeletClaimTests {
 
     @Test func `a directory is removed when the Node says so, and then its name`() async throws {
         let root = try scratch()
-        defer { do { try Files.removeTree(root) } catch { Issue.record("\(error)") } }
+        defer { do { try unmountAndRemove(root) } catch { Issue.record("\(error)") } }
         let path = "\(root)/\(LocalStorage.folder)/pvc-1"
         try Files.makeDirectory(path + "/deep")
         let client = MemoryClient()

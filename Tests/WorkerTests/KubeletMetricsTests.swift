@@ -58,7 +58,8 @@ private struct MetricsBench {
             .persistentVolumes,
             ["metadata": ["name": "v"], "spec": ["claimRef": ["uid": "claim"], "hostPath": ["path": .string(path)]]])
         var pod = testPod([
-            "nodeName": "n", "containers": [["name": "c", "image": "i"]],
+            "nodeName": "n",
+            "containers": [["name": "c", "image": "i", "volumeMounts": [["name": "d", "mountPath": "/d"]]]],
             "volumes": [["name": "d", "persistentVolumeClaim": ["claimName": "data"]]]
         ])
         pod["status"] = ["phase": "Pending"]

@@ -21,6 +21,8 @@ struct PodStage {
     var refusal: PodRefusal?
     /// Removals of dead records that fail.
     var keepsRecords = false
+    var keepsVolumes = false
+    var releases = 0
     private var serial = 0
 
     init(_ pod: JSON, wallClockOffset: Nanoseconds = 0, allocation: PodAllocation? = nil) {
@@ -70,6 +72,9 @@ struct PodStage {
             finish(
                 .probed(name: name, id: id, kind: kind, isSuccess: isSuccess, message: "no"),
                 "probe \(kind.rawValue) \(isSuccess)")
+        case .release:
+            releases += 1
+            finish(keepsVolumes ? .releaseFailed : .released, nil)
         case .cleanUp: finish(remains.isEmpty ? .cleaned : .cleanedPartly(message: remains), "clean up")
         case .removeLeftoverSandboxes:
             finish(remains.isEmpty ? .cleaned : .cleanedPartly(message: remains), "remove remains")

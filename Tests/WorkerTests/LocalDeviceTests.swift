@@ -77,7 +77,8 @@ struct LocalDeviceTests {
             #expect(try await bench.prepare("a", group: 70) == first)
             let (second, reader) = (try await bench.prepare("b"), try await bench.prepare("c", isReadOnly: true))
             #expect(reader.isReadOnly && !second.isReadOnly)
-            #expect(try bench.mounts() == [first.path, second.path, reader.path])
+            #expect(
+                try bench.mounts().filter { !$0.contains("local-volume") } == [first.path, second.path, reader.path])
             for one in [second, reader] { #expect(try Files.text(one.path + "/file") == "kept") }
             try bench.endPods()
             let later = try await bench.prepare("d")

@@ -26,7 +26,7 @@ struct LostContainerTests {
         var life = PodLife(pod: pod, hostIPs: ["10.0.0.1"], now: 1)
         life.observe(ObservedPod(containers: [ObservedContainer(status: status, sandboxID: "s")]))
         life.observe(ObservedPod())
-        #expect(life.decide(now: 2).actions.isEmpty)
+        #expect(life.decide(now: 2).actions == [.release])
         #expect(life.phase == (exitCode == 0 ? "Succeeded" : "Failed"))
     }
 }

@@ -60,6 +60,15 @@ struct NetworkVolumeTests {
         return try await volumes.prepare(testPod(["volumes": [volume]]), PodFacts())["v"]
     }
 
+    @Test func `an item's path may have dots and double slashes`() async throws {
+        try await inScratch { root in
+            let item: JSON = ["path": "./a//b", "fieldRef": ["fieldPath": "metadata.name"]]
+            let volume: JSON = ["name": "v", "downwardAPI": ["items": [item]]]
+            let ready = try #require(try await prepare(volume, MemoryClient(), Programs(.init(status: 0)), root))
+            #expect(try Files.text(ready.path + "/a/b") == "web")
+        }
+    }
+
     @Test func `a share is mounted by the machine's own program`() async throws {
         try await inScratch { root in
             let programs = Programs(.init(status: 0))

@@ -35,6 +35,17 @@ struct ObjectCacheTests {
         cache.watchOnly([])
     }
 
+    @Test func `an object without a watch is read anew for each use, and remembered for an outage`() async throws {
+        let client = MemoryClient()
+        let cache = ObjectCache(client: client)
+        for value in ["one", "two"] {
+            put(client, value)
+            #expect(text(try await cache.get(name)) == value)
+        }
+        client.setAway(true)
+        #expect(text(try await cache.get(name)) == "two")
+    }
+
     @Test func `an object that was never read cannot be read while the API is unreachable`() async {
         let client = MemoryClient()
         client.setAway(true)

@@ -224,7 +224,7 @@ struct ClaimedDirectoryTests {
             #expect(try Files.text(path + "/file") == "kept")
             #expect(client.object(.nodes, "", "w1").map(LocalStorage.removals) == ["pvc-1"])
             // As after the pod's last container.
-            try Files.removeTree(root + "/pods/u1")
+            try unmountAndRemove(root + "/pods/u1")
             try await eventually { client.object(.nodes, "", "w1").map(LocalStorage.removals) == [] }
             #expect(!Files.exists(path))
         }

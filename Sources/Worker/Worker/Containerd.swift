@@ -159,7 +159,6 @@ package struct Containerd: Sendable {
               restrict_oom_score_adj = \(!capabilities.canLowerOOMScores)
               disable_apparmor = \(!capabilities.hasAppArmor)
               enable_selinux = \(capabilities.hasSELinux)
-              netns_mounts_under_state_dir = true
               enable_cdi = true
               stream_server_address = "127.0.0.1"
               stream_server_port = "0"

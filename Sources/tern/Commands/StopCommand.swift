@@ -39,6 +39,7 @@ struct StopCommand: ParsableCommand {
         if let runtime = settings["--container-runtime-endpoint"] {
             // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
+            try WorkerTeardown.unmountPersistentVolumes()
             return printLine("the containers go on in \(runtime): stop them there")
         }
         // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.

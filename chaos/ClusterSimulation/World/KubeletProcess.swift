@@ -156,6 +156,7 @@ final class KubeletProcess: @unchecked Sendable {
         case .probe(let name, let id, let kind, _):
             return .probed(
                 name: name, id: id, kind: kind, isSuccess: runtime.container(id)?.isReady == true, message: "")
+        case .release: return .released
         case .cleanUp, .removeLeftoverSandboxes:
             // The next status of the node tells that the volume is free.
             runtime.removePod(context.spec.uid)

@@ -190,7 +190,7 @@ extension PodExecutor {
         do {
             var readyVolume = ReadyVolume(
                 path: try await imageMounts.mount(image.id, volume: volume, uid: uid), isReadOnly: true,
-                isPodExclusive: false)
+                isRelabelled: false)
             readyVolume.isImmutable = true
             return readyVolume
         } catch {
@@ -211,13 +211,13 @@ extension PodExecutor {
             let text = HostsFile.text(
                 context.pod, podIPs: context.ips, hostFile: hostText, domain: configuration.clusterDomain)
             try Files.writeInPlace(Array(text.utf8), to: directory + "/etc-hosts")
-            mounts.append(ContainerMount(containerPath: "/etc/hosts", hostPath: directory + "/etc-hosts"))
+            mounts.append(VolumeMounts.managedFile(directory + "/etc-hosts", at: "/etc/hosts"))
         }
         let messageFile = messages.path(podUID: context.spec.uid, container: spec.name, attempt: attempt)
         try Files.makeDirectory(Files.parent(of: messageFile))
         try Files.writeInPlace([], to: messageFile, mode: 0o666)
         let path = spec.json["terminationMessagePath"]?.string?.nonEmpty ?? ContainerSettings.terminationPathDefault
-        mounts.append(ContainerMount(containerPath: path, hostPath: messageFile))
+        mounts.append(VolumeMounts.managedFile(messageFile, at: path))
     }
 
     /// Starts the container and runs its postStart hook.
@@ -309,7 +309,7 @@ extension PodExecutor {
     private func linkLog(_ id: String, _ config: ContainerConfig, _ sandbox: SandboxConfig, _ context: PodContext) {
         do throws(FileError) {
             try Files.makeDirectory(configuration.containerLogsDirectory)
-            try Files.link("\(sandbox.logDirectory)/\(config.logPath)", at: logLink(id, config.name, context))
+            try Files.link("\(sandbox.logDirectory)/\(config.logPath)", at: logLink(id, config.name, context.spec))
         } catch {
             logger.warning("failed to create the link to a container's log", metadata: ["error": "\(error)"])
         }

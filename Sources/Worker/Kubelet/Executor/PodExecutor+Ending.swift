@@ -33,9 +33,9 @@ extension PodExecutor {
 
     // MARK: containers
 
-    func removeContainer(_ name: String, _ id: String, _ context: PodContext) async -> PodOutcome {
+    func removeContainer(_ name: String, _ id: String, _ pod: PodSpec) async -> PodOutcome {
         do throws(RuntimeError) {
-            removeLog(of: try await runtime.containerStatus(id), context)
+            removeLog(of: try await runtime.containerStatus(id), pod)
             try await runtime.removeContainer(id)
         } catch  where !error.isNotFound {
             logger.info("failed to remove a dead container", metadata: ["id": "\(id)", "error": "\(error)"])
@@ -47,7 +47,7 @@ extension PodExecutor {
     }
 
     /// Removes a container's log with its rotated files, the link to it, and the termination message.
-    private func removeLog(of status: ContainerStatus, _ context: PodContext) {
+    private func removeLog(of status: ContainerStatus, _ pod: PodSpec) {
         do throws(FileError) {
             let (directory, name) = (Files.parent(of: status.logPath), Files.lastComponent(status.logPath))
             if !name.isEmpty && Files.isDirectory(directory) {
@@ -56,9 +56,9 @@ extension PodExecutor {
                     try folder.remove(file)
                 }
             }
-            try Files.remove(logLink(status.id, status.name, context))
+            try Files.remove(logLink(status.id, status.name, pod))
             try Files.remove(
-                messages.path(podUID: context.spec.uid, container: status.name, attempt: status.attempt))
+                messages.path(podUID: pod.uid, container: status.name, attempt: status.attempt))
         } catch {
             logger.warning(
                 "failed to remove a dead container's log", metadata: ["id": "\(status.id)", "error": "\(error)"])
@@ -66,20 +66,49 @@ extension PodExecutor {
     }
 
     /// Returns the path of the symbolic link to a container's log.
-    func logLink(_ id: String, _ name: String, _ context: PodContext) -> String {
-        "\(configuration.containerLogsDirectory)/\(context.spec.name)_\(context.spec.namespace)_\(name)-\(id).log"
+    func logLink(_ id: String, _ name: String, _ pod: PodSpec) -> String {
+        "\(configuration.containerLogsDirectory)/\(pod.name)_\(pod.namespace)_\(name)-\(id).log"
     }
 
     // MARK: the pod
+
+    /// The time limit for removing a pod's volumes. A large emptyDir takes long, and a dead NFS server for ever.
+    private static let removalSecondsMax: Int64 = 3600
+
+    /// Frees what an ended pod holds. Its containers and logs stay.
+    func release(_ context: PodContext) async -> PodOutcome {
+        do {
+            try await releaseHoldings(context.spec.uid)
+            dropCachedState(context.spec.uid)
+            try await removeCgroups(uid: context.spec.uid)
+            return .released
+        } catch {
+            logger.warning(
+                "failed to free an ended pod's volumes or cgroup",
+                metadata: ["pod": "\(context.spec.fullName)", "error": "\(error)"])
+            return .releaseFailed
+        }
+    }
+
+    private func releaseHoldings(_ uid: String) async throws {
+        for id in try await sandboxIDs(uid) { try await runtime.stopSandbox(id) }
+        // First, so that a driver that does not answer cannot keep a full disk full.
+        try await TimedFileOperation.run("remove", "the emptyDirs of pod \(uid)", seconds: Self.removalSecondsMax) {
+            try self.volumes.removeEmptyDirs(uid: uid)
+        }
+        try await claims.release(pod: uid)
+        try await imageMounts.release(uid: uid)
+        try await driverVolumes.release(uid: uid)
+        try await TimedFileOperation.run("remove", "the volumes of pod \(uid)", seconds: Self.removalSecondsMax) {
+            try self.volumes.removeVolumes(uid: uid)
+        }
+    }
 
     /// Stops the pod's sandboxes, and releases its devices, volumes, user IDs and logs.
     func cleanUp(_ context: PodContext) async -> PodOutcome {
         let uid = context.spec.uid
         do {
-            for id in try await sandboxIDs(uid) { try await runtime.stopSandbox(id) }
-            try await claims.release(pod: uid)
-            try await imageMounts.release(uid: uid)
-            try await driverVolumes.release(uid: uid)
+            try await releaseHoldings(uid)
             try volumes.tearDown(uid: uid)
             users.release(uid)
             try removeLogs(context)

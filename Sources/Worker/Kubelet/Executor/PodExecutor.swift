@@ -197,9 +197,10 @@ package final class PodExecutor: Sendable {
         case .killContainer(let name, let id, let grace, let reason):
             return await killContainer(name, id, grace, reason, context)
         case .callHook(let name, let id, let grace): return await runPreStopHook(name, id, grace, context)
-        case .removeContainer(let name, let id): return await removeContainer(name, id, context)
+        case .removeContainer(let name, let id): return await removeContainer(name, id, context.spec)
         case .resize(let updates): return await resize(updates, context)
         case .probe(let name, let id, let kind, let ip): return await probe(name, id, kind, ip, context)
+        case .release: return await release(context)
         case .cleanUp: return await cleanUp(context)
         case .removeLeftoverSandboxes: return await removeLeftoverSandboxes(context)
         case .deleteFromAPI: return await PodStatusWriter(client: client).finish(context)
@@ -289,7 +290,7 @@ package final class PodExecutor: Sendable {
             do { try await claims.prepare(context.pod) } catch {
                 return .claimsFailed(message: (error as? VolumeError)?.message ?? "\(error)")
             }
-            let ready = try await volumes.prepare(context.pod, podFacts(context))
+            let ready = try await volumes.prepare(context.pod, podFacts(context), only: context.spec.usedVolumes)
             readyVolumes.withLock { $0[context.spec.uid] = ready }
             return .prepared
         } catch {
@@ -308,6 +309,7 @@ package final class PodExecutor: Sendable {
 
     private func refreshVolumes(_ context: PodContext) async -> PodOutcome {
         for problem in await volumes.refresh(context.pod, podFacts(context)) {
+            if let reason = problem.eventReason { recordEvent(context, nil, isWarning: true, reason, problem.message) }
             logger.warning(
                 "failed to update a volume",
                 metadata: ["pod": "\(context.spec.fullName)", "error": "\(problem.message)"])

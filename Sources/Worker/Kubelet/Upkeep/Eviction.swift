@@ -2,6 +2,7 @@
 // resource, the pod that exceeds its requests most. Order, messages and conditions follow Kubernetes, and critical pods
 // are never evicted. No I/O: usage and time are arguments.
 import API
+import CRI
 import NodeHost
 import Pods
 
@@ -83,7 +84,19 @@ package struct Eviction: Sendable {
     }
 
     /// The signals below their thresholds, memory first.
-    private func shortages(_ stats: NodeStats) -> [Shortage] {
+    private func shortages(_ stats: NodeStats) -> [Shortage] { podMemoryShortage(stats) + machineShortages(stats) }
+
+    /// The threshold for memory also holds below the limit of all pods' cgroup, at which the kernel would kill.
+    private func podMemoryShortage(_ stats: NodeStats) -> [Shortage] {
+        guard let amount = thresholds.amounts[.memory],
+            let pods = stats.systemContainers.first(where: { $0.name == "pods" }), pods.limits.memoryLimitBytes > 0
+        else { return [] }
+        let limit: Int64 = pods.limits.memoryLimitBytes
+        let (threshold, available) = (amount.value(forCapacity: limit), max(0, limit - pods.group.workingSetBytes))
+        return available < threshold ? [Shortage(signal: .memory, threshold: threshold, available: available)] : []
+    }
+
+    private func machineShortages(_ stats: NodeStats) -> [Shortage] {
         EvictionThresholds.Signal.allCases.compactMap { signal in
             guard let amount = thresholds.amounts[signal] else { return nil }
             let (available, capacity): (Int64, Int64) =

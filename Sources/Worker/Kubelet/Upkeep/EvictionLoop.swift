@@ -1,5 +1,5 @@
 // Checks every ten seconds whether pods or the node exceed their limits, and tells the kubelet's loop which pods to
-// evict. On a full disk, unused images are removed first. It also frees the emptyDir volumes of ended pods.
+// evict. On a full disk, dead containers and unused images are removed first.
 import API
 import CRI
 import Logging
@@ -42,29 +42,37 @@ final class EvictionLoop: Sendable {
         }
     }
 
-    /// Frees the emptyDir volumes of evicted and finished pods. A failure is retried at the next check.
-    private func freeEmptyDirs() async {
-        let ended = await loop.query { pods in pods.uids.filter { pods.life($0)?.isKeptAfterEnd == true } } ?? []
-        let volumes = executor.volumes
-        for uid in ended where volumes.hasEmptyDirs(uid: uid) {
-            do {
-                try await TimedFileOperation.run("remove", "the emptyDir volumes of pod \(uid)") {
-                    try volumes.removeEmptyDirs(uid: uid)
-                }
-            } catch {
-                logger.info("failed to free an ended pod's volumes", metadata: ["uid": "\(uid)", "error": "\(error)"])
+    /// Removes the containers of ended pods, with their files and logs. Returns whether it removed any.
+    private func removeContainers(ofPods isChosen: @escaping @Sendable (JSON) -> Bool) async -> Bool {
+        let lives: [PodLife]? = await loop.query { pods in
+            pods.uids.compactMap { pods.life($0) }.filter { isChosen($0.apiPod) }
+        }
+        var hasRemovedAny: Bool = false
+        for life in lives ?? [] {
+            for container in life.removableContainers {
+                // Asking first tells a removal from a container that was gone already.
+                guard await executor.observeContainer(container.id, "") != nil else { continue }
+                let outcome: PodOutcome = await executor.removeContainer(container.name, container.id, life.spec)
+                if case .containerRemoved = outcome { hasRemovedAny = true }
             }
         }
+        return hasRemovedAny
+    }
+
+    /// Frees disk space that no running pod needs. Returns whether there was any.
+    private func reclaimDisk() async -> Bool {
+        let hasRemovedContainers: Bool = await removeContainers { _ in true }
+        return await housekeeping.removeUnusedImages() || hasRemovedContainers
     }
 
     private func check() async {
-        await freeEmptyDirs()
+        _ = await removeContainers { $0["status", "reason"] == "Evicted" }
         do throws(RuntimeError) {
             let usage = try await stats.collect()
             var decision = eviction.withLock { $0.decide(usage, mayFreeImages: true, now: Clock.steady()) }
             if let shortage = decision.shortage {
                 recordWarning("EvictionThresholdMet", "Attempting to reclaim \(shortage)")
-                if decision.shouldRemoveImages, await !housekeeping.removeUnusedImages() {
+                if decision.shouldRemoveImages, await !reclaimDisk() {
                     decision = eviction.withLock { $0.decide(usage, mayFreeImages: false, now: Clock.steady()) }
                 }
             }

@@ -94,10 +94,15 @@ package final class ShutdownManager: Sendable {
             logger.notice("terminating pods before the shutdown", metadata: ["pods": "\(pods.count)"])
             for uid in pods { loop.evict(uid, ShutdownPlan.terminationCause(group)) }
             let deadline = Clock.steady() &+ .seconds(group.seconds)
-            while Clock.steady() < deadline, await loop.query({ !$0.active.isDisjoint(with: pods) }) ?? false {
+            while Clock.steady() < deadline, await holdVolumes(pods) {
                 do { try await Task.sleep(for: Self.checkInterval) } catch { return }
             }
         }
+    }
+
+    /// Whether one of the pods still runs or has volumes, which no other node could attach after the shutdown.
+    private func holdVolumes(_ uids: [String]) async -> Bool {
+        await loop.query { pods in uids.contains { pods.life($0)?.holdsVolumes == true } } ?? false
     }
 
     private func recordEvent(_ message: String) {

@@ -27,7 +27,9 @@ package struct LogRotation: Sendable {
         guard !name.isEmpty else { return }
         do {
             let folder = try LogFile.folder(of: path)
-            guard let file = folder.status(name), file.hasFileType(S_IFREG), file.size > bytesMax else { return }
+            // The runtime would write on into a file that someone has removed.
+            guard let file = folder.status(name) else { return try await runtime.reopenLog(status.id) }
+            guard file.hasFileType(S_IFREG), file.size > bytesMax else { return }
             await compressOld(name, in: folder)
             // The suffix is the time as `YYYYMMDD-hhmmss`.
             let stamp = String(TimeText.text(now).filter(\.isNumber))

@@ -66,7 +66,8 @@ package final class OperationMetrics: Sendable {
         switch action {
         case .prepare, .runSandbox, .startContainer: type = "create"
         case .refreshVolumes, .resize: type = "update"
-        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .cleanUp, .removeLeftoverSandboxes,
+        case .stopSandbox, .removeSandbox, .killContainer, .removeContainer, .release, .cleanUp,
+            .removeLeftoverSandboxes,
             .deleteFromAPI:
             type = "terminate"
         case .callHook, .probe, .event, .cancelStart: return

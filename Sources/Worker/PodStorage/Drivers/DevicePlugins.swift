@@ -3,6 +3,7 @@
 // device.
 import API
 import CRI
+import Glibc
 import Logging
 import NIOCore
 import NetGRPC
@@ -54,7 +55,7 @@ package final class DevicePlugins: Sendable {
 
     // MARK: plugins
 
-    /// Listens until the task is cancelled. Plugins register again when the kubelet's socket is recreated.
+    /// Listens until the task is cancelled. Plugins register again when their own or the kubelet's socket is removed.
     package func run() async {
         let path = directory + "/kubelet.sock"
         var configuration = GRPCServerConfiguration(address: .unix(path: path))
@@ -63,6 +64,8 @@ package final class DevicePlugins: Sendable {
         let server = GRPCServer(configuration: configuration, service: RegistrationService(self), group: group)
         do {
             try Files.makeDirectory(directory, mode: 0o750)
+            for file in try Files.list(directory).map({ "\(directory)/\($0)" })
+            where Files.linkStatus(file)?.hasFileType(S_IFSOCK) == true { try Files.remove(file) }
             _ = try await server.start()
         } catch {
             return logger.error("failed to listen for device plugin registrations", metadata: ["error": "\(error)"])

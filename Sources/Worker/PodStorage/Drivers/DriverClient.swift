@@ -34,7 +34,9 @@ struct DriverClient: Sendable {
     }
 
     private static func volumeError(_ status: GRPCStatus) -> VolumeError {
-        VolumeError(RuntimeError(code: status.code.rawValue, message: status.message).rpcDescription)
+        var error = VolumeError(RuntimeError(code: status.code.rawValue, message: status.message).rpcDescription)
+        error.code = status.code
+        return error
     }
 
     /// The result of `NodeUnpublishVolume` or `NodeUnstageVolume`.

@@ -14,6 +14,8 @@ package struct DriverLedger: Sendable, Equatable {
     /// Records that a pod uses the volume. `isAttached` says that its driver requires an attachment.
     package mutating func addUser(_ volume: String, by pod: String, isAttached: Bool) {
         users[volume, default: []].insert(pod)
+        // The driver may have stopped requiring attachments while the pod waited for one.
+        if !isAttached && users[volume] == [pod] && !staged.contains(volume) { attached.remove(volume) }
         if isAttached { attached.insert(volume) }
     }
 
@@ -35,6 +37,8 @@ package struct DriverLedger: Sendable, Equatable {
         staged.remove(volume)
         dropAttachmentIfUnused(volume)
     }
+
+    func hasUser(_ pod: String) -> Bool { users.values.contains { $0.contains(pod) } }
 
     package func isUsed(_ volume: String) -> Bool { users[volume] != nil }
 

@@ -13,8 +13,9 @@ extension DriverVolumes {
             do {
                 try await refresh(mountedVolume, pod, group)
             } catch {
-                let text = (error as? VolumeError)?.message ?? "\(error)"
-                errors.append(VolumeError("volume \"\(mountedVolume.volume.name)\": \(text)"))
+                var problem: VolumeError = error as? VolumeError ?? VolumeError("\(error)")
+                problem.message = "volume \"\(mountedVolume.volume.name)\": \(problem.message)"
+                errors.append(problem)
             }
         }
         return errors
@@ -39,18 +40,37 @@ extension DriverVolumes {
     /// status.
     func expandIfResized(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws
     {
-        let claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
+        var claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
         guard let size = persistentVolume["spec", "capacity", "storage"], let bytes = Amount.units(size),
             let reportedBytes = Amount.units(claim["status", "capacity", "storage"]), bytes > reportedBytes
         else { return }
-        try await driver.expand(
-            volume, at: paths.published(volume, to: pod.uid) + "/mount", staging: stagingPath(of: volume, driver),
-            bytes: bytes, secrets: try await secrets(volume.expandSecret))
-        _ = try await client.patch(
-            .persistentVolumeClaims, namespace: pod.namespace, name: claimName, subresource: "status", type: .merge,
-            Self.resizedStatusPatch(of: claim, to: size))
+        let step = NodeResize(rawValue: claim["status", "allocatedResourceStatuses", "storage"]?.string ?? "")
+        // The volume keeps its size and stays usable, until the user asks for another size.
+        if step == .infeasible { return }
+        if step == .pending { claim = try await patchStatus(of: claim, NodeResize.inProgress.patch(of: claim)) }
+        let secrets: [String: String] = try await secrets(volume.expandSecret)
+        do throws(VolumeError) {
+            try await driver.expand(
+                volume, at: paths.published(volume, to: pod.uid) + "/mount", staging: stagingPath(of: volume, driver),
+                bytes: bytes, secrets: secrets)
+        } catch {
+            if error.isFinal {
+                let next = NodeResize(after: error, of: claim, bytes: bytes)
+                _ = try await patchStatus(of: claim, next.patch(of: claim, failure: error.message))
+            }
+            var failure: VolumeError = error
+            failure.eventReason = "VolumeResizeFailed"
+            throw failure
+        }
+        _ = try await patchStatus(of: claim, Self.resizedStatusPatch(of: claim, to: size))
         logger.notice("expanded a volume", metadata: ["volume": "\(volume.name)", "bytes": "\(bytes)"])
+    }
+
+    private func patchStatus(of claim: JSON, _ patch: JSON) async throws(StatusError) -> JSON {
+        try await client.patch(
+            .persistentVolumeClaims, namespace: claim.namespace, name: claim.name, subresource: "status", type: .merge,
+            patch)
     }
 
     /// The patch for a claim's status after a resize: it sets the new size and removes the resize conditions.

@@ -104,7 +104,7 @@ package final class DriverVolumes: Sendable {
             self.state.withLock {
                 $0.mounted[pod.uid, default: [:]][volume.name] = MountedVolume(volume: volume, claim: claim)
             }
-            var ready = ReadyVolume(path: target, isReadOnly: volume.isReadOnly, isPodExclusive: false)
+            var ready = ReadyVolume(path: target, isReadOnly: volume.isReadOnly, isRelabelled: !volume.isReadOnly)
             ready.isDevice = volume.capability.isBlock
             return ready
         }
@@ -134,9 +134,14 @@ package final class DriverVolumes: Sendable {
         state.withLock { $0.ledger.addUser(volume.key, by: pod.uid, isAttached: isAttached) }
         let context = isAttached ? try await waitForAttachment(of: volume) : [:]
         var record = DriverRecord(volume, node: nodeName, isAttached: isAttached)
+        let isNew: Bool = !Files.exists(directory)
         try record.write(to: directory)
         if driver.capabilities.contains(.staging) && !volume.isEphemeral {
-            try await stage(volume, driver, record, context, group)
+            do { try await stage(volume, driver, record, context, group) } catch let error as VolumeError {
+                // Nothing was published, so the driver gets no call to undo it.
+                if isNew { try DriverPaths.unmountAndRemove(directory) }
+                throw error
+            }
         }
         try await publish(volume, in: directory, for: pod, driver, policy, context, group)
         if let claim, driver.capabilities.contains(.expansion) { try await expandIfResized(volume, claim, pod, driver) }
@@ -157,13 +162,24 @@ package final class DriverVolumes: Sendable {
     ) async throws {
         guard !state.withLock({ $0.staged.contains(volume.key) }) else { return }
         let directory = paths.staged(volume.driver, volume.handle)
+        let isNew: Bool = !Files.exists(directory)
         try record.write(to: directory)
         state.withLock { $0.ledger.stage(volume.key, isAttached: !record.attachment.isEmpty) }
         let path = directory + "/globalmount"
         if try !Self.isMounted(path, directory) { try Files.makeDirectory(path, mode: 0o750) }
-        try await driver.stage(
-            volume, at: path, context, secrets: try await secrets(volume.stageSecret),
-            group: driver.capabilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+        let secrets: [String: String] = try await secrets(volume.stageSecret)
+        do throws(VolumeError) {
+            try await driver.stage(
+                volume, at: path, context, secrets: secrets,
+                group: driver.capabilities.contains(.mountGroup) ? group.map(Int64.init) : nil)
+        } catch {
+            // A volume that the driver has refused from the start needs no unstaging.
+            if error.isFinal, isNew, try Files.mountPoints(below: directory).isEmpty {
+                try DriverPaths.unmountAndRemove(directory)
+                state.withLock { $0.ledger.unstage(volume.key) }
+            }
+            throw error
+        }
         state.withLock { _ = $0.staged.insert(volume.key) }
     }
 
@@ -272,11 +288,13 @@ extension DriverVolumes {
             }
         }
         let inUseBefore = inUse
+        let mayHaveStaged: Bool = state.withLock { $0.ledger.hasUser(uid) }
         state.withLock { state in
             state.ledger.removeUser(all: uid)
             state.mounted[uid] = nil
         }
         if inUseBefore != inUse { await reportInUse() }
+        if mayHaveStaged { await releaseUnused() }
     }
 
     /// Unstages the volumes that no pod uses. A killed kubelet or an unresponsive driver leaves them behind.

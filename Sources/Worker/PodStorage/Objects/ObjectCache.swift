@@ -1,6 +1,6 @@
 // A cache of the ConfigMaps and Secrets that this node's pods use. Each one that is mounted as a volume has its own
-// watch, because a node may read only the objects that its pods reference. Others are fetched on demand and cached
-// briefly. While the API is unreachable, the last known value is used, so containers can still restart.
+// watch, because a node may read only the objects that its pods reference. Others are fetched for each
+// use. While the API is unreachable, the last known value is used, so containers can still restart.
 import API
 import Pods
 import Synchronization
@@ -13,7 +13,6 @@ package struct KeyedObject: Sendable, Equatable {
 }
 
 package final class ObjectCache: Sendable {
-    package static let timeToLive: Nanoseconds = .seconds(10)
     package static let entriesMax = 4096
     /// The maximum number of watched objects; further ones are read again periodically.
     static let watchedMax = 1024
@@ -83,20 +82,18 @@ package final class ObjectCache: Sendable {
     }
 
     /// Returns the object's data, or nil if it does not exist. Throws if the API fails and nothing is cached.
-    package func get(_ name: ObjectName, mustBeFresh: Bool = false) async throws(StatusError) -> KeyedBytes? {
-        try await object(name, mustBeFresh: mustBeFresh)?.bytes
+    package func get(_ name: ObjectName) async throws(StatusError) -> KeyedBytes? {
+        try await object(name)?.bytes
     }
 
-    /// Like `get`, but also returns the object's UID. `mustBeFresh` reads from the API even if the object is cached.
-    package func object(_ name: ObjectName, mustBeFresh: Bool = false) async throws(StatusError) -> KeyedObject? {
+    /// Like `get`, but also returns the object's UID.
+    package func object(_ name: ObjectName) async throws(StatusError) -> KeyedObject? {
         let now = Clock.steady()
-        if !mustBeFresh, let value = watchers.withLock({ $0[name] })?.get("\(name.namespace)/\(name.name)") {
+        if let value = watchers.withLock({ $0[name] })?.get("\(name.namespace)/\(name.name)") {
             store(name, value, now)
             return value
         }
         let cached = entries.withLock { $0[name] }
-        // A missing object is requested again each time, so that it is used as soon as it is created.
-        if let cached, !mustBeFresh, now &- cached.readAt < Self.timeToLive, cached.value != nil { return cached.value }
         do throws(StatusError) {
             let object = try await client.get(Self.resource(name), namespace: name.namespace, name: name.name)
             let content = Self.content(of: object, name.kind)

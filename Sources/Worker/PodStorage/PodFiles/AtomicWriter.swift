@@ -1,6 +1,7 @@
 // Updates the files of a ConfigMap, Secret, downward API or projected volume atomically. It writes all files to a new
 // directory and then switches the symbolic link `..data` to it, so a reader never sees a mixture of old and new files.
 // Names that would lead out of the volume are rejected.
+import API
 import Glibc
 import Pods
 import System
@@ -46,6 +47,14 @@ package enum AtomicWriter {
             try volume.remove(oldVersion)
         }
         return true
+    }
+
+    /// The files without `.` and empty steps in their paths, which the API allows: `./a//b/` is `a/b`.
+    static func withCleanPaths(_ files: [String: ProjectedFile]) -> [String: ProjectedFile] {
+        func clean(_ path: String) -> String {
+            path.utf8.first == UInt8(ascii: "/") ? path : path.pathSteps.filter { $0 != "." }.joined(separator: "/")
+        }
+        return Dictionary(files.sorted { $0.key < $1.key }.map { (clean($0.key), $0.value) }) { $1 }
     }
 
     /// Whether `name` is a relative path that stays inside its directory and does not begin with `..`.

@@ -1,4 +1,5 @@
 // The result of preparing a pod's volume: a `ReadyVolume` that containers can mount, or a `VolumeError`.
+import NetGRPC
 
 /// A volume that can be mounted into containers.
 package struct ReadyVolume: Sendable, Equatable {
@@ -6,21 +7,21 @@ package struct ReadyVolume: Sendable, Equatable {
     package var path: String
     /// Whether the volume is always mounted read-only, regardless of the container's `volumeMounts`.
     package var isReadOnly = false
-    /// Whether the volume's files belong to this pod alone, so that they may carry the pod's SELinux label.
-    package var isPodExclusive = true
+    /// Whether the volume's files get the pod's SELinux label.
+    package var isRelabelled = true
     /// An image that the runtime mounts instead of a path.
     package var image = ""
     /// Whether the volume's content never changes, so that a missing subPath cannot appear later.
     package var isImmutable = false
     /// A raw device, for `volumeDevices` of containers.
     package var isDevice = false
-    package init(path: String, isReadOnly: Bool = false, isPodExclusive: Bool = true) {
+    package init(path: String, isReadOnly: Bool = false, isRelabelled: Bool = true) {
         self.path = path
         self.isReadOnly = isReadOnly
-        self.isPodExclusive = isPodExclusive
+        self.isRelabelled = isRelabelled
     }
     package init(image: String) {
-        self.init(path: "", isReadOnly: true, isPodExclusive: false)
+        self.init(path: "", isReadOnly: true, isRelabelled: false)
         self.image = image
     }
 }
@@ -28,5 +29,14 @@ package struct ReadyVolume: Sendable, Equatable {
 /// An error in preparing a volume. The message appears in a `FailedMount` event.
 package struct VolumeError: Error, Sendable, Equatable {
     package var message: String
+    /// The status with which a CSI driver answered, if it did.
+    var code: GRPCCode?
+    /// The reason of the event for a running pod; nil if the error is only logged.
+    package var eventReason: String?
     package init(_ message: String) { self.message = message }
+
+    /// Whether the driver has refused the call, so that it is certainly not still at work.
+    var isFinal: Bool {
+        code.map { ![.cancelled, .deadlineExceeded, .unavailable, .resourceExhausted, .aborted].contains($0) } ?? false
+    }
 }

@@ -1,6 +1,7 @@
 // Applies a pod's `fsGroup` to a volume: every file becomes readable and writable for the group, and new files inherit
 // it. Other pods may write to the volume meanwhile, so a path that leads out of it is never followed.
 import Glibc
+import Logging
 import NodeHost
 import System
 
@@ -20,13 +21,24 @@ enum VolumeOwnership {
             {
                 return
             }
+            // As in Kubernetes, the pod starts although files refuse the change, as on NFS with `root_squash`.
+            var refusals: (count: Int, first: FileError?) = (0, nil)
+            func change(_ file: OpenFile) {
+                do throws(FileError) { try setGroup(file, group) } catch {
+                    refusals = (refusals.count + 1, refusals.first ?? error)
+                }
+            }
             try volume.forEachFile { entry throws(FileError) in
-                if let file = try entry.open() { try setGroup(file, group) }
+                if let file = try entry.open() { change(file) }
                 // Returning true descends into a directory.
                 return true
             }
             // The root is changed last, so that an interrupted run is repeated in full.
-            try setGroup(root, group)
+            change(root)
+            guard let first = refusals.first else { return }
+            Logger(label: "tern.worker").warning(
+                "failed to apply fsGroup to some files",
+                metadata: ["volume": "\(path)", "files": "\(refusals.count)", "error": "\(first)"])
         }
     }
 

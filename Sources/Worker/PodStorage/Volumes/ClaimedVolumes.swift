@@ -13,8 +13,8 @@ package struct ClaimedVolumes {
     private let drivers: DriverVolumes?
     /// Runs the machine's programs, such as mkfs and mount.
     private let programs: ProgramRunner
-    /// Mounts an NFS share. The arguments are the PersistentVolume's `spec.nfs` and its mount options.
-    private let mountShare: (JSON, [String]) async throws -> ReadyVolume
+    /// Mounts an NFS share. The arguments are the PersistentVolume's `spec.nfs`, the directory's name and the options.
+    private let mountShare: (JSON, String, [String]) async throws -> ReadyVolume
     private let usage: LocalVolumeUsage
     /// Serializes the `fsGroup` changes of a volume.
     private static let turns = KeyedLock()
@@ -22,7 +22,7 @@ package struct ClaimedVolumes {
     package init(
         rootDirectory: String, client: any ObjectClient, drivers: DriverVolumes? = nil,
         programs: ProgramRunner = .none,
-        mountShare: @escaping (JSON, [String]) async throws -> ReadyVolume = { _, _ in
+        mountShare: @escaping (JSON, String, [String]) async throws -> ReadyVolume = { _, _, _ in
             throw VolumeError("directories of NFS servers are not supported here")
         }
     ) {
@@ -55,13 +55,16 @@ package struct ClaimedVolumes {
         guard persistentVolume["spec", "claimRef", "uid"]?.string == claim.uid else {
             throw VolumeError("volume \"\(volumeName)\" belongs to another claim")
         }
+        if persistentVolume["spec", "accessModes"] == ["ReadWriteOncePod"] { try await hold(volumeName, for: pod.uid) }
         let isReadOnly = volume["persistentVolumeClaim", "readOnly"]?.bool ?? false
         if let drivers, let driverVolume = DriverVolume(persistent: persistentVolume, isReadOnly: isReadOnly) {
             return try await drivers.mount(driverVolume, claim: name, for: pod, group: group)
         }
         if let share = persistentVolume["spec", "nfs"] {
-            let options = (persistentVolume["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
-            var ready = try await mountShare(share, options)
+            // The directory has the PersistentVolume's name, unless a volume of the pod may have taken that.
+            let isTaken: Bool = pod["spec", "volumes"]?.elements.contains { $0["name"]?.string == volumeName } ?? false
+            let directory: String = isTaken ? volume["name"]?.string ?? "" : volumeName
+            var ready = try await mountShare(share, directory, Self.mountOptions(persistentVolume))
             ready.isReadOnly = ready.isReadOnly || isReadOnly
             return ready
         }
@@ -69,10 +72,48 @@ package struct ClaimedVolumes {
             return try await rawDevice(of: persistentVolume, isReadOnly: isReadOnly)
         }
         let path = try await prepareDirectory(of: persistentVolume, for: pod.uid, group, isReadOnly: isReadOnly)
-        if persistentVolume["spec", "local"] != nil && !isProvisioned(persistentVolume) {
+        if !isProvisioned(persistentVolume) {
+            guard persistentVolume["spec", "local"] != nil else {
+                return ReadyVolume(path: path, isReadOnly: isReadOnly, isRelabelled: false)
+            }
             try await recordUseAndSetGroup(path, persistentVolume.name, pod, isReadOnly ? nil : group)
         }
-        return ReadyVolume(path: path, isReadOnly: isReadOnly, isPodExclusive: false)
+        let isWritable: Bool = !isReadOnly && !Self.mountOptions(persistentVolume).contains("ro")
+        let mounted: String = try await mount(path, of: persistentVolume, for: pod.uid)
+        return ReadyVolume(path: mounted, isReadOnly: isReadOnly, isRelabelled: isWritable)
+    }
+
+    private static func mountOptions(_ volume: JSON) -> [String] {
+        (volume["spec", "mountOptions"]?.elements ?? []).compactMap(\.string)
+    }
+
+    private func hold(_ volume: String, for uid: String) async throws {
+        try await Self.turns.withLock("\(rootDirectory) \(volume)") { [usage] in
+            guard try usage.addOnlyUser(volume, by: uid) else {
+                throw VolumeError("volume uses the ReadWriteOncePod access mode and is already in use by another pod")
+            }
+        }
+    }
+
+    /// Mounts a local volume in the pod's directory. Returns the path for containers: that mount if it has options,
+    /// and otherwise the directory itself, with the mounts inside it.
+    private func mount(_ directory: String, of volume: JSON, for uid: String) async throws -> String {
+        let path: String = usage.mountPoint(volume.name, of: uid)
+        try await TimedFileOperation.run("mount", directory) { [usage] in
+            if try !usage.isMounted(volume.name, for: uid) { try Files.bindMount(directory, at: path) }
+            // Otherwise the pod's end would unmount what others have mounted inside the volume.
+            guard Glibc.mount(nil, path, nil, UInt(MS_SLAVE), nil) == 0 else { throw FileError("mount", path) }
+        }
+        let options: [String] = Self.mountOptions(volume)
+        guard !options.isEmpty, directory != deviceDirectory(volume, uid) else { return directory }
+        let list: String = (["remount", "bind"] + options).joined(separator: ",")
+        let outcome = try await programs.run(ProgramRunner.Call(["mount", "-o", list, "--", path], seconds: 110))
+        guard outcome.status == 0 else { throw VolumeError("mount -o \(list) failed: \(outcome.errors)") }
+        return path
+    }
+
+    private func deviceDirectory(_ volume: JSON, _ uid: String) -> String {
+        "\(rootDirectory)/pods/\(uid)/volume-devices/\(volume.name)"
     }
 
     /// Whether Tern's built-in provisioner created the PersistentVolume.
@@ -87,7 +128,7 @@ package struct ClaimedVolumes {
         guard let device = try await LocalDevice.find(local) else {
             throw VolumeError("\(local) of the raw block volume \(volume.name) is not a block device")
         }
-        var ready = ReadyVolume(path: device, isReadOnly: isReadOnly, isPodExclusive: false)
+        var ready = ReadyVolume(path: device, isReadOnly: isReadOnly, isRelabelled: false)
         ready.isDevice = true
         return ready
     }
@@ -111,7 +152,7 @@ package struct ClaimedVolumes {
             guard let device = try await LocalDevice.find(local.string ?? "") else {
                 return try await PodVolumes.validatedHostPath(["path": local, "type": "Directory"])
             }
-            let path = "\(rootDirectory)/pods/\(uid)/volumes/kubernetes.io~local-device/\(volume.name)"
+            let path = deviceDirectory(volume, uid)
             try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
                 .mount(at: path, isReadOnly: isReadOnly)
             return path

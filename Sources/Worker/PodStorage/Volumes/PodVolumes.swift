@@ -37,13 +37,17 @@ package struct PodVolumes: Sendable {
 
     /// Prepares the pod's volumes and returns them by name. Image volumes are skipped; they are prepared per container.
     /// `facts` has the values for the downward API, and the node's allocatable amounts.
-    package func prepare(_ pod: JSON, _ facts: PodFacts) async throws(VolumeError) -> [String: ReadyVolume] {
+    /// Volumes outside `names` are skipped too.
+    package func prepare(
+        _ pod: JSON, _ facts: PodFacts, only names: Set<String>? = nil
+    ) async throws(VolumeError) -> [String: ReadyVolume] {
         guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
             throw VolumeError("invalid pod UID \(pod.uid)")
         }
         var ready: [String: ReadyVolume] = [:]
         for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
             let name = volume["name"]?.string ?? ""
+            if names?.contains(name) == false { continue }
             guard AtomicWriter.isSafe(name), !name.contains("/") else {
                 throw VolumeError("invalid volume name \(name)")
             }
@@ -51,7 +55,9 @@ package struct PodVolumes: Sendable {
             var didSucceed = false
             defer { times?.recordMount(Self.kind(volume), isGood: didSucceed, since: startedAt) }
             do {
-                ready[name] = try await prepare(volume, name, pod, facts)
+                let prepared: ReadyVolume = try await prepare(volume, name, pod, facts)
+                try Self.checkMode(of: prepared, name, pod)
+                ready[name] = prepared
                 didSucceed = true
             } catch let error as FileError {
                 throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
@@ -64,6 +70,15 @@ package struct PodVolumes: Sendable {
         return ready
     }
 
+    /// Throws if a container mounts a raw device, or takes a file system for one.
+    private static func checkMode(of volume: ReadyVolume, _ name: String, _ pod: JSON) throws(VolumeError) {
+        let (mode, wrongList) = volume.isDevice ? ("Block", "volumeMounts") : ("Filesystem", "volumeDevices")
+        let containers: [JSON] = ["initContainers", "containers"].flatMap { pod["spec", $0]?.elements ?? [] }
+        guard containers.flatMap({ $0[wrongList]?.elements ?? [] }).contains(where: { $0["name"]?.string == name })
+        else { return }
+        throw VolumeError("volume \(name) has volumeMode \(mode), but is specified in \(wrongList)")
+    }
+
     /// Returns the volume's type, that is, the name of its source field, such as `emptyDir`. In contrast,
     /// `VolumeFiles.kind(of:)` returns a directory name, and only for volumes with content from the API.
     package static func kind(_ volume: JSON) -> String { volume.object?.keys.first { $0 != "name" } ?? "" }
@@ -74,7 +89,7 @@ package struct PodVolumes: Sendable {
             return ReadyVolume(path: try prepareEmptyDir(emptyDir, name, pod, facts, group))
         }
         if let host = volume["hostPath"] {
-            return ReadyVolume(path: try await Self.validatedHostPath(host), isPodExclusive: false)
+            return ReadyVolume(path: try await Self.validatedHostPath(host), isRelabelled: false)
         }
         if let share = volume["nfs"] { return try await mountNFS(share, name, pod.uid) }
         if let drivers, volume["csi"] != nil {
@@ -83,7 +98,7 @@ package struct PodVolumes: Sendable {
         if let claim = ClaimedVolumes.claimName(volume, of: pod) {
             let claimed = ClaimedVolumes(
                 rootDirectory: rootDirectory, client: client, drivers: drivers, programs: programs,
-                mountShare: { try await mountNFS($0, name, pod.uid, options: $1) })
+                mountShare: { try await mountNFS($0, $1, pod.uid, options: $2) })
             return try await claimed.prepare(volume, claim: claim, pod, group: group)
         }
         guard let kind = VolumeFiles.kind(of: volume) else {
@@ -102,7 +117,7 @@ package struct PodVolumes: Sendable {
     /// Writes the volume's files. With an `fsGroup` (`group`), they are also made readable for that group.
     private func project(_ volume: JSON, at path: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?) async throws
     {
-        let content = try await files.content(of: volume, pod, facts)
+        let content = AtomicWriter.withCleanPaths(try await files.content(of: volume, pod, facts))
         let readableFiles =
             group == nil
             ? content
@@ -203,7 +218,7 @@ package struct PodVolumes: Sendable {
     /// Creates the path if its `type` asks for that, checks that it has this type, and returns it.
     static func checkHostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {
         let path = host["path"]?.string ?? ""
-        guard path.hasPrefix("/"), !path.split(separator: "/").contains("..") else {
+        guard path.hasPrefix("/"), !path.pathSteps.contains("..") else {
             throw .volume(VolumeError("invalid host path \(path)"))
         }
         let type = host["type"]?.string ?? ""
@@ -228,13 +243,13 @@ package struct PodVolumes: Sendable {
 
     /// Mounts an NFS share with the machine's `mount` program. An existing mount is reused without accessing it,
     /// because the server may be unreachable. `share` is the `nfs` source of a pod's volume or a PersistentVolume, and
-    /// `name` the volume's name in the pod.
+    /// `name` that of its directory.
     private func mountNFS(
         _ share: JSON, _ name: String, _ uid: String, options: [String] = []
     ) async throws -> ReadyVolume {
         let path = directory(uid, "nfs", name)
         let isReadOnly = share["readOnly"]?.bool ?? false
-        let ready = ReadyVolume(path: path, isReadOnly: isReadOnly, isPodExclusive: false)
+        let ready = ReadyVolume(path: path, isReadOnly: isReadOnly, isRelabelled: false)
         if try Files.mountPoints(below: podDirectory(uid)).contains(path) { return ready }
         try Files.makeDirectory(path, mode: 0o750)
         let server = share["server"]?.string ?? ""
@@ -268,13 +283,18 @@ package struct PodVolumes: Sendable {
         try Files.removeTree(base)
     }
 
+    /// Unmounts everything in a pod's directory, and removes `volumes` and the directories `volume-…` beside it.
+    package func removeVolumes(uid: String) throws(FileError) { try remove(uid: uid) { $0.hasPrefix("volume") } }
+
     /// Unmounts and removes everything in a pod's directory except its record (`PodRecords`).
-    package func tearDown(uid: String) throws(FileError) {
+    package func tearDown(uid: String) throws(FileError) { try remove(uid: uid) { $0 != PodRecords.fileName } }
+
+    private func remove(uid: String, names isChosen: (String) -> Bool) throws(FileError) {
         guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
         let base = podDirectory(uid)
         guard Files.isDirectory(base) else { return }
         for path in try Files.mountPoints(below: base).reversed() { try Files.unmount(path) }
-        for name in try Files.list(base) where name != PodRecords.fileName { try Files.removeTree(base + "/" + name) }
+        for name in try Files.list(base) where isChosen(name) { try Files.removeTree(base + "/" + name) }
     }
 
     /// Removes the pod's directory, which `tearDown` has emptied.

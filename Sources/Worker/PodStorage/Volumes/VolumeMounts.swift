@@ -46,12 +46,12 @@ package struct VolumeMounts: Sendable {
             guard !volume.isDevice else {
                 throw ConfigurationError("volume \(name) has volumeMode Block, but is specified in volumeMounts")
             }
-            let expression = mount["subPathExpr"]?.string?.nonEmpty.map { Expansion.expand($0) { variables[$0] } }
-            let subPath = mount["subPath"]?.string?.nonEmpty ?? expression
+            let expression = try Self.expanded(mount["subPathExpr"]?.string ?? "", variables)
+            let subPath = mount["subPath"]?.string?.nonEmpty ?? expression.nonEmpty
             var result = ContainerMount(
                 containerPath: mount["mountPath"]?.string ?? "", hostPath: volume.path,
                 isReadOnly: volume.isReadOnly || (mount["readOnly"]?.bool ?? false))
-            result.isRelabelled = volume.isPodExclusive && Self.hasSELinux
+            result.isRelabelled = volume.isRelabelled && Self.hasSELinux
             result.isReadOnlyRecursively = try isRecursive(mount, name)
             // For an image volume that the runtime mounts itself, the runtime also resolves the subPath.
             if !volume.image.isEmpty {
@@ -71,6 +71,29 @@ package struct VolumeMounts: Sendable {
             results.append(result)
         }
         return results
+    }
+
+    /// Expands a `subPathExpr`. An empty or unknown variable is an error: it would give the container the directories
+    /// of others.
+    private static func expanded(
+        _ expression: String, _ variables: [String: String]
+    ) throws(ConfigurationError) -> String {
+        var missing: Set<String> = []
+        let path: String = Expansion.expand(expression) { name in
+            if variables[name, default: ""].isEmpty { missing.insert(name) }
+            return variables[name]
+        }
+        guard missing.isEmpty else {
+            throw ConfigurationError("missing value for \(missing.sorted().joined(separator: ", "))")
+        }
+        return path
+    }
+
+    /// The mount of a file that the kubelet has written for the pod.
+    package static func managedFile(_ file: String, at path: String) -> ContainerMount {
+        var mount = ContainerMount(containerPath: path, hostPath: file)
+        mount.isRelabelled = hasSELinux
+        return mount
     }
 
     /// Returns the raw block devices of one container (`volumeDevices`).
@@ -100,7 +123,7 @@ package struct VolumeMounts: Sendable {
     )
         throws(ConfigurationError) -> String
     {
-        let parts = subPath.split(separator: "/").map(String.init)
+        let parts = subPath.pathSteps
         guard !subPath.hasPrefix("/"), !parts.contains("..") else {
             throw ConfigurationError("subPath \"\(subPath)\" must be a relative path without '..'")
         }
@@ -117,7 +140,7 @@ package struct VolumeMounts: Sendable {
 
     /// The text of a regular file in a volume; nil if there is none. The path cannot escape the volume.
     package static func text(_ path: String, in volume: String) throws(FileError) -> String? {
-        guard !path.hasPrefix("/"), !path.split(separator: "/").contains("..") else { return nil }
+        guard !path.hasPrefix("/"), !path.pathSteps.contains("..") else { return nil }
         do throws(FileError) {
             let bytes = try TenantDirectory(volume).read(path, limit: EnvironmentFile.bytesMax)
             return String(decoding: bytes, as: UTF8.self)

@@ -36,12 +36,19 @@ package struct WorkerTeardown {
     /// Stops the containers and removes their remains. They get `graceSeconds` between SIGTERM and SIGKILL. Returns
     /// descriptions of anything that could not be removed.
     package func run(graceSeconds: Int) -> [String] {
+        let namespaces: [String] = Self.podNamespaces()
         var leftovers = killProcesses(graceSeconds)
         func attempt(_ step: () throws -> Void) {
             do { try step() } catch { leftovers.append("\(error)") }
         }
-        for directory in ["/run/tern/containerd", "/var/lib/kubelet/pods"] {
+        for directory in ["/run/tern/containerd"] + Self.volumeDirectories {
             attempt { for path in try Files.mountPoints(below: directory).reversed() { try Files.unmount(path) } }
+        }
+        for path in namespaces {
+            attempt {
+                try Files.unmount(path)
+                try Files.remove(path)
+            }
         }
         // Delete the directory only if all went well, so that no files are removed through a remaining mount.
         if leftovers.isEmpty, Files.exists("/run/tern") { attempt { try Files.removeTree("/run/tern") } }
@@ -52,6 +59,26 @@ package struct WorkerTeardown {
         // With the systemd cgroup driver, the pods' parent cgroup has another name than `kubepods`.
         attempt { try Cgroups().removeIfUnused(PodCgroupPaths(driver: .systemd).top) }
         return leftovers
+    }
+
+    /// Where volumes are mounted. An operator's own disks elsewhere in the kubelet's directory stay mounted.
+    private static let volumeDirectories: [String] = ["/var/lib/kubelet/pods", "/var/lib/kubelet/plugins"]
+
+    /// Unmounts the volumes whose data outlives a pod, so that deleting the kubelet's directory cannot reach it.
+    /// Containers that still run keep their own mounts, and a worker that starts mounts the volumes again.
+    package static func unmountPersistentVolumes() throws {
+        let ephemeral: [String] = ["empty-dir", "secret", "projected"].map { "kubernetes.io~\($0)" }
+        for path in try volumeDirectories.flatMap({ try Files.mountPoints(below: $0).reversed() })
+        where !ephemeral.contains(Files.lastComponent(Files.parent(of: path))) { try Files.unmount(path) }
+    }
+
+    /// The files that keep the network namespaces of the running pods. Other runtimes use the same directory.
+    private static func podNamespaces() -> [String] {
+        let table = ProcessTable.read()
+        let processes: [pid_t] = table.children(of: table.shims(ofRuntimeAt: Containerd.socket))
+        let inodes = Set(processes.compactMap { Files.status("/proc/\($0)/ns/net")?.inode })
+        return Files.names(in: "/run/netns").filter { $0.hasPrefix("cni-") }.map { "/run/netns/\($0)" }
+            .filter { Files.status($0).map { inodes.contains($0.inode) } ?? false }
     }
 
     // MARK: - Processes

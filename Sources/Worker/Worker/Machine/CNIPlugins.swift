@@ -1,12 +1,16 @@
 // Gathers the CNI plugin binaries in one directory, because containerd before 2.1 searches only one. Third-party
 // plugins are installed in /opt/cni/bin, whereas distributions use their own directories. The distribution's plugins
-// are therefore symlinked into /opt/cni/bin, without replacing existing files.
+// are therefore copied to /opt/cni/bin/.tern and linked from there, without replacing existing files. The links are
+// relative, so they also work in a pod that mounts the directory.
 import Glibc
 import Logging
+import System
 
 package struct CNIPlugins: Sendable {
     package static let folder = "/opt/cni/bin"
     package static let distributionFolders = ["/usr/lib/cni", "/usr/libexec/cni"]
+
+    private static let copies: String = ".tern"
 
     private let folder: String
     /// The distribution's directories, whose plugins are linked into `folder`.
@@ -35,21 +39,37 @@ package struct CNIPlugins: Sendable {
         }
     }
 
-    private func createLinks() throws(FileError) {
-        try Files.makeDirectory(folder)
+    private func createLinks() throws {
+        try Files.makeDirectory("\(folder)/\(Self.copies)")
+        var done: Set<String> = []
         for source in sources {
             for name in Files.names(in: source).sorted() {
-                let (program, linkPath) = ("\(source)/\(name)", "\(folder)/\(name)")
-                guard access(program, X_OK) == 0 else { continue }
-                if isDanglingLink(linkPath) { try Files.remove(linkPath) }
-                guard symlink(program, linkPath) == 0 || errno == EEXIST else { throw FileError("symlink", linkPath) }
+                let (program, copy) = ("\(source)/\(name)", "\(Self.copies)/\(name)")
+                guard access(program, X_OK) == 0, !Files.isDirectory(program), isOurs(name), done.insert(name).inserted
+                else { continue }
+                try Self.update("\(folder)/\(copy)", from: program)
+                if Files.readLink("\(folder)/\(name)") != copy { try Files.link(copy, at: "\(folder)/\(name)") }
             }
         }
     }
 
-    /// Whether `linkPath` is a dangling symbolic link into one of the distribution's directories.
-    private func isDanglingLink(_ linkPath: String) -> Bool {
-        guard !Files.exists(linkPath), let target = Files.readLink(linkPath) else { return false }
-        return sources.contains { target.hasPrefix("\($0)/") }
+    /// Whether the name is free, or a link to a copy or into one of the distribution's directories.
+    private func isOurs(_ name: String) -> Bool {
+        guard Files.linkStatus("\(folder)/\(name)") != nil else { return true }
+        let target: String = Files.readLink("\(folder)/\(name)") ?? ""
+        return (sources + [Self.copies]).contains { target.hasPrefix("\($0)/") }
+    }
+
+    /// Makes the copy equal to the program, which an upgrade of the distribution may have replaced.
+    private static func update(_ copy: String, from program: String) throws {
+        if let ours = Files.status(copy), let theirs = Files.status(program), ours.size == theirs.size,
+            try Subprocess.attempt(["cmp", "-s", "--", program, copy]).status == 0
+        {
+            return
+        }
+        let temporary: String = copy + ".new"
+        try Files.remove(temporary)
+        try Subprocess.run(["cp", "--", program, temporary])
+        try Files.rename(temporary, to: copy)
     }
 }
