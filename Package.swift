@@ -198,7 +198,7 @@ let package = Package(
             ]),
         module("Scheduler", in: "Master/Scheduler", ["API", "CEL", logging]),
         module("Controllers", in: "Master/Controllers", ["API", logging]),
-        module("Operations", in: "Master/Operations", ["API", crypto]),
+        module("Operations", in: "Master/Operations", ["API", "System", crypto]),
         module(
             "Master", in: "Master/Master",
             [

@@ -1,6 +1,7 @@
 // Diagnoses why a pod is not running or not ready, from its status, events and node, and suggests a command.
 // `tern trace pod`, the dashboard and `tern doctor` share it. User-supplied text is passed on unchanged. No I/O.
 import API
+import System
 
 package struct PodTrouble: Sendable {
     /// The time that a step may take before the pod counts as stuck.
@@ -35,7 +36,7 @@ package struct PodTrouble: Sendable {
     private var subject: String { "pod \(pod.namespace)/\(pod.name)" }
 
     private func makeFinding(_ trouble: String, _ remedy: String) -> Finding {
-        Finding(subject, trouble, remedy: remedy)
+        Finding(subject, trouble.escapingControls, remedy: remedy.escapingControls)
     }
 
     private func kubectl(_ words: String) -> String { "kubectl -n \(pod.namespace) \(words)" }

@@ -18,7 +18,7 @@ package enum PrivateFile {
             let count = Glibc.read(file, &chunk, chunk.count)
             if count < 0 && errno == EINTR { continue }
             guard count >= 0 else { throw .file(path: path, errno: errno) }
-            if count == 0 { return String(decoding: bytes, as: UTF8.self) }
+            if count == 0 { return String(savedText: bytes) }
             bytes += chunk.prefix(count)
             guard bytes.count <= fileBytesMax else { throw .file(path: path, errno: EFBIG) }
         }

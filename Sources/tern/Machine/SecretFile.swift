@@ -1,6 +1,7 @@
 // Reads the words of a secret from a file or from standard input (`-`).
 import Glibc
 import Operations
+import System
 
 enum SecretFile {
     private static let bytesMax = 4096
@@ -21,7 +22,8 @@ enum SecretFile {
             guard bytesRead >= 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
             if bytesRead == 0 { break }
             bytes.append(byte)
-            if isSeparator(byte) && words(bytes).count == count { break }
+            // In UTF-16, which begins with 0xFE or 0xFF, half a character looks like a separator.
+            if bytes[0] < 0xFE && isSeparator(byte) && words(bytes).count == count { break }
         }
         return words(bytes)
     }
@@ -30,6 +32,6 @@ enum SecretFile {
     private static func isSeparator(_ byte: UInt8) -> Bool { byte <= UInt8(ascii: " ") }
 
     private static func words(_ bytes: [UInt8]) -> [String] {
-        bytes.split { isSeparator($0) }.map { String(decoding: $0, as: UTF8.self) }
+        Array(String(savedText: bytes).utf8).split { isSeparator($0) }.map { String(decoding: $0, as: UTF8.self) }
     }
 }
