@@ -62,6 +62,11 @@ package final class PeerVerification: Sendable {
 
 /// A listener's certificate, key and client policy; `replace` changes them for new connections.
 package final class ServerTLS: Sendable {
+    private static let chainsMax: Int = 1024
+    private static let chainBytesMax: Int = 16 << 10
+    /// The valid chains of clients with an intermediate CA, by their leaf.
+    private let chains: Mutex<[[UInt8]: [[UInt8]]]> = Mutex([:])
+
     private struct Current {
         var identity: TLSIdentity
         var named: NamedIdentities
@@ -128,21 +133,31 @@ package final class ServerTLS: Sendable {
         let requiresValid = policy == .required
         let handler = NIOSSLServerHandler(
             context: context,
-            customVerificationCallback: { [frontProxy] chain, promise in
-                let isValid = verification.verify(chain.compactMap { derBytes($0) }, by: trust, frontProxy: frontProxy)
+            customVerificationCallback: { [self] certificates, promise in
+                let chain: [[UInt8]] = certificates.compactMap { derBytes($0) }
+                let isValid = verification.verify(chain, by: trust, frontProxy: frontProxy)
+                if isValid && chain.count > 1 { remember(chain) }
                 promise.succeed((isValid || !requiresValid) ? .certificateVerified : .failed)
             })
         return (handler, verification)
     }
 
+    private func remember(_ chain: [[UInt8]]) {
+        guard chain.reduce(0, { $0 + $1.count }) <= Self.chainBytesMax else { return }
+        chains.withLock { chains in
+            if chains.count >= Self.chainsMax, let other = chains.keys.randomElement() { chains[other] = nil }
+            chains[chain[0]] = chain
+        }
+    }
+
     /// Verifies the certificate of a resumed session, for which the verification callback does not run. Call it after
-    /// every handshake. NIOSSL exposes only the leaf of such a session, so a certificate from an intermediate CA is
-    /// refused unless that CA is in the trusted bundle itself.
+    /// every handshake. NIOSSL exposes only the leaf of such a session, so the rest comes from `chains`.
     package func completeVerification(_ verification: PeerVerification, _ handler: NIOSSLServerHandler) {
         guard policy != .none, !verification.hasRun, let leaf = handler.peerCertificate, let der = derBytes(leaf) else {
             return
         }
-        verification.verify([der], by: current.withLock { $0.trust }, frontProxy: frontProxy)
+        let chain: [[UInt8]] = chains.withLock { $0[der] } ?? [der]
+        verification.verify(chain, by: current.withLock { $0.trust }, frontProxy: frontProxy)
     }
 
     private static func makeState(

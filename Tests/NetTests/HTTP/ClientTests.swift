@@ -199,6 +199,33 @@ struct ClientTests {
         await client.shutdown()
     }
 
+    @Test(.timeLimit(.minutes(5))) func `calls that time out before a ping is due end a silent connection`()
+        async throws
+    {
+        let frozen = Atomic<Bool>(false)
+        try await withServer(
+            tls: try TestPKI.shared.serverTLS(),
+            service: { _, response in response.send(status: 200, headers: [], body: ByteBuffer(string: "x")) }
+        ) { port in
+            let relay = try await Relay.start(to: port, isFrozen: { frozen.load(ordering: .relaxed) })
+            let client = try makeClient {
+                $0.pingInterval = .hours(1); $0.pingTimeout = .seconds(1)
+            }
+            var request = HTTPClientRequest(method: "POST", endpoint: endpoint(relay.port), target: "/")
+            #expect(try await client.send(request).status == 200)
+            frozen.store(true, ordering: .relaxed)
+            await relay.stop()
+            request.timeout = .milliseconds(200)
+            var errors: Set<String> = []
+            // The time-outs go on until the connection is given up.
+            while errors.count < 2 && !Task.isCancelled {
+                do { _ = try await client.send(request) } catch { errors.insert("\(error)") }
+            }
+            #expect(errors.count == 2)
+            await client.shutdown()
+        }
+    }
+
     @Test(.timeLimit(.minutes(5))) func `a silent peer is noticed by its missing ping answer`() async throws {
         // A relay that stops forwarding: the TCP connection lives, nothing arrives.
         let frozen = Atomic<Bool>(false)

@@ -91,6 +91,8 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     private var idleTimer: PhaseTimer?
     private var pingTimer: PhaseTimer?
     private var awaitsPingAck = false
+    /// Whether nothing has arrived since the last stream was opened.
+    private var isUnanswered: Bool = false
 
     init(owner: any ClientConnectionOwner, configuration: HTTPClientConfiguration) {
         self.owner = owner
@@ -139,10 +141,16 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
         }
     }
 
+    func channelReadComplete(context: ChannelHandlerContext) {
+        isUnanswered = false
+        context.fireChannelReadComplete()
+    }
+
     /// Counts a stream that is about to be opened. Returns false if the connection accepts no more streams.
     func reserveStream() -> Bool {
         guard !isRetired, let context, context.channel.isActive else { return false }
         openStreams += 1
+        isUnanswered = true
         idleTimer?.pause()
         if openStreams == 1 && !awaitsPingAck { pingTimer?.start(configuration.pingInterval) }
         return true
@@ -151,7 +159,8 @@ final class HTTP2ClientHandler: ChannelInboundHandler {
     func releaseStream() {
         openStreams -= 1
         if openStreams == 0 {
-            if !awaitsPingAck { pingTimer?.pause() }
+            // Calls that time out sooner than the ping interval would keep a dead connection for ever.
+            if !awaitsPingAck { if isUnanswered && !isRetired { pingTimerFired() } else { pingTimer?.pause() } }
             if isRetired { context?.close(promise: nil) } else { idleTimer?.start(configuration.idleTimeout) }
         }
         if !isRetired, let connection { owner.released(connection) }
