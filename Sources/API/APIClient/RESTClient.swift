@@ -33,6 +33,7 @@ package struct RESTClientConfiguration: Sendable {
 /// Reads and writes objects over HTTP.
 package final class RESTClient: ObjectClient {
     private let http: HTTPClient
+    private let logger: Logger
     private let configuration: RESTClientConfiguration
     /// `preferred` is the index of the server that is tried first.
     private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
@@ -48,6 +49,7 @@ package final class RESTClient: ObjectClient {
         var settings = HTTPClientConfiguration(tls: configuration.tls)
         settings.userAgent = configuration.userAgent
         settings.bearerToken = configuration.tokenFile.map { TokenFile($0) }.map { file in { file.token } }
+        self.logger = logger
         http = HTTPClient(configuration: settings, group: group, logger: logger)
         endpoints = Mutex((try Self.parseEndpoints(configuration.servers), 0))
     }
@@ -269,5 +271,16 @@ extension DeleteOptions {
         if let uid { json["preconditions", "uid"] = .string(uid) }
         if let resourceVersion { json["preconditions", "resourceVersion"] = .string(resourceVersion) }
         return json
+    }
+}
+
+extension RESTClient {
+    package func reportStall(of scope: InformerScope, _ error: any Error) {
+        logger.warning(
+            "a watch makes no progress",
+            metadata: [
+                "resource": "\(scope.resource.resource)", "namespace": "\(scope.namespace ?? "")",
+                "fields": "\(scope.fieldSelector)", "error": "\(error)"
+            ])
     }
 }

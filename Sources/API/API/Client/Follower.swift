@@ -41,6 +41,7 @@ package enum FollowerEvent<Item: Sendable>: Sendable {
 /// Delivers the objects of a collection and their changes for as long as `run` runs.
 package struct Follower<Item: Sendable>: Sendable {
     private static var pageSize: Int { 500 }
+    private static var failuresPerReport: Int { 10 }
     private let client: any ObjectClient
     private let scope: InformerScope
     private let transform: @Sendable (JSON) -> Item?
@@ -63,15 +64,21 @@ package struct Follower<Item: Sendable>: Sendable {
         var backoff = FollowerBackoff()
         // The revision up to which all changes were delivered; empty if a list is needed first.
         var revision = ""
+        var failures: Int = 0
         while !Task.isCancelled {
             let attemptStart = ContinuousClock.now
+            let lastRevision: String = revision
             do {
                 if revision.isEmpty { revision = try await list() }
                 try await watch(from: &revision)
+                failures = 0
             } catch let error as StatusError where error.isExpired {
                 revision = ""
             } catch {
-                if !Task.isCancelled { onEvent(.failed(error)) }
+                if Task.isCancelled { return }
+                onEvent(.failed(error))
+                failures = revision == lastRevision ? failures + 1 : 1
+                if failures.isMultiple(of: Self.failuresPerReport) { client.reportStall(of: scope, error) }
             }
             let seconds = backoff.seconds(after: ContinuousClock.now - attemptStart)
             let jitter = Double.random(in: 0.5...1)

@@ -95,6 +95,8 @@ package struct DeleteOptions: Sendable, Hashable {
 /// Reads and writes objects. Every call throws `StatusError` when the server refuses or cannot be reached (then with
 /// code 503 or 504). `namespace` is nil for cluster-scoped kinds and for lists over all namespaces.
 package protocol ObjectClient: Sendable {
+    /// Called when the lists and watches of a collection keep failing without progress.
+    func reportStall(of scope: InformerScope, _ error: any Error)
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) async throws(StatusError) -> JSON
     /// Reads an object, or a subresource of it such as `scale`. `parameters` are those of the request's query, for
     /// aggregated servers.
@@ -172,4 +174,9 @@ extension ObjectClient {
     {
         try await update(resource, namespace: namespace, name: name, subresource: "status", object)
     }
+}
+
+extension ObjectClient {
+    /// For clients without a log.
+    package func reportStall(of scope: InformerScope, _ error: any Error) {}
 }

@@ -7,6 +7,7 @@ package struct PodFirewall: Sendable, Hashable {
     package static let namespace = "kube-system"
     /// The label of all these ConfigMaps.
     package static let label = (key: "app.kubernetes.io/component", value: "network-policy")
+    private static let bytesMax: Int = 1 << 20
     private static let dataKey = "firewall.json"
 
     /// Ports of one transport protocol.
@@ -102,6 +103,19 @@ extension PodFirewall {
         var document: JSON = ["sets": .array(peerSets), "rules": .array(rules), "pods": encodePods(pods, by: "address")]
         document["named"] = named.map { encodePods($0, by: "pod") }
         return [Self.dataKey: .string(String(decoding: document.serialized(), as: UTF8.self))]
+    }
+
+    /// The size of `data`, as the limit on ConfigMaps counts it.
+    package var byteCount: Int { Self.dataKey.utf8.count + (data[Self.dataKey]?.string?.utf8.count ?? 0) }
+
+    package var fitsConfigMap: Bool {
+        // An upper bound spares most firewalls the encoding: no address, port or index takes more than 64 bytes.
+        var items: Int = 1
+        for rule in rules { items += 1 + rule.except.count + (rule.peers ?? []).count + (rule.ports ?? []).count }
+        for list in [pods, named ?? [:]] {
+            for (key, pod) in list { items += key.utf8.count + (pod.ingress ?? []).count + (pod.egress ?? []).count }
+        }
+        return items * 64 <= Self.bytesMax || byteCount <= Self.bytesMax
     }
 
     /// Parses a ConfigMap; nil if it contains no firewall. A rule that cannot be read allows nothing.

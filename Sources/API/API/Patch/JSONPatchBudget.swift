@@ -60,12 +60,12 @@ struct JSONPatchBudget {
     /// before the patch is refused.
     private mutating func updateDepth(_ document: JSON, _ bound: (Int) -> Int) throws(StatusError) {
         var newDepth = bound(depth)
-        if newDepth > JSON.depthMax {
+        if newDepth > JSON.storedDepthMax {
             measurements += 1
             depth = document.depth
             newDepth = bound(depth)
-            guard measurements <= Self.measurementsMax, newDepth <= JSON.depthMax else {
-                throw Self.tooLarge("nests too deep: limit is \(JSON.depthMax)")
+            guard measurements <= Self.measurementsMax, newDepth <= JSON.storedDepthMax else {
+                throw Self.tooLarge("nests too deep: limit is \(JSON.storedDepthMax)")
             }
         }
         depth = max(depth, newDepth)
@@ -74,16 +74,18 @@ struct JSONPatchBudget {
 
 extension JSON {
     /// The nesting depth of arrays and objects; 0 for a scalar.
-    var depth: Int {
+    package var depth: Int {
+        var deepest: Int = 0
         switch self {
-        case .array(let values): 1 + (values.lazy.map(\.depth).max() ?? 0)
-        case .object(let object): 1 + (object.members.lazy.map(\.value.depth).max() ?? 0)
-        default: 0
+        case .array(let values): for value in values { deepest = max(deepest, value.depth) }
+        case .object(let object): for member in object.members { deepest = max(deepest, member.value.depth) }
+        default: return 0
         }
+        return deepest + 1
     }
 
     /// The approximate serialized size. Counting stops at `limit`.
-    func approximateSize(atMost limit: Int) -> Int {
+    package func approximateSize(atMost limit: Int) -> Int {
         // The small constants stand for quotes, brackets and separators. A number, Boolean or null counts as 4 bytes.
         var total = 2
         switch self {

@@ -17,8 +17,10 @@ package struct JSONError: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 extension JSON {
-    /// Nesting beyond this is refused.
-    package static let depthMax = 512
+    /// The deepest object that may be stored.
+    package static let storedDepthMax: Int = 512
+    /// Nesting beyond this is not parsed. It leaves room for the lists, events and reviews around a stored object.
+    package static let depthMax: Int = storedDepthMax + 16
 
     package static func parse(_ bytes: [UInt8]) throws(JSONError) -> JSON {
         var duplicates: [String] = []
