@@ -97,6 +97,18 @@ import Testing
         #expect(try value(chain + ".hasValue()") == "false")
     }
 
+    @Test(arguments: ["[a, a]", "dyn({1: a, 2: a})", "[1, 2].map(b, a)", "[a] + [a]"])
+    func `a value that holds another twice, again and again, is interrupted`(_ step: String) throws {
+        let text = "'%s'.format([1]" + String(repeating: ".map(a, \(step))", count: 40) + ")"
+        #expect(try kubernetes.compile(text).evaluate().result == .failure("operation interrupted"))
+    }
+
+    @Test func `a type that doubles again and again is refused`() {
+        let text = "[1]" + String(repeating: ".map(a, {a: a})", count: 40)
+        let error = #expect(throws: CELCompileError.self) { try kubernetes.compile(text) }
+        #expect(error.map { "\($0)".contains("the types of the expression are too large") } == true)
+    }
+
     @Test(arguments: ["[1]", "dyn('a')", "dyn(b'a')"])
     func `a value that is doubled again and again is interrupted`(_ seed: String) throws {
         // Each link doubles three times.

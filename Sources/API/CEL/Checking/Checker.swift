@@ -18,8 +18,11 @@ struct Checker {
     ) throws(CELCompileError) {
         var checker = Checker(environment)
         checker.check(expression)
+        if checker.problems.isEmpty { checker.finalizeTypes(expression) }
+        if checker.unifier.isExhausted {
+            checker.problems = [Problem(offset: -1, message: "the types of the expression are too large")]
+        }
         if !checker.problems.isEmpty { throw CELCompileError(checker.problems, in: source) }
-        checker.finalizeTypes(expression)
     }
 
     /// Replaces type variables with their inferred types; visits each node once.
@@ -37,7 +40,8 @@ struct Checker {
 
     @discardableResult mutating func check(_ expression: Expression) -> CELType {
         if let cachedType = expression.type { return cachedType }
-        let type = infer(expression)
+        let inferred: CELType = infer(expression)
+        let type: CELType = unifier.bounded(inferred)
         expression.type = type
         return type
     }

@@ -7,6 +7,29 @@ struct Unifier {
     /// The binding before each change, to undo changes.
     private var undoLog: [(variable: Int, before: CELType?)] = []
     private var nextVariable = 0
+    private let work: Work = Work()
+
+    /// A class, since reading a type counts too.
+    private final class Work { var stepsLeft: Int = CELLimits.typeStepsMax }
+
+    /// Whether the types have exceeded a limit. All results are meaningless from then on.
+    var isExhausted: Bool { work.stepsLeft < 0 }
+
+    private func step() -> Bool {
+        work.stepsLeft -= 1
+        return !isExhausted
+    }
+
+    /// Returns the type, or `.error` if it exceeds a limit.
+    func bounded(_ type: CELType) -> CELType {
+        var (unvisited, count): ([CELType], Int) = ([type], 0)
+        while let part = unvisited.popLast(), step() {
+            count += 1
+            if count > CELLimits.typePartsMax { work.stepsLeft = -1 }
+            unvisited += part.parameters
+        }
+        return isExhausted ? .error : type
+    }
 
     /// Returns a new, unbound type variable.
     mutating func newVariable() -> CELType {
@@ -49,6 +72,7 @@ struct Unifier {
 
     /// Matches two types and binds their type variables. A failure may leave bindings, so call it within `attempt`.
     private mutating func unify(_ source: CELType, _ target: CELType) -> Bool {
+        guard step() else { return false }
         // If an unbound target variable cannot be bound, the source may still be a variable that can.
         if case .parameter(let variable) = target {
             let wasBound = bindings[variable] != nil
@@ -94,6 +118,7 @@ struct Unifier {
 
     /// The occurs check: a variable must not be bound to a type that contains it, which would be infinite.
     private func occurs(_ variable: Int, in type: CELType) -> Bool {
+        guard step() else { return true }
         if case .parameter(let other) = type {
             return other == variable || bindings[other].map { occurs(variable, in: $0) } ?? false
         }
@@ -114,6 +139,7 @@ struct Unifier {
 
     /// Returns the type with all known bindings substituted. With `isFinal`, unbound type variables become `dyn`.
     func resolved(_ type: CELType, isFinal: Bool = false) -> CELType {
+        guard step() else { return .error }
         if case .parameter(let variable) = type {
             return bindings[variable].map { resolved($0, isFinal: isFinal) } ?? (isFinal ? .dynamic : type)
         }

@@ -138,6 +138,7 @@ extension Planner {
                 if isAddition { try Arithmetic.chargeConcatenation(a, b, &frame.budget) }
                 let value = try operation(a, b)
                 try frame.addCost(costFormula.cost([a, b], value))
+                if case .list = value { return try frame.bounded(value) }
                 return value
             }
         }
@@ -224,8 +225,8 @@ extension Planner {
                     throw CELFailure("no such overload: \(function)")
                 }
                 let result = try overload.call(values, &frame)
-                try frame.addCost(
-                    overload.costFormula.appliesToDynamicDispatch ? overload.costFormula.cost(values, result) : 1)
+                let formula: CostFormula = overload.costFormula
+                try frame.charge(formula.appliesToDynamicDispatch ? formula : .unit, values, result)
                 return result
             }
         }
@@ -249,7 +250,7 @@ extension Planner {
                 let value = try argument(&frame)
                 guard Overload.fits(value, types[0]) else { throw CELFailure.noSuchOverload }
                 let result = try body(&frame, value)
-                try frame.addCost(costFormula == .unit ? 1 : costFormula.cost([value], result))
+                if costFormula == .unit { try frame.addCost(1) } else { try frame.charge(costFormula, [value], result) }
                 return result
             }
         case .binary(let body):
@@ -259,7 +260,7 @@ extension Planner {
                 let b = try right(&frame)
                 guard Overload.fits(a, types[0]), Overload.fits(b, types[1]) else { throw CELFailure.noSuchOverload }
                 let result = try body(&frame, a, b)
-                try frame.addCost(costFormula == .unit ? 1 : costFormula.cost([a, b], result))
+                if costFormula == .unit { try frame.addCost(1) } else { try frame.charge(costFormula, [a, b], result) }
                 return result
             }
         case .pattern(let body):
@@ -274,7 +275,7 @@ extension Planner {
             for argument in arguments { values.append(try argument(&frame)) }
             guard overload.accepts(values) else { throw CELFailure.noSuchOverload }
             let result = try overload.call(values, &frame)
-            try frame.addCost(costFormula.cost(values, result))
+            try frame.charge(costFormula, values, result)
             return result
         }
     }

@@ -137,9 +137,12 @@ extension Planner {
         let stepCost: UInt64 = element.constant == nil ? 2 + CostFormula.listCreationCost : 2
         return Plan { frame in
             var values: [CELValue] = []
+            var room: Int = CELLimits.resultMax
             try loop.run(&frame) { frame in
                 guard try Self.satisfies(filter, &frame) else { return true }
-                values.append(try run(&frame))
+                let value: CELValue = try run(&frame)
+                try frame.take(value, from: &room)
+                values.append(value)
                 try frame.addCost(stepCost)
                 return true
             }
@@ -152,9 +155,12 @@ extension Planner {
     private func planInsert(_ loop: Loop, _ value: @escaping Evaluator, _ filter: Evaluator?) -> Plan {
         Plan { frame in
             var entries = CELEntries()
+            var room: Int = CELLimits.resultMax
             try loop.run(&frame) { frame in
                 guard try Self.satisfies(filter, &frame) else { return true }
-                try entries.insert(try frame.read(loop.firstSlot), try value(&frame))
+                let (key, element): (CELValue, CELValue) = (try frame.read(loop.firstSlot), try value(&frame))
+                try frame.take(element, from: &room)
+                try entries.insert(key, element)
                 try frame.addCost(3)
                 return true
             }
@@ -167,9 +173,11 @@ extension Planner {
     private func planMerge(_ loop: Loop, _ entry: @escaping Evaluator, _ filter: Evaluator?) -> Plan {
         Plan { frame in
             var entries = CELEntries()
+            var room: Int = CELLimits.resultMax
             try loop.run(&frame) { frame in
                 guard try Self.satisfies(filter, &frame) else { return true }
                 guard case .map(let map) = try entry(&frame) else { throw CELFailure.noSuchOverload }
+                try frame.take(.map(map), from: &room)
                 let added = try map.entries()
                 for (key, value) in zip(added.keys, added.values) { try entries.insert(key, value) }
                 try frame.addCost(2)

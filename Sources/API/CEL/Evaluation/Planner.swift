@@ -115,7 +115,7 @@ extension Planner {
                 }
             }
             try frame.addCost(CostFormula.listCreationCost)
-            return .list(.values(values))
+            return try frame.bounded(.list(.values(values)))
         }
     }
 
@@ -133,7 +133,7 @@ extension Planner {
                 }
             }
             try frame.addCost(CostFormula.mapCreationCost)
-            return .map(.entries(mapEntries))
+            return try frame.bounded(.map(.entries(mapEntries)))
         }
         let isConstant = parts.allSatisfy { $0.key.constant != nil && $0.value.constant != nil && !$0.isOptional }
         return isConstant ? foldConstant(run) : Plan(run)
@@ -161,7 +161,7 @@ extension Planner {
                 fieldValues.append((part.name, value))
             }
             try frame.addCost(CostFormula.structureCreationCost)
-            return .structure(CELStructure(typeName: name, fields: fieldValues))
+            return try frame.bounded(.structure(CELStructure(typeName: name, fields: fieldValues)))
         }
     }
 

@@ -1,5 +1,5 @@
 // The limits on CEL expressions. The limits on cost are those of Kubernetes and must match exactly, because they decide
-// which rules a cluster accepts. `stepsMax` and `resultMax` are Tern's own.
+// which rules a cluster accepts. Those from `stepsMax` on are Tern's own.
 
 package enum CELLimits {
     /// The cost limit of one evaluation of one expression.
@@ -27,6 +27,12 @@ package enum CELLimits {
     /// the evaluation is interrupted. It is needed because some functions cost one unit whatever the size of their
     /// arguments.
     static let stepsMax = 1_000_000_000
-    /// The largest value that `+`, `format`, `join` or `replace` may create, in bytes.
+    /// The largest text, list or map that an expression may create, in bytes when written out.
     static let resultMax = 64 * 1024 * 1024
+    /// The deepest nesting of a value that an expression creates.
+    static let valueDepthMax: Int = 256
+    /// The most parts of one type; `list(int)` has two.
+    static let typePartsMax: Int = 512
+    /// The most parts of types that the check of one expression may visit.
+    static let typeStepsMax: Int = 2_000_000
 }
