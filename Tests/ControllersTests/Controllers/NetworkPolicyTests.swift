@@ -37,7 +37,17 @@ struct NetworkPolicyTests {
     }
 
     private func firewalls(_ specs: JSON...) -> [String: PodFirewall] {
-        PolicyPlan.firewalls(specs.map { policy($0) }, Self.peers)
+        PolicyPlan(specs.map { policy($0) }, Self.peers).firewalls
+    }
+
+    @Test func `rules that do not fit close their own namespace, and leave the others as they are`() throws {
+        let blocks: [JSON] = (0..<65_536).map { ["ipBlock": ["cidr": .string("172.100.\($0 / 256).\($0 % 256)/32")]] }
+        let large = policy(["ingress": [["from": .array(blocks)]]], namespace: "other")
+        let plan = PolicyPlan([large, policy(["ingress": [["from": [blocks[0]]]]])], Self.peers)
+        let node = try #require(plan.firewalls["w1"])
+        #expect(plan.closedNamespaces == ["other"] && node.fitsConfigMap)
+        #expect(node.pods["10.244.0.9"] == PodFirewall.Pod(ingress: []))
+        #expect(node.pods["10.244.0.2"]?.ingress == [0] && node.rules[0].peers == ["172.100.0.0/32"])
     }
 
     @Test func `a policy without rules closes the pods that it selects, and no others`() {
@@ -112,7 +122,7 @@ struct NetworkPolicyTests {
         spec["policyTypes"] = ["Ingress", "Egress"]
         spec["ingress"] = [["from": [web]]]
         spec["egress"] = [["ports": [["port": "http"]]]]
-        let found = try #require(PolicyPlan.firewalls([policy(spec)], peers)["w2"])
+        let found = try #require(PolicyPlan([policy(spec)], peers).firewalls["w2"])
         #expect(found.pods.keys.sorted() == ["10.244.1.2"])
         #expect(found.named?.keys.sorted() == ["uid-late", "uid-web-2"])
         #expect(found.named?["uid-late"] == found.named?["uid-web-2"])

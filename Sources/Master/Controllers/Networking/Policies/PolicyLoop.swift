@@ -15,9 +15,25 @@ package struct PolicyLoop: ControllerArea {
             let policies = caches.networkPolicies.all
             let configMaps = caches.podFirewalls.all
             if policies.isEmpty && configMaps.isEmpty { return ReconcileResult() }
-            let wanted = policies.isEmpty ? [:] : PolicyPlan.firewalls(policies, PolicyPeers(caches))
-            return await leader.perform(apart: Self.changes(wanted, configMaps).map { [$0] })
+            let plan: PolicyPlan = PolicyPlan(policies, policies.isEmpty ? PolicyPeers() : PolicyPeers(caches))
+            let warnings: [Change] = plan.closedNamespaces.sorted().compactMap { namespace in
+                Self.warning(about: policies.filter { $0.namespace == namespace })
+            }
+            return await leader.perform(apart: (Self.changes(plan.firewalls, configMaps) + warnings).map { [$0] })
         }
+    }
+
+    /// The event for the largest policy of a namespace whose rules do not fit.
+    private static func warning(about policies: [JSON]) -> Change? {
+        let sized: [(policy: JSON, bytes: Int)] = policies.map { ($0, $0.approximateSize(atMost: .max)) }
+        guard let policy = sized.max(by: { $0.bytes < $1.bytes })?.policy else { return nil }
+        let reference: ObjectReference = ObjectReference(
+            apiVersion: "networking.k8s.io/v1", kind: "NetworkPolicy", namespace: policy.namespace, name: policy.name,
+            uid: policy.uid, resourceVersion: "")
+        let message: String =
+            "The rules of a node exceed 1 MiB, and this namespace has the most. On that node its policies allow "
+            + "nothing until they have fewer peers."
+        return .event(NewEvent(reference, warning: true, "PoliciesTooLarge", message))
     }
 
     /// The changes after which each node with restricted pods has its current ConfigMap, and no other node has one.

@@ -14,11 +14,38 @@ package struct PolicyPlan {
     /// the pod's address or ID.
     private var nodes: [String: [PodKey: PodFirewall.Pod]] = [:]
 
+    /// The namespace of each selected pod.
+    private var namespaces: [PodKey: String] = [:]
     /// The firewall of each node that has restricted pods.
-    package static func firewalls(_ policies: [JSON], _ peers: PolicyPeers) -> [String: PodFirewall] {
-        var plan = PolicyPlan(peers: peers)
-        for policy in policies where !policy.isBeingDeleted { plan.add(policy) }
-        return plan.nodes.mapValues { plan.firewall($0) }
+    package private(set) var firewalls: [String: PodFirewall] = [:]
+    /// The namespaces whose rules do not fit on some node. There, their selected pods are allowed nothing.
+    package private(set) var closedNamespaces: Set<String> = []
+
+    package init(_ policies: [JSON], _ peers: PolicyPeers) {
+        self.init(peers: peers)
+        for policy in policies where !policy.isBeingDeleted { add(policy) }
+        for (node, pods) in nodes {
+            let fitting: PodFirewall = fittingFirewall(pods)
+            firewalls[node] = fitting
+        }
+    }
+
+    /// Takes the rules from one namespace after the other, the largest first, until the rest fits.
+    private mutating func fittingFirewall(_ all: [PodKey: PodFirewall.Pod]) -> PodFirewall {
+        var result: PodFirewall = firewall(all)
+        if result.fitsConfigMap { return result }
+        var byNamespace: [String: [PodKey: PodFirewall.Pod]] = [:]
+        for (key, pod) in all { byNamespace[namespaces[key] ?? "", default: [:]][key] = pod }
+        let sizes: [(Int, String)] = byNamespace.map { (firewall($0.value).byteCount, $0.key) }
+        var pods: [PodKey: PodFirewall.Pod] = all
+        for (_, namespace) in sizes.sorted(by: { $0 > $1 }) where !result.fitsConfigMap {
+            closedNamespaces.insert(namespace)
+            for (key, pod) in byNamespace[namespace] ?? [:] {
+                pods[key] = PodFirewall.Pod(ingress: pod.ingress.map { _ in [] }, egress: pod.egress.map { _ in [] })
+            }
+            result = firewall(pods)
+        }
+        return result
     }
 
     private init(peers: PolicyPeers) {
@@ -31,6 +58,7 @@ package struct PolicyPlan {
         let selector = MatchSelector(spec["podSelector"] ?? [:])
         let pods = (peers.pods[policy.namespace] ?? []).filter { !$0.node.isEmpty && selector.matches($0.labels) }
         guard !pods.isEmpty else { return }
+        for key in pods.flatMap(PodKey.all) { namespaces[key] = policy.namespace }
         let types = (spec["policyTypes"]?.elements ?? ["Ingress"]).compactMap(\.string)
         if types.contains("Ingress") { addIngress(spec["ingress"]?.elements ?? [], pods, policy.namespace) }
         if types.contains("Egress") { addEgress(spec["egress"]?.elements ?? [], pods, policy.namespace) }
