@@ -54,7 +54,7 @@ package struct SchedulingCycle: Sendable {
     private let namespaceLabels: [String: [String: String]]
     /// Whether the pod has no constraints and no other pod's anti-affinity matches it.
     private let isUnconstrained: Bool
-    let volumes: VolumeFilter
+    private(set) var volumes: VolumeFilter
     /// The filter for ResourceClaims; nil if the pod has none.
     let devices: DeviceFilter?
 
@@ -85,6 +85,7 @@ package struct SchedulingCycle: Sendable {
     /// Simulates adding a pod to the node (`sign` is 1) or removing one (-1). The result is valid only for checks of
     /// this node.
     mutating func change(_ other: SchedulingPod, on node: SchedulingNode, by sign: Int) {
+        volumes.change(other, by: sign)
         guard !isUnconstrained || other.constraints != nil else { return }
         affinity.change(pod, other, on: node, namespaceLabels, by: sign)
         for i in spread.indices { spread[i].change(pod, other, on: node, by: Int64(sign)) }

@@ -51,8 +51,8 @@ struct VolumeFilter: Sendable {
         /// The nodes for which the driver has capacity; nil if it does not report any.
         var nodesWithCapacity: NodesWithCapacity?
     }
-    /// Whether another pod already uses a ReadWriteOncePod claim of this pod.
-    private var isInUse = false
+    /// How often other pods use each ReadWriteOncePod claim of this pod.
+    private var usersByClaim: [String: Int] = [:]
     /// The pod's attachable volumes, and the `StorageInventory` in which to look up those of other pods. Nil if the pod
     /// has none or no node has an attachment limit.
     private var attachments: (podVolumes: Set<AttachableVolume>, inventory: StorageInventory)?
@@ -98,13 +98,18 @@ struct VolumeFilter: Sendable {
         } else {
             problem = "pod has unbound immediate PersistentVolumeClaims"
         }
-        if claim.isReadWriteOncePod && inventory.podCountByClaim[podClaim.key] != nil { isInUse = true }
+        if claim.isReadWriteOncePod { usersByClaim[podClaim.key] = inventory.podCountByClaim[podClaim.key] ?? 0 }
+    }
+
+    /// Simulates adding a pod (`sign` is 1) or removing one (-1).
+    mutating func change(_ other: SchedulingPod, by sign: Int) {
+        for claim in other.claims { usersByClaim[claim.key]? += sign }
     }
 
     /// The reason why the pod's volumes rule out the node; nil if they do not.
     func refusal(of state: NodeState) -> Refusal? {
         let node = state.view
-        if isInUse { return .volumeInUse }
+        if usersByClaim.values.contains(where: { $0 > 0 }) { return .volumeInUse }
         if exceedsLimit(of: state) { return .volumeCount }
         if !boundVolumes.allSatisfy({ $0.isReachable(from: node) }) { return .volumeAffinity }
         var hasCapacity = true
