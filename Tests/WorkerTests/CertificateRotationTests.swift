@@ -44,10 +44,10 @@ struct CertificateRotationTests {
             client.put(.certificateSigningRequests, decided)
         }
 
-        func sign() throws {
+        func sign(at now: Int64 = wallClockSeconds()) throws {
             let text = try #require(request?["spec", "request"]?.string)
             let asked = try CertificateRequest(pem: String(decoding: try Base64.decode(text), as: UTF8.self))
-            let pem = try authority.sign(asked, usages: [.server], validitySeconds: 86_400)
+            let pem = try authority.sign(asked, usages: [.server], validitySeconds: 86_400, now: now)
             try decide(["certificate": .string(Base64.encode(Array(pem.utf8)))])
         }
 
@@ -78,6 +78,20 @@ struct CertificateRotationTests {
             let serving = try ClientCertificate(pem: try PrivateFile.read(node.files.servingCertificate))
             #expect(serving.ipAddresses == ["10.0.0.2"])
             #expect(node.client.all(.events).count == 1)
+        }
+    }
+
+    @Test func `the previous certificate stands in for one that a clock ahead has signed`() async throws {
+        try await inScratch { directory in
+            let node = try Node(directory, address: "10.0.0.1", secondsLeft: 7200)
+            let (rotation, old) = (try node.rotation("10.0.0.1"), try PrivateFile.read(node.files.certificate))
+            var renewal = Renewal(.serving)
+            await rotation.advance(&renewal, jitter: 0, now: .now, signingWait: .zero)
+            try node.sign(at: wallClockSeconds() + 3600)
+            let next = try #require(renewal.nextAt)
+            await rotation.advance(&renewal, jitter: 0, now: next, signingWait: .zero)
+            #expect(try node.files.standIn(isServing: true)?.certificatePEM == old)
+            #expect(try node.files.standIn(isServing: true, now: wallClockSeconds() + 3600) == nil)
         }
     }
 

@@ -23,6 +23,8 @@ package struct Renewal: Sendable {
     /// The request that was posted and was still pending when last seen.
     fileprivate var posted: PostedRequest?
     private var failures = 0
+    /// Whether new connections use `NodeFiles.standIn`; nil if that is not known.
+    fileprivate var usesStandIn: Bool?
     /// When `CertificateRotation.advance` next has work for this certificate; nil for immediately.
     package private(set) var nextAt: Time?
     private var nextReportAt: Time?
@@ -31,7 +33,7 @@ package struct Renewal: Sendable {
 
     /// Forgets the request and the failures, and schedules the next regular check.
     fileprivate mutating func reset(from now: Time) {
-        self = Renewal(purpose)
+        (posted, failures, nextReportAt) = (nil, 0, nil)
         nextAt = now + Self.checkInterval
     }
 
@@ -105,6 +107,7 @@ package struct CertificateRotation: Sendable {
     ) async {
         if let nextAt = renewal.nextAt, now < nextAt { return }
         do {
+            try followClock(&renewal)
             guard try isDue(renewal.purpose, jitter) else { return renewal.reset(from: now) }
             try await renew(&renewal, now, signingWait)
         } catch {
@@ -113,6 +116,21 @@ package struct CertificateRotation: Sendable {
             metrics?.recordFailure(renewal.purpose)
             logger.warning("a certificate is not renewed", metadata: ["error": "\(error)"])
         }
+    }
+
+    /// Switches between the newest certificate and its stand-in.
+    private func followClock(_ renewal: inout Renewal) throws {
+        let isServing: Bool = renewal.purpose == .serving
+        guard PrivateFile.exists(files.previousFile(isServing: isServing)) else { return }
+        let needsStandIn: Bool = try files.standIn(isServing: isServing) != nil
+        guard needsStandIn != renewal.usesStandIn else { return }
+        if isServing {
+            try servingTLS.replace(identity: try files.servingIdentity())
+        } else {
+            try clientTLS.replace(identity: try files.clientIdentity())
+        }
+        renewal.usesStandIn = needsStandIn
+        if needsStandIn { logger.warning("a renewed certificate is not valid yet; the previous one is used") }
     }
 
     /// Posts a CertificateSigningRequest unless one is pending, and acts on its outcome.
@@ -131,7 +149,9 @@ package struct CertificateRotation: Sendable {
             }
             // If the kubelet also serves with the old client certificate, copy it before it is overwritten.
             if !isServing { try files.saveDualPurposeAsServing() }
+            try files.keepAsPrevious(isServing: isServing)
             try files.write(issued, isServing: isServing)
+            renewal.usesStandIn = false
             renewal.reset(from: now)
         case .denied(let reason):
             renewal.posted = nil

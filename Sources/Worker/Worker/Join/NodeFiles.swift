@@ -79,8 +79,35 @@ package struct NodeFiles: Sendable {
         try PrivateFile.write(issued.keyPEM, to: keyFile)
     }
 
+    func previousFile(isServing: Bool) -> String { (isServing ? servingKey : key) + ".previous" }
+
+    /// Keeps the certificate in use, before a renewal replaces it.
+    func keepAsPrevious(isServing: Bool) throws(PKIError) {
+        let used: IssuedCertificate = try read(isServing: isServing && !hasDualPurposeCertificate)
+        try PrivateFile.write("\(used.keyPEM)\n\(used.certificatePEM)", to: previousFile(isServing: isServing))
+    }
+
+    /// The previous certificate, as long as it is valid and its renewal is not yet: the signer's clock was ahead.
+    package func standIn(isServing: Bool, now: Int64 = wallClockSeconds()) throws(PKIError) -> IssuedCertificate? {
+        let (path, newestPath): (String, String) = (previousFile(isServing: isServing), isServing ? servingKey : key)
+        guard PrivateFile.exists(path), PrivateFile.exists(newestPath) else { return nil }
+        let new: ClientCertificate = try ClientCertificate(pem: try pair(newestPath, isServing).certificatePEM)
+        guard now < new.notBefore else { return nil }
+        let previous: IssuedCertificate = try pair(path, isServing)
+        let old: ClientCertificate = try ClientCertificate(pem: previous.certificatePEM)
+        guard old.commonName == new.commonName, old.issuerCommonName == new.issuerCommonName,
+            Set(new.ipAddresses).isSubset(of: old.ipAddresses), old.notBefore <= now, now < old.notAfter
+        else { return nil }
+        return previous
+    }
+
     private func read(isServing: Bool) throws(PKIError) -> IssuedCertificate {
-        let text = try PrivateFile.read(isServing ? servingKey : key)
+        if let previous = try standIn(isServing: isServing) { return previous }
+        return try pair(isServing ? servingKey : key, isServing)
+    }
+
+    private func pair(_ keyFile: String, _ isServing: Bool) throws(PKIError) -> IssuedCertificate {
+        let text = try PrivateFile.read(keyFile)
         if let start = text.firstRange(of: "\n-----BEGIN CERTIFICATE-----"),
             text[..<start.lowerBound].contains("PRIVATE KEY-----")
         {
