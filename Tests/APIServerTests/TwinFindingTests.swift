@@ -13,6 +13,31 @@ struct TwinFindingTests {
         await server.stop()
     }
 
+    @Test func `the deepest object that is stored can be read in a list`() async throws {
+        try await withServer { server in
+            let revisions = "/apis/apps/v1/namespaces/default/controllerrevisions"
+            var data: JSON = [:]
+            for _ in 2..<JSON.storedDepthMax { data = ["a": data] }
+            var revision: JSON = ["metadata": ["name": "r"], "revision": 1, "data": ["a": data]]
+            #expect(try server.json("POST", revisions, body: revision).status == 400)
+            revision["data"] = data
+            #expect(try server.json("POST", revisions, body: revision).status == 201)
+            let names = try server.json("GET", revisions).body["items"]?.elements.map(\.name)
+            #expect(names == ["r"])
+        }
+    }
+
+    @Test func `an object with the largest generation can be deleted`() async throws {
+        try await withServer { server in
+            let map: JSON = ["metadata": ["name": "g", "generation": .int(.max), "finalizers": ["example.com/a"]]]
+            #expect(try server.json("POST", "\(core)/configmaps", body: map).status == 201)
+            var marked = try server.json("DELETE", "\(core)/configmaps/g").body
+            marked["metadata", "finalizers"] = nil
+            #expect(try server.json("PUT", "\(core)/configmaps/g", body: marked).status == 200)
+            #expect(try server.json("GET", "\(core)/configmaps/g").status == 404)
+        }
+    }
+
     @Test func `an update that only reorders members writes nothing`() async throws {
         try await withServer { server in
             var secret: JSON = ["metadata": ["name": "s"], "type": "Opaque", "immutable": false]

@@ -41,6 +41,7 @@ class Client:
         context.load_cert_chain(credentials.certificate, credentials.key)
         self.address, self.context, self.local = address, context, threading.local()
         self.folder = folder
+        self.may_panic = False
         self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
         cluster = {"server": f"https://{address}:{PORT}", "certificate-authority": str(credentials.authority)}
         user = {"client-certificate": str(credentials.certificate), "client-key": str(credentials.key)}
@@ -81,8 +82,11 @@ class Client:
             self.connection.request(method, path, None if body is None else text(body).encode(), headers)
             response = self.connection.getresponse()
             content = response.read().decode(errors="replace")
-        except (OSError, http.client.HTTPException):
+        except (OSError, http.client.HTTPException) as error:
             self.connection.close()
+            # Go's server hangs up on a request whose handler panics, and serves on.
+            if self.may_panic and method == "PATCH" and isinstance(error, http.client.RemoteDisconnected):
+                return Answer(500, {"kind": "Status", "message": "the server hung up"})
             raise
         warnings = tuple(_warning(line) for line in response.headers.get_all("warning") or [])
         try:

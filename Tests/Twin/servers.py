@@ -39,6 +39,7 @@ class ControlPlane:
 
     def start(self) -> None:
         self.client = Client(self.address, self.launch(), self.reference / "kubectl", self.folder)
+        self.client.may_panic = isinstance(self, Kubernetes)
         self.wait("it is ready", lambda: self.client.send("GET", "/readyz").code == 200)
         self.add_defaults()
 

@@ -44,6 +44,8 @@ package struct PolicyConfiguration: Sendable {
     package var podSecurity = PodSecurityConfiguration()
     /// The admission plugins that are enabled or disabled, unlike the default.
     package var plugins = PluginChoice()
+    /// Whether admission webhooks and policies apply.
+    package var hasDynamicAdmission: Bool = true
     /// The limits of the admission plugin `EventRateLimit`.
     package var eventLimits: [EventLimit] = []
     /// Where Pod Security counts its decisions.
@@ -81,6 +83,7 @@ extension PolicyConfiguration {
 package final class Policy: Sendable {
     package let access: AccessControl
     package let admission: AdmissionChain
+    let hasDynamicAdmission: Bool
     /// The rules of each built-in kind for preparing, validating and deleting its objects.
     package let kinds: KindTable
     /// Answers TokenReviews, access reviews and TokenRequests.
@@ -102,6 +105,7 @@ package final class Policy: Sendable {
             unreachableTolerationSeconds: configuration.unreachableTolerationSeconds,
             podSecurity: configuration.podSecurity, podSecurityMetrics: configuration.podSecurityMetrics,
             choice: configuration.plugins, eventLimits: configuration.eventLimits)
+        hasDynamicAdmission = configuration.hasDynamicAdmission
         kinds = KindTable(network: configuration.network)
         reviews = Reviews(access: access, tokens: tokens, tokenSecondsMax: configuration.tokenSecondsMax)
     }

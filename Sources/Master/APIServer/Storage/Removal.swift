@@ -147,7 +147,7 @@ extension Removal {
         // change.
         if object.kind == Definition.kind.kind { return }
         object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(grace))
-        if object.generation > 0 { object["metadata", "generation"] = .int(object.generation &+ 1) }
+        if object.generation > 0 { object["metadata", "generation"] = .int(object.nextGeneration) }
         if isNamespace(object) {
             object["metadata", "deletionGracePeriodSeconds"] = nil
             object["status", "phase"] = "Terminating"

@@ -31,6 +31,7 @@ extension ResourceStore {
     private func dynamicAdmission(
         _ shape: RequestShape, _ consultation: Consultation, _ reader: ViewReader
     ) -> DynamicAdmission? {
+        guard policy.hasDynamicAdmission else { return nil }
         let schema = reader.schema
         guard let candidates = admissions.current(reader.view, schema).candidates(shape, schema) else { return nil }
         let context = AdmissionContext(

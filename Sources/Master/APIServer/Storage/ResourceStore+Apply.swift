@@ -59,9 +59,9 @@ extension ResourceStore {
         let version = config.resourceVersion
         if !version.isEmpty && version != old.resourceVersion { throw Status.conflict(call.gvr, call.name) }
         if !config.uid.isEmpty && config.uid != old.uid {
-            throw Status.conflict(
-                call.gvr, call.name,
-                "uid mismatch: the provided object specified uid \(config.uid), and the existing object has \(old.uid)")
+            var issues: Issues = Issues()
+            issues.invalid("metadata.uid", .string(config.uid), "field is immutable")
+            throw Status.invalid(call.resource.kind, call.name, issues.list)
         }
     }
 

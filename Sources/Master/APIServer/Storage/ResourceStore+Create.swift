@@ -96,7 +96,9 @@ extension ResourceStore {
         try admission.validate(&write)
         if view.get(call.key) != nil {
             let existing: JSON? = reader.get(call.gvr, namespace: call.namespace, name: call.name)
-            throw Status.alreadyExists(call.gvr, call.name, isBeingDeleted: existing?.isBeingDeleted == true)
+            var refusal = Status.alreadyExists(call.gvr, call.name, isBeingDeleted: existing?.isBeingDeleted == true)
+            refusal.warnings = write.warnings + behavior.warnings(write)
+            throw refusal
         }
         // Allocates, for example, a Service's addresses. It adds conditions to `write.guards` and further writes to
         // `write.effects`, which both go into the transaction.
@@ -105,6 +107,7 @@ extension ResourceStore {
         write.object = schema.withZeroFields(write.object, as: call.resource.kind)
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
         outcome.object["metadata", "managedFields"] = owners.tree
+        try Self.checkDepth(outcome.object, replacing: nil)
         let value = encodedWithinLimit(&outcome.object, call, view)
         outcome.isCreated = true
         let charge = try quotaCharge(write, view)
@@ -125,6 +128,13 @@ extension ResourceStore {
         guard let namespace = call.namespace else { return [] }
         let key = StoreKey.object(.namespaces, namespace: nil, name: namespace)
         return [.modRevision(of: key, is: view.get(key)?.modRevision ?? .zero)]
+    }
+
+    /// Refuses an object that its readers might not parse. One that is stored already may keep its depth.
+    static func checkDepth(_ object: JSON, replacing old: JSON?) throws(StatusError) {
+        let depth: Int = object.depth
+        guard depth > JSON.storedDepthMax, depth > (old?.depth ?? 0) else { return }
+        throw Status.badRequest("the object exceeded max depth: \(depth) levels, limit is \(JSON.storedDepthMax)")
     }
 
     func throwIfInvalid(_ errors: [FieldError], _ call: WriteCall, _ write: WriteRequest) throws(StatusError) {

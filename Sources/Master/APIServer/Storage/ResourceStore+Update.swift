@@ -91,6 +91,7 @@ extension ResourceStore {
         let owners = owners(after: call, from: old, to: isServerBuilt ? old : object)
         let charge = try quotaCharge(write, view)
         var plan = planSave(call, old: old, kv: kv, write, owners, behavior, view)
+        try Self.checkDepth(plan.outcome.object, replacing: old)
         plan.charge = charge
         plan.annotations = admission.annotations
         return plan

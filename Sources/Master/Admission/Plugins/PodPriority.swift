@@ -58,7 +58,7 @@ struct PodPriority: AdmissionPlugin {
             write.operation != .delete,
             write.object["globalDefault"]?.bool == true,
             let other = reader.list(.priorityClasses, namespace: nil).first(where: {
-                $0["globalDefault"]?.bool == true && $0.name != write.object.name
+                $0["globalDefault"]?.bool == true && (write.operation == .create || $0.name != write.object.name)
             })
         else { return }
         throw write.forbidden(

@@ -77,7 +77,7 @@ extension StoredKind {
         }
         prepareUpdatedObject(&write, old: old, subresource: subresource)
         if hasGeneration && subresource != "status" && changesGeneration(write.object, old) {
-            write.object["metadata", "generation"] = .int(old.generation &+ 1)
+            write.object["metadata", "generation"] = .int(old.nextGeneration)
         }
     }
 

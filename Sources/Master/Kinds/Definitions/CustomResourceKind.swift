@@ -36,7 +36,7 @@ package struct CustomResourceKind: KindBehavior {
         Metadata.carryOver(&write.object, from: old)
         if custom.traits.hasStatus { write.object["status"] = old["status"] }
         if Self.withoutMetadata(write.object) != Self.withoutMetadata(old) {
-            write.object["metadata", "generation"] = .int(old.generation &+ 1)
+            write.object["metadata", "generation"] = .int(old.nextGeneration)
         }
     }
 

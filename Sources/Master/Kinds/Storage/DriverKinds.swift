@@ -11,7 +11,7 @@ struct CSIDriverKind: StoredKind {
 
     /// Only updates raise the generation; a new driver begins without one.
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        if write.object["spec"] != old["spec"] { write.object["metadata", "generation"] = .int(old.generation &+ 1) }
+        if write.object["spec"] != old["spec"] { write.object["metadata", "generation"] = .int(old.nextGeneration) }
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {

@@ -115,6 +115,15 @@ enum ClaimStatusValidation {
     ].sorted()
 
     static func check(_ status: JSON, _ issues: inout Issues) {
+        for list in ["allocatedResourceStatuses", "allocatedResources"] {
+            for entry in status[list]?.sortedMembers ?? [] where entry.key != "storage" {
+                let problems: [String] = Names.qualifiedName(entry.key)
+                issues.invalid(FieldPath("status")[list], .string(entry.key), problems)
+                if problems.isEmpty && (!entry.key.contains("/") || entry.key.contains("kubernetes.io/")) {
+                    issues.unsupported(FieldPath("status")[list], .string(entry.key), ["storage"])
+                }
+            }
+        }
         for list in ["capacity", "allocatedResources"] {
             let path = FieldPath("status")[list]
             for entry in status[list]?.sortedMembers ?? [] {

@@ -100,3 +100,8 @@ extension Issues {
         return newIssues
     }
 }
+
+extension JSON {
+    /// It stops at the largest number, since an object with a negative generation could never be updated.
+    package var nextGeneration: Int64 { generation == .max ? .max : generation + 1 }
+}

@@ -52,7 +52,10 @@ enum AutoscalerConversion {
         if let percent = input["spec", "targetCPUUtilizationPercentage"], !percent.isNull {
             metrics.append(cpuMetric(percent))
         }
-        let current = (removeAnnotation("current-metrics")?.elements ?? []).map { v2Metric($0, "current") }
+        var current = (removeAnnotation("current-metrics")?.elements ?? []).map { v2Metric($0, "current") }
+        if current.isEmpty, let percent = input["status", "currentCPUUtilizationPercentage"], !percent.isNull {
+            current = [["type": "Resource", "resource": ["name": "cpu", "current": ["averageUtilization": percent]]]]
+        }
         let behavior = removeAnnotation("behavior")
         let conditions = removeAnnotation("conditions")
         object["metadata", "annotations"] = annotations.isEmpty ? JSON?.none : JSON(annotations)
@@ -90,7 +93,9 @@ enum AutoscalerConversion {
         guard var source = metric[name] else { return metric }
         let values = source[side] ?? [:]
         source[side] = nil
-        for (v2, v1) in valueFieldNames(side) { source[v1] = values[v2] }
+        for (v2, v1) in valueFieldNames(side, of: name) { source[v1] = values[v2] }
+        // Version 1 cannot leave this field out.
+        if name == "object" && source["\(side)Value"] == nil { source["\(side)Value"] = "0" }
         source["metricName"] = source["metric", "name"]
         source[name == "external" ? "metricSelector" : "selector"] = source["metric", "selector"]
         source["metric"] = nil
@@ -107,9 +112,15 @@ enum AutoscalerConversion {
         source["describedObject"] = source["target"]
         source["target"] = nil
         var values: JSON = [:]
-        for (v2, v1) in valueFieldNames(side) {
+        for (v2, v1) in valueFieldNames(side, of: name) {
             values[v2] = source[v1]
             source[v1] = nil
+        }
+        if name == "object" {
+            // Earlier releases gave the average this name.
+            if let average = source["\(side)AverageValue"] { values["averageValue"] = average }
+            source["\(side)AverageValue"] = nil
+            if values["averageValue"] != nil && values["value"] == "0" { values["value"] = nil }
         }
         if side == "target" {
             let hasAverage = values["averageValue"] != nil
@@ -127,9 +138,10 @@ enum AutoscalerConversion {
         return ["type": metric["type"] ?? "", name: source]
     }
 
-    private static func valueFieldNames(_ side: String) -> [(v2: String, v1: String)] {
+    private static func valueFieldNames(_ side: String, of source: String) -> [(v2: String, v1: String)] {
         [
-            ("averageUtilization", "\(side)AverageUtilization"), ("averageValue", "\(side)AverageValue"),
+            ("averageUtilization", "\(side)AverageUtilization"),
+            ("averageValue", source == "object" ? "averageValue" : "\(side)AverageValue"),
             ("value", "\(side)Value")
         ]
     }
