@@ -28,6 +28,7 @@ struct LeaderTaskFactory {
     func all() throws -> [any LeaderTask] {
         let scheduler = makeScheduler()
         return try LeaderTaskName.allCases.compactMap { name in
+            if configuration.isInSafeMode && name != .bootstrap && name != .encryption { return nil }
             guard let leaderTask = try make(name, scheduler) else { return nil }
             precondition(type(of: leaderTask).taskName == name, "\(name) was created as \(type(of: leaderTask))")
             return leaderTask

@@ -102,6 +102,7 @@ package final class MasterNode: Sendable {
         policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
         policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds
         policies.network = ServiceNetwork(cidr: configuration.serviceNetwork, nodePorts: configuration.nodePorts)
+        policies.hasDynamicAdmission = !configuration.isInSafeMode
         policies.podSecurity = configuration.podSecurity
         policies.podSecurityMetrics = PodSecurityMetrics(metrics)
         openIDTokens = OpenIDTokens(
@@ -116,6 +117,7 @@ package final class MasterNode: Sendable {
             group: group,
             logger: logger.forComponent("kube-apiserver"))
         StoreMetrics(metrics).follow(replica)
+        metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         serving = try ServingCertificate(configuration, identity, logger)
         http = Self.httpServer(
             configuration, serving,
@@ -162,6 +164,7 @@ package final class MasterNode: Sendable {
         if let etcd { _ = try await etcd.start() }
         await serveComponents()
         logger.info("master started", metadata: ["name": "\(configuration.name)", "port": "\(port)"])
+        if configuration.isInSafeMode { logger.warning("safe mode: no controllers, scheduler, webhooks or policies") }
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
@@ -223,7 +226,7 @@ package final class MasterNode: Sendable {
     /// Starts the leader tasks, with clients whose writes are valid only during the term `fence`.
     private func startLeading(_ fence: Term) {
         logger.info("leading", metadata: ["term": "\(fence.rawValue)"])
-        for loop in ["kube-controller-manager", "kube-scheduler"] {
+        for loop in ["kube-controller-manager", "kube-scheduler"] where !configuration.isInSafeMode {
             logger.forComponent(loop).info("active on this master")
         }
         let client = server.client(fence: fence)
@@ -345,7 +348,7 @@ package final class MasterNode: Sendable {
             identity: try TLSIdentity(certificate), clientCAPEM: identity.storeCA.certificatePEM, policy: .required,
             rules: configuration.tlsRules)
         var settings = EtcdConfiguration(clusterID: replica.configuration.clusterID)
-        settings.readOnlyPrefix = Key("/registry/")
+        settings.readOnlyPrefix = configuration.isInSafeMode ? nil : Key("/registry/")
         let port = configuration.etcdPort
         settings.clientURLs = { ["https://\($0.host.bracketed):\(port)"] }
         return EtcdServer(

@@ -71,6 +71,8 @@ struct MasterCommand: AsyncParsableCommand {
     var controllerManagerPort = 10257
     @Option(help: "The port that serves the scheduler's metrics; 0: none.")
     var schedulerPort = 10259
+    @Flag(help: "For repairs: run no controllers, scheduler, webhooks or policies, and let etcdctl delete objects.")
+    var safeMode: Bool = false
     @Option(
         help:
             """
@@ -293,6 +295,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.peerPort = ownMember.port
         configuration.controllerManagerPort = controllerManagerPort
         configuration.schedulerPort = schedulerPort
+        configuration.isInSafeMode = safeMode
         let logger = try log.logger("tern.master", buffer: configuration.log)
         try applySettings(to: &configuration, logger)
         try logWarnings(logger)

@@ -62,6 +62,8 @@ package struct MasterConfiguration: Sendable {
     /// The monitoring ports of kube-controller-manager and kube-scheduler; 0 disables a port.
     package var controllerManagerPort = 0
     package var schedulerPort = 0
+    /// Whether the master runs nothing that acts on stored objects, and lets etcd's clients change them.
+    package var isInSafeMode: Bool = false
     package var initialCluster: [InitialMember]
     /// `--initial-cluster-token`, from which the IDs of the cluster and its first members are derived.
     package var clusterToken = "tern"
