@@ -21,7 +21,14 @@ extension RaftCore {
 
     /// Call this before the oldest running save is removed as done. Saves that end together shared one sync.
     mutating func measureSync() {
-        if lastSavedTick != ticks { (lastSyncTicks, lastSavedTick) = (min(syncAge, hangTicks), ticks) }
+        guard lastSavedTick != ticks else { return }
+        earlierSyncTicks = (lastSyncTicks, earlierSyncTicks.0)
+        (lastSyncTicks, lastSavedTick) = (min(syncAge, hangTicks), ticks)
+    }
+
+    /// The shortest of the last three syncs, so that one stall does not count; or the age of a sync that hangs.
+    package var sustainedSyncTicks: UInt64 {
+        syncAge >= hangTicks ? syncAge : min(lastSyncTicks, earlierSyncTicks.0, earlierSyncTicks.1)
     }
 
     /// Notes the running saves whose entries enough others have saved to go on without this peer.

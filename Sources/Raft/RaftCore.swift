@@ -60,6 +60,8 @@ package struct RaftCore: Sendable {
     /// When the last sync ended, and how many ticks it took.
     var lastSavedTick: UInt64 = 0
     var lastSyncTicks: UInt64 = 0
+    /// The two syncs before it.
+    var earlierSyncTicks: (UInt64, UInt64) = (0, 0)
     /// Whether the term or the vote has changed since the last `Save`.
     var isHardStateDirty = false
     /// The snapshot that is being installed, until its save is done.

@@ -164,6 +164,19 @@ import Testing
 
     private static let healthy = "etcd_server_has_leader 1\nprocess_start_time_seconds 1.7e+09\n"
 
+    @Test func `a master that refuses the doctor is explained by its clock`() {
+        var refusing = MasterFacts(name: "m1", host: "10.0.0.1")
+        refusing.clock = ClockDifference(date: "Thu, 24 Dec 2026 20:06:47 GMT", now: 1.7e9)
+        #expect(Diagnosis.masters([refusing], now: 1.7e9).map { $0.trouble?.contains("clock") } == [true])
+    }
+
+    @Test func `a master that is not ready is explained by its missing connection`() {
+        var cut = master("m1", Self.healthy)
+        cut.unready = "[-]etcd failed: reason withheld"
+        let other = master("m2", Self.healthy + "etcd_server_id{server_id=\"b\"} 1")
+        #expect(Diagnosis.masters([cut, other], now: 1.7e9)[0].trouble?.hasSuffix("no connection to m2") == true)
+    }
+
     @Test func `a healthy cluster has no trouble`() {
         let masters = ["m1", "m2", "m3"].map { master($0, Self.healthy) }
         #expect(Diagnosis.masters(masters, now: 1.7e9 + 86_400).allSatisfy { $0.trouble == nil })
@@ -172,6 +185,7 @@ import Testing
     @Test(arguments: [
         ("tern_store_disk_low 1\ntern_store_disk_free_bytes 1048576", "1 MiB are free"),
         ("tern_store_growth_refused 1", "nearly full"),
+        ("tern_store_sync_seconds 1.2", "a sync takes 1.2 s"),
         ("etcd_mvcc_db_total_size_in_bytes 95\netcd_server_quota_backend_bytes 100", "nearly full"),
         ("tern_store_state_undecided 1", "no majority agrees"), ("tern_store_states_wrong 1", "damaged state"),
         ("etcd_server_is_learner 1", "is a learner")

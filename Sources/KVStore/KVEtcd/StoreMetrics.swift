@@ -53,6 +53,10 @@ package struct StoreMetrics {
             "etcd_server_proposals_pending", "Proposals of this member's clients that wait for their outcome.",
             { Double($0.pendingProposals) }
         ),
+        (
+            "tern_store_sync_seconds", "The shortest of the last three syncs of the log, or the age of a hung one.",
+            { $0.syncSeconds }
+        ),
         ("etcd_debugging_mvcc_keys_total", "Total number of keys.", { Double($0.keyCount) }),
         ("etcd_debugging_mvcc_watcher_total", "Total number of watchers.", { Double($0.watchCount) }),
         ("etcd_debugging_mvcc_current_revision", "The newest revision.", { Double($0.revision.rawValue) }),

@@ -43,6 +43,7 @@ extension ReplicaLoop {
         status.revision = numbers.revision
         status.compactRevision = numbers.compactRevision
         status.leaderlessSince = leaderlessSince
+        status.syncSeconds = Double(core.raft.sustainedSyncTicks) * Double(core.limits.tickMilliseconds) / 1000
         if core.raft.isTrailing { status.lastTrailedAt = .now }
         status.stateTroubles = core.stateTroubles
         // `lag` is the number of committed entries that are not applied yet. A quarantined state is wrong or damaged.

@@ -67,6 +67,8 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
+    /// See `RaftCore.sustainedSyncTicks`.
+    package var syncSeconds: Double = 0
     /// When this member's disk last kept it behind the others.
     var lastTrailedAt: ContinuousClock.Instant?
     /// Whether more than 1000 committed entries are not applied yet, or the state is quarantined or still being read.

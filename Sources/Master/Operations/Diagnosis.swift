@@ -74,6 +74,8 @@ package enum Diagnosis {
     static let authorityDaysMin = 180.0
     /// The number of pods or ranges that a report names; the others are only counted.
     static let listedItemsMax = 5
+    private static let slowSyncSeconds: Double = 0.5
+    private static let diskRemedy: String = "on that machine: dmesg --level=err,warn; stop what else uses the disk"
     private static let secondsPerDay = 86_400.0
     private static let mebibyte = 1_048_576.0
 
@@ -83,7 +85,7 @@ package enum Diagnosis {
     package static func masters(
         _ masters: [MasterFacts], now: Double, at environment: RunEnvironment = .machines
     ) -> [Finding] {
-        var findings = masters.flatMap { master($0, now: now, at: environment) }
+        var findings = masters.flatMap { master($0, among: masters, now: now, at: environment) }
         let reportedMetrics = masters.compactMap(\.metrics)
         guard !reportedMetrics.isEmpty else { return findings }
         let voters = masters.count
@@ -112,24 +114,58 @@ package enum Diagnosis {
         return failed.isEmpty ? String(lines.first ?? "") : failed.joined(separator: "; ")
     }
 
-    private static func master(_ master: MasterFacts, now: Double, at environment: RunEnvironment) -> [Finding] {
+    /// Explains a master that is not ready by its missing connections to masters that run.
+    private static func brokenLinks(_ subject: String, _ master: MasterFacts, _ masters: [MasterFacts]) -> Finding? {
+        let unreached: [MasterFacts] = masters.filter { other in
+            guard other.name != master.name,
+                let text = other.metrics?.samples["etcd_server_id"]?.first?.labels["server_id"],
+                let id = UInt64(text, radix: 16)
+            else { return false }
+            return !master.isConnectedTo(id)
+        }
+        if unreached.isEmpty { return nil }
+        let hosts: String = unreached.map { $0.host }.joined(separator: ", ")
+        return Finding(
+            subject, "it is not ready, and has no connection to \(unreached.map { $0.name }.joined(separator: ", "))",
+            remedy: "check the route and the firewall (port 2380 by default) between \(master.host) and \(hosts)")
+    }
+
+    private static func slowDisk(_ subject: String, _ metrics: MetricsText) -> [Finding] {
+        guard let seconds = metrics["tern_store_sync_seconds"], seconds >= slowSyncSeconds else { return [] }
+        var finding: Finding = Finding(
+            subject, "its disk is slow or hangs: a sync takes \((seconds * 10).rounded() / 10) s", remedy: diskRemedy)
+        finding.allowsUpgrade = true
+        return [finding]
+    }
+
+    private static func master(
+        _ master: MasterFacts, among masters: [MasterFacts], now: Double, at environment: RunEnvironment
+    ) -> [Finding] {
         let subject = "master \(master.name)"
         let restartCommand = environment.restartCommand(.master, name: master.name, address: master.host)
-        guard let metrics = master.metrics else {
-            let replace = environment == .machines ? "; a master that lost its machine: tern join --replace ..." : ""
-            return [Finding(subject, "\(master.host) does not answer", remedy: restartCommand + replace)]
-        }
         var findings: [Finding] = []
         if let clock = master.clock?.trouble {
             findings.append(Finding(subject, clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)"))
+        }
+        guard let metrics = master.metrics else {
+            // A master whose clock is far off refuses every certificate.
+            if !findings.isEmpty { return findings }
+            let replace = environment == .machines ? "; a master that lost its machine: tern join --replace ..." : ""
+            return [Finding(subject, "\(master.host) does not answer", remedy: restartCommand + replace)]
+        }
+        if metrics["tern_safe_mode"] == 1 {
+            findings.append(Finding(subject, "it runs in safe mode", remedy: "start it without --safe-mode"))
         }
         let storeFindings = store(subject, metrics)
         // Report a failed readiness check only if the store's metrics show no problem, because their findings have a
         // more specific cause and remedy.
         if let unready = master.unready, storeFindings.isEmpty {
-            findings.append(Finding(subject, "it is not ready: \(failedChecks(unready))", remedy: restartCommand))
+            let remedy: String = unready.contains("disk hangs") ? diskRemedy : restartCommand
+            findings.append(
+                brokenLinks(subject, master, masters)
+                    ?? Finding(subject, "it is not ready: \(failedChecks(unready))", remedy: remedy))
         }
-        findings += storeFindings
+        findings += storeFindings + slowDisk(subject, metrics)
         if let started = metrics["process_start_time_seconds"], now - started > masterUptimeDaysMax * secondsPerDay {
             let daysLeft = Int(masterCertificateDays - (now - started) / secondsPerDay)
             var finding = Finding(

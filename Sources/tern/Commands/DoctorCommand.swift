@@ -9,6 +9,7 @@ import NetBalancer
 import NetHTTP
 import NetPKI
 import Operations
+import System
 import Worker
 
 struct DoctorCommand: AsyncParsableCommand {
@@ -22,7 +23,10 @@ struct DoctorCommand: AsyncParsableCommand {
     @Option(help: "A cluster's identity directory. [default: this master's]") var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?
     @Flag(help: "Show only what is wrong.") var quiet = false
+    @Option(name: .shortAndLong, help: "The form of the report.") var output: Output = .text
     @OptionGroup var machine: MachineServices
+
+    enum Output: String, CaseIterable, ExpressibleByArgument { case text, json }
 
     /// At most this many pods are checked.
     private static let podsMax = 5000
@@ -36,9 +40,12 @@ struct DoctorCommand: AsyncParsableCommand {
         // `enterNetwork` starts this command again inside the development cluster's network namespace.
         if let layout, HostHealth.isRunning(layout) { try layout.enterNetwork() }
         var isHealthy = true
+        var reported: [Finding] = []
         // A finding is the result of one check. A passed check is printed unless `--quiet` is set.
         func report(_ findings: [Finding]) {
-            for finding in findings where finding.trouble != nil || !quiet { printLine(Self.format(finding)) }
+            for finding in findings where finding.trouble != nil || !quiet {
+                if output == .text { printLine(Self.format(finding)) } else { reported.append(finding) }
+            }
             isHealthy = isHealthy && findings.allSatisfy { $0.trouble == nil }
         }
         report([geteuid() == 0 ? Finding("root") : Finding("root", "missing", remedy: "run this as root, with sudo")])
@@ -64,9 +71,20 @@ struct DoctorCommand: AsyncParsableCommand {
             let address = "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
             let servers = server ?? (pkiDir == nil ? address : "127.0.0.1:6443")
             report(try await checkCluster(directory, servers.split(separator: ",").map(String.init)))
-            if !isHealthy { printLine("\nThe whole cluster in a browser: tern dashboard") }
+            if !isHealthy && output == .text { printLine("\nThe whole cluster in a browser: tern dashboard") }
         }
+        if output == .json { printLine(Self.document(reported, isHealthy: isHealthy).text) }
         if !isHealthy { throw ExitCode(1) }
+    }
+
+    private static func document(_ findings: [Finding], isHealthy: Bool) -> JSON {
+        let entries: [JSON] = findings.map { finding in
+            var entry: JSON = ["subject": .string(finding.subject)]
+            entry["trouble"] = finding.trouble.map { .string($0) }
+            entry["remedy"] = finding.remedy.map { .string($0) }
+            return entry
+        }
+        return ["healthy": .bool(isHealthy), "findings": .array(entries)]
     }
 
     /// The lines for one finding. The trouble "missing" marks an absent prerequisite, which gets a shorter form.
@@ -74,7 +92,8 @@ struct DoctorCommand: AsyncParsableCommand {
         guard let trouble = finding.trouble else { return "ok      \(finding.subject)" }
         let remedy = finding.remedy ?? ""
         if trouble == "missing" { return "missing \(finding.subject): \(remedy)" }
-        return "trouble \(finding.subject): \(trouble)" + (remedy.isEmpty ? "" : "\n        -> \(remedy)")
+        return "trouble \(finding.subject): \(trouble)".escapingControls
+            + (remedy.isEmpty ? "" : "\n        -> \(remedy)")
     }
 
     // MARK: - The development cluster
@@ -108,7 +127,7 @@ struct DoctorCommand: AsyncParsableCommand {
     private func checkCluster(
         _ directory: String, _ servers: [String], at place: RunEnvironment = .machines
     ) async throws -> [Finding] {
-        let connection = try ClusterAccess(identity: directory, servers: servers).open()
+        let connection = try await Self.connectToReadyMaster(directory, servers)
         let now = Timestamp.nowSeconds()
         let caExpiry = try ClientCertificate(pem: connection.authorityPEM).notAfter
         var findings = [
@@ -149,12 +168,31 @@ struct DoctorCommand: AsyncParsableCommand {
         return findings
     }
 
+    /// A client of the first master that is ready, so that one bad master does not speak for all; else of all.
+    private static func connectToReadyMaster(
+        _ directory: String, _ servers: [String]
+    ) async throws -> ClusterAccess.Connection {
+        for server in servers where servers.count > 1 {
+            let connection: ClusterAccess.Connection = try ClusterAccess(identity: directory, servers: [server]).open()
+            // The check of each master reports the failure.
+            let isReady: Bool
+            do { isReady = try await connection.client.raw("GET", "/readyz").status == 200 } catch { isReady = false }
+            if isReady { return connection }
+            await connection.client.shutdown()
+        }
+        return try ClusterAccess(identity: directory, servers: servers).open()
+    }
+
     /// Explains why no master reports its state, from `/readyz` if a master still answers there.
     private func explainUnresponsiveMasters(
         of servers: [String], _ connection: ClusterAccess.Connection, _ error: any Error
     ) async throws -> Finding {
         do throws(StatusError) {
             let response = try await connection.client.raw("GET", "/readyz")
+            let date: String = response.header("date") ?? ""
+            if let clock = ClockDifference(date: date, now: Timestamp.nowSeconds())?.trouble {
+                return Finding("masters", clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)")
+            }
             let reason = Diagnosis.failedChecks(String(buffer: response.body))
             // With `keep: 0`, `surplus` returns all backups, the oldest first.
             let newest = BackupName.surplus(Files.names(in: MachineHealth.backupDirectory), keep: 0).last

@@ -89,11 +89,11 @@ extension ClusterAccess.Connection {
         var facts = facts
         do {
             let metrics = try await client.raw("GET", "/metrics")
+            facts.clock = metrics.header("date").flatMap { ClockDifference(date: $0, now: Timestamp.nowSeconds()) }
             if metrics.status == 200 { facts.metrics = MetricsText(String(buffer: metrics.body)) }
             let ready = try await client.raw("GET", "/readyz")
             if ready.status != 200 { facts.unready = String(buffer: ready.body) }
             let version = try await client.raw("GET", "/version")
-            facts.clock = version.header("date").flatMap { ClockDifference(date: $0, now: Timestamp.nowSeconds()) }
             facts.version = try JSON.parse(Array(version.body.readableBytesView))["gitVersion"]?.string
         } catch { facts.metrics = nil }
         return facts
