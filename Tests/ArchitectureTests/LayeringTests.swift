@@ -52,7 +52,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
         ("Sources/Master/Scheduler", ["API", "CEL"]),
         ("Sources/Master/Controllers", ["API"]),
-        ("Sources/Master/Operations", ["API"]),
+        ("Sources/Master/Operations", ["API", "System"]),
         (
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSecretbox"]

@@ -51,7 +51,7 @@ struct SafeModeTests {
         try await withMaster("") {
             #expect(run("kubectl create deployment b --image a").contains("failed calling webhook"))
             #expect(run("\(etcdctl) put \(key) damaged").contains("Error"))
-            try await eventually("a ReplicaSet", logs: folder) { run("kubectl get replicasets -o name").contains("/a-") }
+            try await eventually("a rollout", logs: folder) { run("kubectl get replicasets -o name").contains("/a-") }
         }
     }
 }

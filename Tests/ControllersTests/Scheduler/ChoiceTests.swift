@@ -72,6 +72,21 @@ struct VolumeChoiceTests {
         return core
     }
 
+    @Test func `a pod preempts the user of its ReadWriteOncePod claim`() {
+        let spec: JSON = ["volumes": [["persistentVolumeClaim": ["claimName": "a"]]]]
+        var high = pod("high", spec: spec)
+        high["spec", "priority"] = 10
+        var core = core([node("w1"), node("w2")], [pod("low", on: "w2", spec: spec), high])
+        let claim: JSON = [
+            "metadata": ["annotations": ["pv.kubernetes.io/bind-completed": "yes"]],
+            "spec": ["volumeName": "v", "accessModes": ["ReadWriteOncePod"]]
+        ]
+        core.apply(claim: "default/a", SchedulingClaim(claim), now: 0)
+        var preemption: Preemption?
+        if case .refuse(_, let found)? = core.attempt()?.decision { preemption = found }
+        #expect(preemption == Preemption(node: "w2", victims: [.init(key: "default/low", uid: "uid-low")]))
+    }
+
     @Test(arguments: [(["ab"], ["two zwei"]), (["a", "b"], ["one", "two"]), (["aa", "a"], ["one", "one"])])
     func `each claim gets a volume of its own, also before the first is bound`(pods: [String], wanted: [String]) {
         var core = cluster(pods)

@@ -17,7 +17,6 @@ package struct JSONError: Error, Sendable, Hashable, CustomStringConvertible {
 }
 
 extension JSON {
-    /// The deepest object that may be stored.
     package static let storedDepthMax: Int = 512
     /// Nesting beyond this is not parsed. It leaves room for the lists, events and reviews around a stored object.
     package static let depthMax: Int = storedDepthMax + 16
