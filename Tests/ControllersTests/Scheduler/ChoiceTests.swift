@@ -83,7 +83,7 @@ struct VolumeChoiceTests {
         ]
         core.apply(claim: "default/a", SchedulingClaim(claim), now: 0)
         var preemption: Preemption?
-        if case .refuse(_, let found)? = core.attempt()?.decision { preemption = found }
+        if case .refuse(_, let found)? = core.search(for: SchedulingPod(high))?.run() { preemption = found }
         #expect(preemption == Preemption(node: "w2", victims: [.init(key: "default/low", uid: "uid-low")]))
     }
 
