@@ -115,7 +115,7 @@ package enum EndpointSlicePlan {
         var hints: JSON = [:]
         if let zone { hints["forZones"] = [["name": .string(zone)]] }
         if distribution == "PreferSameNode" && !node.isEmpty { hints["forNodes"] = [["name": .string(node)]] }
-        return hints == [:] ? nil : hints
+        return hints == [:] ? JSON?.none : hints
     }
 
     /// Distributes the endpoints over the existing slices, and creates more slices if needed. One empty slice is kept
