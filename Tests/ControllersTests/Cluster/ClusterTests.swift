@@ -133,7 +133,7 @@ struct ClusterTests {
             // Another controller writes the Endpoints, at its own pace.
             let endpoints = try await cluster.wait("three addresses") { () async throws -> JSON? in
                 let found = try await client.get(.endpoints, namespace: "default", name: "web")
-                return found["subsets"]?[0]?["addresses"]?.elements.count == 3 ? found : nil
+                return found["subsets"]?[0]?["addresses"]?.elements.count == 3 ? found : JSON?.none
             }
             #expect(endpoints["subsets"]?[0]?["ports"]?[0]?["port"] == 8080)
             _ = try await client.patch(

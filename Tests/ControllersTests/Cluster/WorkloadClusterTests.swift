@@ -153,7 +153,11 @@ struct WorkloadClusterTests {
 
     @Test func `a budget holds back evictions until a new pod is ready`() async throws {
         try await withCluster { cluster in
-            _ = try await cluster.make(.statefulSets, statefulSet("db", replicas: 2))
+            // No StatefulSet: a new pod with the evicted one's name may count as evicted for two minutes.
+            let spec: JSON = [
+                "replicas": 2, "selector": ["matchLabels": ["app": "db"]], "template": template("db", image: "web:1")
+            ]
+            _ = try await cluster.make(.replicaSets, ["metadata": ["name": "db"], "spec": spec])
             let budget: JSON = [
                 "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": ["name": "db"],
                 "spec": ["maxUnavailable": 1, "selector": ["matchLabels": ["app": "db"]]]
@@ -168,12 +172,13 @@ struct WorkloadClusterTests {
             try await allowed()
             // Without a controller nothing raises the budget's allowance again.
             try await cluster.deactivate()
-            try await evict(cluster, "db-0")
-            let refusal = await #expect(throws: StatusError.self) { try await evict(cluster, "db-1") }
+            let names = try await cluster.pods("app=db").map(\.name)
+            try await evict(cluster, names[0])
+            let refusal = await #expect(throws: StatusError.self) { try await evict(cluster, names[1]) }
             #expect(refusal?.code == 429)
             cluster.activate()
             try await allowed()
-            try await evict(cluster, "db-1")
+            try await evict(cluster, names[1])
         }
     }
 

@@ -25,6 +25,7 @@ private final class Load: Sendable {
     private let isEnding = Atomic<Bool>(false)
     private let record = Mutex((answered: 0, failures: [String]()))
     private let tasks: Mutex<[Task<Void, Never>]> = Mutex([])
+    private let served = Mutex<Set<ObjectIdentifier>>([])
     private let port: Int
     private let isHTTP1: Bool
 
@@ -36,6 +37,14 @@ private final class Load: Sendable {
                 configuration: HTTPClientConfiguration(tls: try TestPKI.shared.clientTLS()), group: testGroup)
             let task = Task { await self.run(client, Dice(state: seed &* 1000 &+ UInt64(number))) }
             tasks.withLock { $0.append(task) }
+        }
+    }
+
+    /// Returns when each client has ended a request. Before that, the balancer may still be trying servers for one.
+    func passOneRound() async throws {
+        served.withLock { $0 = [] }
+        while served.withLock({ $0.count }) < tasks.withLock({ $0.count }) {
+            try await Task.sleep(for: .milliseconds(2))
         }
     }
 
@@ -63,6 +72,7 @@ private final class Load: Sendable {
             record.withLock { record in
                 if let failure { record.failures.append(failure) } else { record.answered += 1 }
             }
+            served.withLock { _ = $0.insert(ObjectIdentifier(client)) }
             let pause = Int64.random(in: 0...4, using: &dice)
             do { try await Task.sleep(for: .milliseconds(pause)) } catch { break }
         }
@@ -108,6 +118,7 @@ private final class Load: Sendable {
             let (server, port) = servers[round % 2]
             await server.stop(grace: .seconds(10))
             servers[round % 2] = try await Self.server(port)
+            try await load.passOneRound()
         }
         let (answered, failures) = await load.stop()
         #expect(answered > Self.rounds)
