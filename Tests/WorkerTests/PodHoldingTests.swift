@@ -1,4 +1,4 @@
-// What a pod holds, and when: volumes end with the pod, and a postStart hook holds back the next container.
+// A pod releases its volumes when it ends, and a postStart hook holds back the next container.
 import API
 import CRI
 import PodStorage

@@ -1,5 +1,5 @@
-// The flags of kube-apiserver, kube-controller-manager and kube-scheduler that `tern master` does not have, each with
-// what an operator does instead. Tern refuses each such flag, because the operator may rely on its effect.
+// The flags of kube-apiserver, kube-controller-manager and kube-scheduler that `tern master` does not have.
+// Tern refuses each and names an alternative, because the operator may rely on its effect.
 
 package enum KubernetesFlags {
     /// One line for each such flag among the arguments of `tern master`.

@@ -3,7 +3,7 @@
 import API
 
 extension Frame {
-    /// What each value counts, apart from its text and its elements.
+    /// Each value counts as this many bytes, plus its text and its elements.
     private static let valueBytes: Int = 16
 
     /// Returns a new list, map or object, unless it is too large or too deep when written out.
