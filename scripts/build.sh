@@ -14,11 +14,13 @@ precompile_headers() {
   level=-O0
   [ "$configuration" = debug ] || level=-O2
   set -- "${CC:-$toolchain/clang}" "$level" -std=c++17 -fPIC -fblocks
-  "$@" -include-pch "$headers" -fsyntax-only -x c++ /dev/null 2>/dev/null && return
+  # This trial does not notice system headers that an update of packages has changed; a real file's compilation does.
+  "$@" -include-pch "$headers" -fsyntax-only -x c++ /dev/null 2>/dev/null \
+    && [ -z "$(grep -so '/usr/include/[^ ]*' "$headers.d" | xargs -r -I {} find {} -cnewer "$headers")" ] && return
   mkdir -p .build/headers
   printf '#include <%s>\n' algorithm array atomic iterator limits memory optional string_view tuple type_traits \
     utility variant >"$headers.h"
-  "$@" -fpch-instantiate-templates -x c++-header "$headers.h" -o "$headers"
+  "$@" -fpch-instantiate-templates -x c++-header "$headers.h" -MD -MF "$headers.d" -o "$headers"
 }
 if precompile_headers; then
   set -- -Xcxx -include-pch -Xcxx "$headers" "$@"
