@@ -25,8 +25,19 @@ extension RaftCore {
         return last.term > own.term || (last.term == own.term && last.index >= own.index)
     }
 
+    /// Whether a vote of this term waits for the disk. A new campaign would void it, and could get this peer's next
+    /// vote no sooner.
+    private var isSavingVote: Bool {
+        pendingSaves.contains { save in
+            save.messages.contains { (message: Message) -> Bool in
+                if case .voteResponse = message.body { return message.term == term && message.to != id }
+                return false
+            }
+        }
+    }
+
     private mutating func handlePreVote(_ message: Message, last: EntryID) {
-        guard !hasLostItsLog, leaseAllowsVoting() else { return }
+        guard !hasLostItsLog, leaseAllowsVoting(), !isSavingVote else { return }
         let canVote = message.term > term || vote == message.from || (vote == nil && leader == nil)
         if canVote && isUpToDate(last) {
             outbox.append(Message(from: id, to: message.from, term: message.term, .preVoteResponse(granted: true)))
@@ -80,6 +91,13 @@ extension RaftCore {
     }
 
     private mutating func handleVoteResponse(_ message: Message, granted: Bool) {
+        if case .preCandidate(let preVotes) = role, let votes = preVotes.lateVotes, granted, votes[message.from] == nil
+        {
+            assert(vote == id, "only a candidate of this term has late votes")
+            var resumed: Ballot = Ballot()
+            for (peer, answer) in votes { resumed.record(answer, from: peer) }
+            role = .candidate(resumed)
+        }
         guard case .candidate(var ballot) = role else { return }
         ballot.record(granted, from: message.from)
         role = .candidate(ballot)
@@ -111,6 +129,11 @@ extension RaftCore {
         guard mayCampaign, !skipCampaignIfStateUnusable() else { return forgetLeader() }
         failReads()
         var ballot = Ballot()
+        switch role {
+        case .candidate(let timedOut): ballot.lateVotes = timedOut.answers
+        case .preCandidate(let earlier): ballot.lateVotes = earlier.lateVotes
+        case .follower, .leader: break
+        }
         ballot.record(true, from: id)
         role = .preCandidate(ballot)
         if configuration.outcome({ ballot.answers[$0] }) == .won { return campaign(isTransfer: false) }
@@ -185,6 +208,7 @@ extension RaftCore {
     /// Becomes a follower, and adopts `newTerm` if it is later. With `keepsTimer` the election timer keeps running, so
     /// that a lost campaign does not postpone the next one.
     mutating func becomeFollower(term newTerm: Term, leader: PeerID?, keepsTimer: Bool = false) {
+        assert(newTerm >= term, "terms never go back")
         if newTerm > term {
             currentTerm = newTerm
             vote = nil
@@ -202,6 +226,7 @@ extension RaftCore {
 
     /// Starts leading. The first entry announces the new leader to all peers, so no heartbeat is needed.
     private mutating func becomeLeader() {
+        assert(vote == id, "a leader has voted for itself")
         var answered: [PeerID: Bool] = [:]
         if case .candidate(let ballot) = role { answered = ballot.answers }
         failReads()

@@ -9,7 +9,7 @@ extension RaftCore {
         if isLeader { tickLeader() } else { tickFollower() }
     }
 
-    /// Extends the timeouts of a peer whose machine is overloaded and delivers ticks late. A follower waits longer
+    /// Extends the timeouts of a peer that gets its ticks late or is far from others. A follower waits longer
     /// before it campaigns, and a leader before it steps down for lack of a quorum. Voting for another peer is not
     /// delayed.
     package mutating func extendTimeouts(by ticks: Int) {
@@ -40,6 +40,7 @@ extension RaftCore {
     private mutating func tickLeader() {
         leaderState.heartbeatElapsed += 1
         leaderState.quorumElapsed += 1
+        writeDelay.observe(last: log.last, applied: appliedIndex, now: ticks)
         guard checkDisk(), checkQuorum() else { return }
         advanceLeaderTime(by: 1)
         tickTransfer()

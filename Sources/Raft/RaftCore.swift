@@ -62,6 +62,7 @@ package struct RaftCore: Sendable {
     var lastSyncTicks: UInt64 = 0
     /// The two syncs before it.
     var earlierSyncTicks: (UInt64, UInt64) = (0, 0)
+    var writeDelay: WriteDelay = WriteDelay()
     /// Whether the term or the vote has changed since the last `Save`.
     var isHardStateDirty = false
     /// The snapshot that is being installed, until its save is done.

@@ -18,6 +18,8 @@ struct Ballot: Sendable {
     /// The leader asked for this campaign.
     var isTransfer = false
     private(set) var answers: [PeerID: Bool] = [:]
+    /// On a pre-candidate whose campaign of this term has timed out: that campaign's answers. It can still be won.
+    var lateVotes: [PeerID: Bool]?
     /// Records a peer's answer. Only its first answer counts.
     mutating func record(_ granted: Bool, from peer: PeerID) {
         if answers[peer] == nil { answers[peer] = granted }

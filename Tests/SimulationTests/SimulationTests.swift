@@ -13,7 +13,7 @@ private func word(_ name: String) -> String? { getenv(name).map { String(cString
 private func share(_ weather: Weather) -> Int {
     switch weather {
     case .mixed: Simulation.seedsDefault
-    case .storm, .fog, .busy: 50
+    case .storm, .fog, .busy, .crawl: 50
     case .siege: 100
     case .rot: 150
     }

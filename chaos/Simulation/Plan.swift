@@ -18,6 +18,8 @@ package enum Weather: String, CaseIterable, Sendable {
     case siege
     /// No faults, on an overloaded machine.
     case busy
+    /// Syncs of up to 3 s, hung disks, long links and wrong clocks.
+    case crawl
 }
 
 /// How hostile a seed's world is.
@@ -36,6 +38,8 @@ struct Plan {
     var diskMin: UInt64
     var diskMax: UInt64
     var hasSlowDisks = false
+    /// The longest sync of each host in the weather `crawl`, in microseconds; empty in others.
+    var crawlingSyncs: [UInt64] = []
     /// The number of keys that clients write; above 16 the store's tree has more than one leaf.
     var keys = 6
 

@@ -22,6 +22,7 @@ package enum Simulation {
         world.begin()
         world.runFaults(steps: steps)
         world.judgeLoad()
+        world.runCrawl()
         world.runHealing()
         world.runLoss()
         return world.finish()
@@ -87,6 +88,7 @@ struct World {
         if planted == .takesOldExecutions { plan.limits.applyKeysMax = 0 }
         plan.drawWindows(seed: seed, planted)
         if weather == .busy { plan.becomeBusy(planted) }
+        if weather == .crawl { plan.becomeCrawl(seed: seed) }
         self.plan = plan
         self.planted = planted
         self.weather = weather

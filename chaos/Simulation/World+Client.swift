@@ -17,7 +17,8 @@ extension World {
         clients[client].compacted = checker.oracle.compacted
         checker.oracle.begin(request)
         schedule(.request(request), after: 50, 1_000)
-        queue.add(.giveUp(client: client, serial: request.serial), at: now + Simulation.patienceMicroseconds)
+        let patience: UInt64 = Simulation.patienceMicroseconds * (isCrawling ? 8 : 1)
+        queue.add(.giveUp(client: client, serial: request.serial), at: now + patience)
     }
 
     private mutating func pickHost(_ client: Int, _ kind: Request.Kind) -> Int {

@@ -41,6 +41,7 @@ extension World {
 
     private mutating func diskTime(_ position: Int) -> UInt64 {
         var time = between(plan.diskMin, plan.diskMax)
+        if isCrawling { time = between(plan.crawlingSyncs[position] / 2, plan.crawlingSyncs[position]) }
         if hosts[position].slowUntil > now { time = time * 20 + 20_000 }
         return max(now + time, hosts[position].stalledUntil)
     }

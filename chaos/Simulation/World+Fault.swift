@@ -5,7 +5,7 @@ import Raft
 
 extension World {
     mutating func injectFault() {
-        guard !isHealed, plan.stallMax == 0 else { return }
+        guard !isHealed, plan.stallMax == 0, weather != .crawl else { return }
         schedule(.fault, after: plan.faultEvery / 4, plan.faultEvery * 2)
         let host = Int(below(UInt64(hosts.count)))
         if let leases = plan.leases, chance(leases.sieges) { return besiege() }

@@ -7,7 +7,7 @@ import System
 struct SimCommand: ParsableCommand {
     /// The mixes of faults that the store's simulator knows.
     enum Weather: String, ExpressibleByArgument {
-        case mixed, storm, fog, rot, siege, busy
+        case mixed, storm, fog, rot, siege, busy, crawl
     }
 
     static let configuration = CommandConfiguration(
@@ -22,7 +22,7 @@ struct SimCommand: ParsableCommand {
         help: """
             Which faults to simulate. mixed: all kinds. storm: faults on each new leader. fog: network delays longer \
             than an election. rot: damaged logs and databases. siege: the leader is cut off while it serves lease \
-            reads. busy: no faults, on an overloaded machine.
+            reads. busy: no faults, on an overloaded machine. crawl: slow and hung disks, long links.
             """)
     var weather = Weather.mixed
     @Flag(help: "Print every message of a run that violates an invariant.")
