@@ -63,6 +63,12 @@ extension ReplicaCore {
             || (raft.isLeader && lacksQuorumWithSpace)
     }
 
+    /// Whether the command may use the reserve for deletions: a sixteenth above the state's limit.
+    func fitsReserve(_ command: Command) -> Bool {
+        guard case .txn(let txn) = command, txn.isPartOfDeletion else { return false }
+        return state.stateBytes - limits.stateBytesMax <= limits.stateBytesMax / 16
+    }
+
     /// On the leader: whether the members with enough space are fewer than a quorum. It is counted like an election in
     /// which they vote yes.
     private var lacksQuorumWithSpace: Bool {

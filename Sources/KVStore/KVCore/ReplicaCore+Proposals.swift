@@ -91,7 +91,7 @@ extension ReplicaCore {
     package mutating func propose(_ ticket: Ticket, _ command: Command, fence: Term? = nil) {
         guard !raft.settings.isWitness else { return fail(ticket, .noLeader) }
         guard proposals.count < limits.pendingMax else { return fail(ticket, .overloaded) }
-        if refusesGrowth, command.mayGrowState { return fail(ticket, .noSpace) }
+        if refusesGrowth, command.mayGrowState, !fitsReserve(command) { return fail(ticket, .noSpace) }
         proposals.add(PendingProposal(command: command, fence: fence, waiters: [ticket], since: now))
     }
 

@@ -156,6 +156,8 @@ package struct ReplicaCore: Sendable {
     /// The ticks that an idle shell may sleep through; 1 when it is not idle.
     private var plannedSleepTicks = 1
     private var schedulingDelay: SchedulingDelay
+    /// The round trip to the nearest member, as the shell measures it. A lost packet delays a heartbeat by about two.
+    package var roundTripMilliseconds: Int64 = 0
     var output = ReplicaOutput()
     var proposals: ProposalTable
     /// Proposals that other peers forwarded. They are appended once the shell has reported the time.
@@ -381,8 +383,8 @@ package struct ReplicaCore: Sendable {
     @discardableResult
     private mutating func tick(atMost ticksMax: Int) -> Int {
         schedulingDelay.record(planned: lastTick + Int64(plannedSleepTicks) * limits.tickMilliseconds, now: now)
-        raft.extendTimeouts(
-            by: Int(Self.timeoutExtensionFactor * schedulingDelay.milliseconds / limits.tickMilliseconds))
+        let extra: Int64 = Self.timeoutExtensionFactor * schedulingDelay.milliseconds + 2 * roundTripMilliseconds
+        raft.extendTimeouts(by: Int(extra / limits.tickMilliseconds))
         var due = Int((now - lastTick) / limits.tickMilliseconds)
         if due >= plannedSleepTicks + Self.lateTicksMax {
             raft.skip(ticks: due - Self.lateTicksMax)

@@ -182,6 +182,9 @@ package struct Txn: Hashable, Sendable {
     package var compares: [Compare]
     package var success: [Op]
     package var failure: [Op]
+    /// Whether the writes are steps of a deletion, which a full store still takes. Only the proposing member reads
+    /// this; it is not in the log.
+    package var isPartOfDeletion: Bool = false
 
     package init(compares: [Compare] = [], success: [Op], failure: [Op] = []) {
         self.compares = compares

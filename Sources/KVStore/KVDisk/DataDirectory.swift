@@ -10,6 +10,7 @@ package final class DataDirectory: Sendable {
     package init(_ path: String) throws(DiskError) {
         self.path = path
         try DataDirectory.make(path)
+        for folder in [path, path + "/raft.log"] { CopyOnWrite.disable(in: folder) }
         let descriptor = open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .failed("\(path)/lock: errno \(errno)") }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {

@@ -60,6 +60,7 @@ final class LogMarkFile: Sendable {
         readCall = read
         descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .failed("\(path): errno \(errno)") }
+        try CopyOnWrite.reserveBlock(descriptor, path)
     }
 
     deinit { close(descriptor) }

@@ -79,7 +79,8 @@ package final class LogStore: @unchecked Sendable {
         try encodeBatch(saves)
         try writeBatch()
         applyInMemory(saves)
-        try raiseMark()
+        // After `.full` the caller would save again. The mark may lag, and the next save raises it.
+        do throws(DiskError) { try raiseMark() } catch { guard case .full = error else { throw error } }
     }
 
     /// Updates the mark after a save. It is synced only when lost entries have just been recovered, because the old

@@ -181,6 +181,16 @@ final class PeerLink: @unchecked Sendable {
         channel.write(buffer, promise: nil)
     }
 
+    /// The kernel's estimate of the round trip; nil without a connection.
+    var roundTripMilliseconds: Int64? {
+        var milliseconds: Int64?
+        // On the channel's own loop, the future is complete at once.
+        (channel as? any SocketOptionProvider)?.getTCPInfo().assumeIsolated().whenSuccess {
+            milliseconds = Int64($0.tcpi_rtt / 1000)
+        }
+        return milliseconds
+    }
+
     /// Reads the connection's round trip time from the kernel.
     func sampleRoundTripTime() {
         guard let provider = channel as? any SocketOptionProvider else { return }

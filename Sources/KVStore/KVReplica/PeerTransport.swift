@@ -109,6 +109,9 @@ final class PeerTransport: @unchecked Sendable {
         guard let link = links[envelope.to], link.write(envelope.message) else { return events.dropped(envelope.to) }
     }
 
+    /// The round trip to the nearest member; nil if none is connected.
+    var roundTripMilliseconds: Int64? { links.values.compactMap { $0.roundTripMilliseconds }.min() }
+
     /// Records one round trip time for each connection.
     func sampleRoundTripTime() { for link in links.values { link.sampleRoundTripTime() } }
 

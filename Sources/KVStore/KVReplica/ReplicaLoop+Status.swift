@@ -44,6 +44,7 @@ extension ReplicaLoop {
         status.compactRevision = numbers.compactRevision
         status.leaderlessSince = leaderlessSince
         status.syncSeconds = Double(core.raft.sustainedSyncTicks) * Double(core.limits.tickMilliseconds) / 1000
+        status.writeDelayMilliseconds = Int64(core.raft.writeDelayTicks) * core.limits.tickMilliseconds
         if core.raft.isTrailing { status.lastTrailedAt = .now }
         status.stateTroubles = core.stateTroubles
         // `lag` is the number of committed entries that are not applied yet. A quarantined state is wrong or damaged.

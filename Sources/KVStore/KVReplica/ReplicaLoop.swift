@@ -28,6 +28,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// The number of times that a snapshot from the leader has replaced the state. Caches use it to detect stale data.
     let generation = Atomic<UInt64>(0)
     private var lastPastViewEviction: Int64 = 0
+    private var lastRoundTripCheck: Int64 = 0
     /// The value of `core.statesInstalled` when the history caches were last cleared.
     private var statesInstalled = 0
     /// Watches that get history from disk.
@@ -327,6 +328,9 @@ extension ReplicaLoop {
         }
         evictStalePastViews(now)
         checkDiskSpace(now)
+        if now - lastRoundTripCheck >= 1000, let milliseconds = transport?.roundTripMilliseconds {
+            (lastRoundTripCheck, core.roundTripMilliseconds) = (now, milliseconds)
+        }
         // `readCore` reads the core without copying it.
         if let fault = readCore({ $0.fault }) { fatal("cannot go on: \(fault)") }
         if mayHaveLostItsDisk { removeNewbornMarker() }

@@ -67,6 +67,8 @@ package struct ReplicaStatus: Sendable {
     package var compactRevision = Revision.zero
     /// The time since which no leader has been known; nil while there is one.
     package var leaderlessSince: ContinuousClock.Instant?
+    /// See `RaftCore.writeDelayTicks`.
+    package var writeDelayMilliseconds: Int64 = 0
     /// See `RaftCore.sustainedSyncTicks`.
     package var syncSeconds: Double = 0
     /// When this member's disk last kept it behind the others.
