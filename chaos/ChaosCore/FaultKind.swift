@@ -3,8 +3,10 @@
 /// One kind of fault; its raw value is its name on the command line.
 package enum FaultKind: String, CaseIterable, Sendable {
     case kill, power, pause, restart, leadership
-    case isolate, deaf, mute, partition, loss, delay
+    case isolate, deaf, mute, partition, loss, delay, far
     case slowDisk = "slow-disk"
+    case longSyncs = "long-syncs"
+    case hungDisk = "hung-disk"
     case fullDisk = "full-disk"
     case corrupt, clock, certificate, member, runtime
 
@@ -23,6 +25,9 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .loss: "a fifth of all packets is lost"
         case .delay: "packets take 30 to 70 ms longer"
         case .slowDisk: "the store's disk hangs for 200 ms, again and again"
+        case .far: "packets take 100 ms longer"
+        case .longSyncs: "the store's disk hangs for 0.3 to 1.5 s, again and again"
+        case .hungDisk: "the store's disk hangs"
         case .fullDisk: "the store's disk is full"
         case .corrupt: "a byte of the stopped store is changed"
         case .clock: "the wall clock is set forward by an hour"
@@ -36,12 +41,12 @@ package enum FaultKind: String, CaseIterable, Sendable {
     package var roles: [Role] {
         switch self {
         case .kill, .pause: [.leader, .follower, .master, .masters, .worker, .workers, .all, .balancer]
-        case .power, .isolate, .deaf, .mute, .loss, .delay:
+        case .power, .isolate, .deaf, .mute, .loss, .delay, .far:
             [.leader, .follower, .master, .masters, .worker, .workers, .all]
         case .restart: [.leader, .follower, .master, .masters, .worker, .workers, .all]
         case .leadership: [.leader]
-        case .partition, .slowDisk, .clock: [.leader, .follower, .master, .masters]
-        case .fullDisk, .corrupt, .member: [.follower, .leader, .master]
+        case .partition, .slowDisk, .longSyncs, .clock: [.leader, .follower, .master, .masters]
+        case .fullDisk, .hungDisk, .corrupt, .member: [.follower, .leader, .master]
         case .certificate, .runtime: [.worker, .workers]
         }
     }
@@ -49,27 +54,34 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// While it lasts, its hosts serve nobody.
     package var stopsHost: Bool {
         switch self {
-        case .kill, .power, .pause, .isolate, .deaf, .mute, .partition, .corrupt, .member, .certificate, .fullDisk: true
-        case .restart, .leadership, .loss, .delay, .slowDisk, .clock, .runtime: false
+        case .kill, .power, .pause, .isolate, .deaf, .mute, .partition, .corrupt, .member, .certificate, .fullDisk,
+            .hungDisk:
+            true
+        case .restart, .leadership, .loss, .delay, .far, .slowDisk, .longSyncs, .clock, .runtime: false
         }
     }
 
     /// The master's store must stand on a small disk of its own.
-    package var needsDisk: Bool { [.power, .slowDisk, .fullDisk].contains(self) }
+    package var needsDisk: Bool { freezesDisk || [.power, .fullDisk].contains(self) }
+
+    /// A disk is frozen by one fault at a time.
+    package var freezesDisk: Bool { [.slowDisk, .longSyncs, .hungDisk].contains(self) }
 
     /// The least time in which the fault has its effect.
     package var millisecondsMin: Int {
         switch self {
         case .slowDisk, .fullDisk, .clock, .certificate: 4000
+        // Longer than a node's grace period.
+        case .far, .longSyncs, .hungDisk: 12_000
         default: 0
         }
     }
 
     /// A host has one wire at a time.
-    package var usesWire: Bool { [.loss, .delay].contains(self) }
+    package var usesWire: Bool { [.loss, .delay, .far].contains(self) }
 
     /// It acts on processes inside its hosts, which must run.
-    package var actsInside: Bool { [.restart, .runtime, .clock, .slowDisk].contains(self) }
+    package var actsInside: Bool { [.restart, .runtime, .clock].contains(self) || freezesDisk }
 }
 
 /// Which hosts a fault strikes. They are found when it strikes.
@@ -217,6 +229,8 @@ package struct FaultPlan: Sendable {
         let fits = { (other: FaultKind) in
             // Without a majority, no master leads or can take over.
             if other == .leadership, first.mayStopCluster { return false }
+
+            if first.kind.freezesDisk, other.freezesDisk { return false }
             return !other.stopsHost && other != first.kind && !(other.usesWire && first.kind.usesWire)
         }
         guard round % 4 == 3, let second = deck.lastIndex(where: { fits($0.kind) }) else { return [first] }

@@ -1,5 +1,6 @@
 // The rounds of a run: finds the hosts of the next faults, strikes, measures the effect on clients, heals, and waits
 // until the cluster is whole again.
+import APIClient
 import API
 import ChaosCore
 
@@ -90,6 +91,7 @@ struct FaultRounds: Sendable {
 
     private mutating func carryOut(_ faults: [any Fault], _ choices: [FaultChoice], _ number: Int) async -> Bool {
         var errors: [String] = []
+        let readySince: [String: JSON]? = await readiness()
         for fault in faults {
             do { try await fault.strike() } catch { errors.append("it cannot be made: \(error)") }
         }
@@ -101,13 +103,18 @@ struct FaultRounds: Sendable {
         // A cluster without one of its masters must do all its work.
         if isServed { _ = await scaling.value }
         let gap = journal.gap
+        let stopsCluster: Bool = choices.contains { $0.mayStopCluster }
         for fault in faults.reversed() {
             do { try await fault.heal() } catch { errors.append("it cannot be ended: \(error)") }
         }
+        // While no majority is left, the pause is the fault's own length.
+        if stopsCluster { journal.restartGap() }
         journal.change(number) { ($0.gap, $0.ended) = (gap, journal.now) }
         let isWhole = await waitUntilWhole(number, touchesWorkers: journal.strikes[number].touchesWorkers)
         let scaled = await scaling.value
-        // A fault that stops the whole cluster ends when it is healed, and so does the pause.
+        if isServed, isWhole, let readySince, let after = await readiness(), after != readySince {
+            errors.append("a healthy node became NotReady")
+        }
         let longest = isServed ? gap : journal.gap
         journal.change(number) { ($0.scaled, $0.gap) = (scaled, longest) }
         judge(number, errors, isServed: isServed, hasScaler: scaler != nil)
@@ -115,6 +122,20 @@ struct FaultRounds: Sendable {
         for workload in workloads { await workload.settle() }
         _ = await pause(run.settings.calm)
         return true
+    }
+
+    /// When each node's readiness last changed. nil, and a failure, if a whole cluster does not tell.
+    private mutating func readiness() async -> [String: JSON]? {
+        do {
+            let nodes: [JSON] = try await run.client.list(.nodes, namespace: nil, ListOptions()).items
+            return nodes.reduce(into: [:]) { times, node in
+                times[node.name] =
+                    node["status", "conditions"]?.elements.first { $0["type"] == "Ready" }?["lastTransitionTime"]
+            }
+        } catch {
+            report(journal.now, "nodes", "they are not listed: \(error)")
+            return nil
+        }
     }
 
     /// Every second fault that stops workers lasts until their pods run elsewhere, when faults are random.

@@ -1,4 +1,4 @@
-// Faults of disks and of data at rest. The first three need a master's store on a `SmallDisk`.
+// Faults of disks and of data at rest. All but the last need a master's store on a `SmallDisk`.
 import ChaosCore
 import Glibc
 import Worker
@@ -21,10 +21,12 @@ struct PowerCut: Fault {
     func heal() async throws { try await site.each { try await site.cluster.start($0) } }
 }
 
-/// Writes and syncs of the store hang for 200 ms, then pass for 100 ms, and so on.
+/// Writes and syncs of the store hang for one of `seconds`, then pass for 100 ms, and so on.
 struct SlowDisk: Fault {
     let site: FaultSite
-    init(_ site: FaultSite) { self.site = site }
+    let seconds: String
+    init(_ site: FaultSite) { self.init(site, seconds: "0.2") }
+    init(_ site: FaultSite, seconds: String) { (self.site, self.seconds) = (site, seconds) }
 
     private func pidFile(_ host: String) -> String { "\(site.cluster.work)/slow-\(host).pid" }
 
@@ -34,7 +36,9 @@ struct SlowDisk: Fault {
             // Asked to end, it ends after the next thaw.
             let script = """
                 trap 'ends=1' TERM
-                while [ -z "$ends" ] && fsfreeze -f "$0"; do sleep 0.2; fsfreeze -u "$0" || exit; sleep 0.1; done
+                while [ -z "$ends" ] && fsfreeze -f "$0"; do
+                    sleep $(shuf -n 1 -e \(seconds)); fsfreeze -u "$0" || exit; sleep 0.1
+                done
                 """
             let pid = try Subprocess.launch(
                 ["sh", "-c", script, site.cluster.store(host)], log: "\(site.cluster.work)/slow.log")
@@ -54,6 +58,23 @@ struct SlowDisk: Fault {
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
+    }
+}
+
+/// No write or sync of the store ends.
+struct HungDisk: Fault {
+    let site: FaultSite
+    init(_ site: FaultSite) { self.site = site }
+
+    func strike() async throws {
+        try await site.each { host in
+            try SmallDisk(cluster: site.cluster, master: host).requireMounted()
+            try await site.cluster.run(["fsfreeze", "-f", site.cluster.store(host)])
+        }
+    }
+
+    func heal() async throws {
+        try await site.each { try await site.cluster.run(["fsfreeze", "-u", site.cluster.store($0)]) }
     }
 }
 

@@ -62,13 +62,14 @@ struct PacketLoss: Fault {
     func heal() async throws { try await site.each { try await site.cluster.removeWire($0) } }
 }
 
-/// Each packet of the host takes 30 to 70 ms longer.
+/// Each packet of the host takes longer, by default 30 to 70 ms.
 struct PacketDelay: Fault {
     let site: FaultSite
-    init(_ site: FaultSite) { self.site = site }
-
+    let options: [String]
+    init(_ site: FaultSite) { self.init(site, options: ["--delay", "50", "--jitter", "20"]) }
+    init(_ site: FaultSite, options: [String]) { (self.site, self.options) = (site, options) }
     func strike() async throws {
-        try await site.each { try await site.cluster.putWire($0, ["--delay", "50", "--jitter", "20"]) }
+        try await site.each { try await site.cluster.putWire($0, options) }
     }
     func heal() async throws { try await site.each { try await site.cluster.removeWire($0) } }
 }

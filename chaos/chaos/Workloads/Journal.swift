@@ -54,6 +54,12 @@ final class Journal: Sendable {
         }
     }
 
+    /// Counts pauses from now on.
+    func restartGap() {
+        let now: Moment = now
+        state.withLock { $0.gap.begin(now) }
+    }
+
     func change(_ strike: Int, _ body: (inout Strike) -> Void) { state.withLock { body(&$0.strikes[strike]) } }
 
     /// Milliseconds of the longest pause between acknowledged writes since the last fault began.
