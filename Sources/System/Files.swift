@@ -52,12 +52,12 @@ package enum Files {
 
     /// The path without its last component; empty if it has no slash.
     package static func parent(of path: String) -> String {
-        guard let slash = path.lastIndex(of: "/") else { return "" }
+        guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return "" }
         return slash == path.startIndex ? "/" : String(path[..<slash])
     }
 
     package static func lastComponent(_ path: String) -> String {
-        String(path[(path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex)...])
+        String(decoding: path.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed(), as: UTF8.self)
     }
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
@@ -128,11 +128,11 @@ package enum Files {
     }
 
     package static func text(_ path: String) throws(FileError) -> String {
-        String(decoding: try read(path), as: UTF8.self)
+        String(savedText: try read(path))
     }
 
     package static func text(_ path: String, limit: Int) throws(FileError) -> String {
-        String(decoding: try read(path, limit: limit), as: UTF8.self)
+        String(savedText: try read(path, limit: limit))
     }
 
     /// Returns the sorted names in a directory, without `.` and `..`.

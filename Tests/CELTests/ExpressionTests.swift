@@ -98,9 +98,11 @@ import Testing
     }
 
     @Test(arguments: ["[a, a]", "dyn({1: a, 2: a})", "[1, 2].map(b, a)", "[a] + [a]"])
-    func `a value that holds another twice, again and again, is interrupted`(_ step: String) throws {
+    func `a value that holds another twice, again and again, costs too much`(_ step: String) throws {
         let text = "'%s'.format([1]" + String(repeating: ".map(a, \(step))", count: 40) + ")"
-        #expect(try kubernetes.compile(text).evaluate().result == .failure("operation interrupted"))
+        #expect(
+            try kubernetes.compile(text).evaluate().result
+                == .failure("operation cancelled: actual cost limit exceeded"))
     }
 
     @Test func `a type that doubles again and again is refused`() {

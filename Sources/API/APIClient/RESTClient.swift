@@ -19,6 +19,10 @@ package struct RESTClientConfiguration: Sendable {
     package var userAgent = "tern"
     /// The timeout of every request except watches.
     package var timeout: TimeAmount = .seconds(30)
+    /// Above 1, `timeout` grows up to this factor while answers are late, and shrinks when they are quick again.
+    package var timeoutFactorMax: Int64 = 1
+    /// The Node that gets an event when a watch makes no progress.
+    package var node: String?
     /// The shortest requested duration of a watch. Up to as much again is added at random, so that watches do not all
     /// end together.
     package var watchSeconds = 300
@@ -38,6 +42,8 @@ package final class RESTClient: ObjectClient {
     /// `preferred` is the index of the server that is tried first.
     private let endpoints: Mutex<(all: [HTTPEndpoint], preferred: Int)>
     private let metrics = Mutex<RESTClientMetrics?>(nil)
+    private let timeoutFactor: Atomic<Int64> = Atomic(1)
+    private let events: EventRecorder = EventRecorder(component: "kubelet") { Int64(Timestamp.nowSeconds() * 1000) }
 
     /// Throws `HTTPClientError.invalidRequest` if a server is not a URL.
     package init(
@@ -82,11 +88,18 @@ package final class RESTClient: ObjectClient {
     package func raw(
         _ method: String, _ target: String, headers: [(String, String)] = [], body: ByteBuffer = ByteBuffer()
     ) async throws(StatusError) -> HTTPClientResponse {
-        try await withFailover(method, status: \.status) { (endpoint) throws(HTTPClientError) in
+        let began: NIODeadline = .now()
+        let timeout: TimeAmount = configuration.timeout * timeoutFactor.load(ordering: .relaxed)
+        defer {
+            let needed: Int64 =
+                1 + 2 * (NIODeadline.now() - began).nanoseconds / max(1, configuration.timeout.nanoseconds)
+            let factor: Int64 = max(needed, timeoutFactor.load(ordering: .relaxed) - 1)
+            timeoutFactor.store(min(factor, configuration.timeoutFactorMax), ordering: .relaxed)
+        }
+        return try await withFailover(method, status: \.status) { (endpoint) throws(HTTPClientError) in
             try await self.http.send(
                 HTTPClientRequest(
-                    method: method, endpoint: endpoint, target: target, headers: headers, body: body,
-                    timeout: self.configuration.timeout))
+                    method: method, endpoint: endpoint, target: target, headers: headers, body: body, timeout: timeout))
         }
     }
 
@@ -282,5 +295,12 @@ extension RESTClient {
                 "resource": "\(scope.resource.resource)", "namespace": "\(scope.namespace ?? "")",
                 "fields": "\(scope.fieldSelector)", "error": "\(error)"
             ])
+        metrics.withLock { $0 }?.stalls.add(1, [scope.resource.resource])
+        // An outage or a refused certificate shows in the Node's readiness.
+        guard let node = configuration.node, ![401, 503, 504].contains((error as? StatusError)?.code) else { return }
+        events.record(
+            ObjectReference(apiVersion: "", kind: "Node", namespace: "", name: node, uid: node, resourceVersion: ""),
+            warning: true, reason: "WatchStalled",
+            message: "its watch of \(scope.resource.resource) makes no progress: \(error)", through: self)
     }
 }

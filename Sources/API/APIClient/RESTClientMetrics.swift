@@ -4,8 +4,11 @@ import NetHTTP
 struct RESTClientMetrics: Sendable {
     private let requests: MetricFamily
     private let durations: MetricFamily
+    let stalls: MetricFamily
 
     init(_ registry: MetricsRegistry) {
+        stalls = registry.counter(
+            "tern_watch_stalls_total", help: "Reports of a watch that makes no progress.", labels: ["resource"])
         requests = registry.counter(
             "rest_client_requests_total", help: "Requests to the API by status, method and host.",
             labels: ["code", "host", "method"])

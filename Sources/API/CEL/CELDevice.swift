@@ -47,7 +47,7 @@ package struct CELDevice: Sendable {
     {
         var domains: [String: CELEntries] = [:]
         for (name, value) in values {
-            let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
+            let parts = name.split(byte: "/", maxSplits: 1).map(String.init)
             let (domain, id) = parts.count == 2 ? (parts[0], parts[1]) : (driver, name)
             var entries = domains[domain] ?? CELEntries()
             try entries.set(.string(id), value)

@@ -22,7 +22,7 @@ package struct ComponentLogs: Sendable {
     package func component(of path: String) -> String? {
         guard path.hasPrefix(Self.prefix) else { return nil }
         // The rest of the path is `<pod>/<container>`, and the container is named after the component.
-        let names = path.dropFirst(Self.prefix.count).split(separator: "/", omittingEmptySubsequences: false)
+        let names = path.dropFirst(Self.prefix.count).split(byte: "/", omittingEmptySubsequences: false)
         guard names.count == 2, components.contains(String(names[1])), names[0] == "\(names[1])-\(host)" else {
             return nil
         }

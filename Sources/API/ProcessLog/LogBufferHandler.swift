@@ -28,7 +28,7 @@ package struct LogBufferHandler: LogHandler {
         let component = merged.removeValue(forKey: Self.component).map { "\($0)" } ?? ""
         let details = merged.sorted { $0.key < $1.key }.map { " \($0.key)=\($0.value)" }.joined()
         let time = Int64(Timestamp.nowSeconds() * 1000)
-        for line in "\(event.level): \(event.message)\(details)".split(separator: "\n") {
+        for line in "\(event.level): \(event.message)\(details)".split(byte: "\n") {
             buffer.append(LogLine(component: component, time: time, text: String(line)))
         }
     }

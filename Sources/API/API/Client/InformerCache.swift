@@ -26,6 +26,8 @@ extension ObjectClient {
     /// Returns when the caches show everything that was written before the call. Returns early when the task is
     /// cancelled.
     package func bringUpToDate(_ caches: [any InformerCache]) async {
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
         for cache in caches { await cache.waitForSync() }
         let deadline = ContinuousClock.now + .seconds(CatchUpLimits.timeoutSeconds)
         // The store's revision at the first successful read. Later reads only trigger new bookmarks.

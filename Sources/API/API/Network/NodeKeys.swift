@@ -8,6 +8,8 @@ package struct NodeKeys: Hashable, Sendable {
     package static let authorities = "authorities"
     /// The field, next to `authorities`, that holds the ID of the key that signs tokens.
     package static let tokenKey = "tokenKey"
+    /// Where a node that was off for long posts its expired certificate.
+    package static let returnPath: String = "/tern/return"
 
     /// The fingerprints of the CAs that the node trusts.
     package var trusted: [String] = []

@@ -102,9 +102,12 @@ struct JSONPatchOperation {
     /// Splits a JSON Pointer (RFC 6901) into keys; nil if it is malformed.
     private static func parsePointer(_ text: String) -> [String]? {
         if text.isEmpty { return [] }
-        guard text.hasPrefix("/") else { return nil }
-        return text.dropFirst().split(separator: "/", omittingEmptySubsequences: false).map {
-            String($0.replacing("~1", with: "/").replacing("~0", with: "~"))
+        guard text.hasPrefix(bytes: "/") else { return nil }
+        return text.split(byte: "/", omittingEmptySubsequences: false).dropFirst().map { (step: Substring) -> String in
+            guard step.contains(byte: "~") else { return String(step) }
+            return String(
+                decoding: Array(step.utf8).replacing("~1".utf8, with: "/".utf8).replacing("~0".utf8, with: "~".utf8),
+                as: UTF8.self)
         }
     }
 

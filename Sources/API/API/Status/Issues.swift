@@ -19,10 +19,21 @@ package struct FieldPath: Sendable, Hashable, ExpressibleByStringLiteral {
 package struct Issues: Sendable {
     /// The errors, as the entries of a Status object's `details.causes`.
     package private(set) var list: [StatusCause] = []
+    /// Errors beyond this size of their text are left out: each may quote a large value.
+    private static let bytesMax: Int = 1 << 20
+    private var bytes: Int = 0
+
     package init() {}
     package var isEmpty: Bool { list.isEmpty }
 
-    package mutating func add(_ errors: [StatusCause]) { list += errors }
+    package mutating func add(_ errors: [StatusCause]) {
+        for error in errors where bytes <= Self.bytesMax {
+            list.append(error)
+            bytes += error.message.utf8.count + error.field.utf8.count
+            guard bytes > Self.bytesMax else { continue }
+            list.append(StatusCause(reason: "FieldValueTooMany", message: "further errors are left out", field: "[]"))
+        }
+    }
 
     package mutating func required(_ path: FieldPath, _ detail: String = "") {
         append("FieldValueRequired", "Required value", path, detail)
@@ -67,10 +78,14 @@ package struct Issues: Sendable {
         append("FieldValueTooMany", "Too many: \(count)", path, "must have at most \(max) items")
     }
 
-    private mutating func append(_ reason: String, _ message: String, _ path: FieldPath, _ detail: String) {
+    private mutating func append(
+        _ reason: String, _ makeMessage: @autoclosure () -> String, _ path: FieldPath, _ detail: String
+    ) {
+        guard bytes <= Self.bytesMax else { return }
+        let message: String = makeMessage()
         let text = detail.isEmpty ? message : "\(message): \(detail)"
         // The root has an empty path, and is shown as `[]`.
-        list.append(StatusCause(reason: reason, message: text, field: path.text.isEmpty ? "[]" : path.text))
+        add([StatusCause(reason: reason, message: text, field: path.text.isEmpty ? "[]" : path.text)])
     }
 }
 

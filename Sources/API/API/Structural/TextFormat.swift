@@ -77,7 +77,7 @@ package enum TextFormat {
     ]
 
     private static func isCIDR(_ text: String) -> Bool {
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = text.split(byte: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, IPAddress(String(parts[0])) != nil, let length = Int(parts[1]) else { return false }
         return (0...(parts[0].utf8.contains(UInt8(ascii: ":")) ? 128 : 32)).contains(length)
     }
@@ -135,7 +135,7 @@ package enum TextFormat {
 
     private static func isURI(_ text: String) -> Bool {
         guard !text.isEmpty, text.utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7f }) else { return false }
-        if text.hasPrefix("/") { return true }
+        if text.hasPrefix(bytes: "/") { return true }
         guard let colon = text.firstIndex(of: ":") else { return false }
         let scheme = text[..<colon]
         return scheme.first?.isLetter == true

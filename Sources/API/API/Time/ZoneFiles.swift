@@ -9,8 +9,8 @@ package enum ZoneFiles {
     /// The zone of a name such as `Europe/Berlin`; nil when the database has none, or there is no database.
     package static func zone(_ name: String) -> ZoneRules? {
         if name.isEmpty || name == "UTC" { return .utc }
-        let parts = name.split(separator: "/", omittingEmptySubsequences: false)
-        guard !name.utf8.contains(0), !parts.contains(".."), !parts.contains(""), !name.contains("\\") else {
+        let parts = name.split(byte: "/", omittingEmptySubsequences: false)
+        guard !name.utf8.contains(0), !parts.contains(".."), !parts.contains(""), !name.contains(byte: "\\") else {
             return nil
         }
         for directory in directories {

@@ -49,7 +49,7 @@ package struct ImageReference: Sendable, Hashable {
     }
 
     private static func isRepository(_ name: Substring) -> Bool {
-        let parts = name.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = name.split(byte: "/", omittingEmptySubsequences: false)
         guard parts.count > 1, isRegistry(parts[0]) || isPathComponent(parts[0]) else { return false }
         let path = parts.dropFirst()
         return path.allSatisfy(isPathComponent) && path.reduce(path.count - 1) { $0 + $1.utf8.count } <= pathLengthMax

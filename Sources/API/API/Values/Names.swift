@@ -46,7 +46,7 @@ package enum Names {
     /// Checks a label or annotation key: `name` or `prefix/name`.
     package static func qualifiedName(_ text: String) -> [String] {
         var problems: [String] = []
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        let parts = text.split(byte: "/", omittingEmptySubsequences: false).map(String.init)
         let name: String
         switch parts.count {
         case 1: name = parts[0]
@@ -116,7 +116,7 @@ package enum Names {
         }
         if key == "." || key == ".." {
             problems.append("must not be '\(key)'")
-        } else if key.hasPrefix("..") {
+        } else if key.hasPrefix(bytes: "..") {
             problems.append("must not start with '..'")
         }
         return problems

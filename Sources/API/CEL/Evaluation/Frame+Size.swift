@@ -30,7 +30,7 @@ extension Frame {
     }
 
     private static func measure(_ value: CELValue, depth: Int, _ room: inout Int) throws(CELFailure) {
-        guard depth <= CELLimits.valueDepthMax else { throw .interrupted }
+        guard depth <= CELLimits.valueDepthMax else { throw .costExceeded }
         room -= valueBytes
         var parts: [CELValue] = []
         switch value {
@@ -44,7 +44,7 @@ extension Frame {
         case .structure(let structure): parts = structure.fields.map { $0.value }
         default: break
         }
-        guard room > 0 else { throw .interrupted }
+        guard room > 0 else { throw .costExceeded }
         for part in parts { try measure(part, depth: depth + 1, &room) }
     }
 }

@@ -30,7 +30,7 @@ enum TimeZones {
 
     private static func rules(_ name: String) throws(CELFailure) -> ZoneRules {
         if let cached = cache.withLock({ $0[name] }) { return cached }
-        if name.contains("..") || name.hasPrefix("/") || name.hasPrefix("\\") {
+        if name.contains("..") || name.hasPrefix(bytes: "/") || name.hasPrefix("\\") {
             throw CELFailure("time: invalid location name")
         }
         guard let rules = ZoneFiles.zone(name) else { throw CELFailure("unknown time zone \(name)") }
