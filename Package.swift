@@ -128,7 +128,11 @@ let package = Package(
         .target(
             name: "CDashboard", path: "Sources/Master/CDashboard", exclude: ["page"],
             cSettings: [.unsafeFlags(["-std=c23"])]),
-        .target(name: "CSecretbox", path: "Sources/Master/CSecretbox", cSettings: [.unsafeFlags(["-std=c23"])]),
+        .target(
+            name: "CDescriptions", path: "Sources/Master/CDescriptions", exclude: ["descriptions.txt"],
+            cSettings: [.unsafeFlags(["-std=c23"])]),
+        .systemLibrary(name: "CSodium", path: "Sources/Master/CSodium", providers: [.apt(["libsodium-dev"])]),
+        .target(name: "CChain", dependencies: [ssl], path: "Sources/Net/CChain"),
         .target(name: "CDeflate", path: "Sources/Net/CDeflate", linkerSettings: [.linkedLibrary("z")]),
         .systemLibrary(name: "CBuild", path: "Sources/CBuild/include"),
         // Only the product names this target: a Swift target that depended on it would be rebuilt for each commit.
@@ -144,6 +148,7 @@ let package = Package(
         module("CEL", in: "API/CEL", ["API"]),
         module("APIClient", in: "API/APIClient", ["API", "NetHTTP", "NetPKI", nio, http1, logging]),
         module("ProcessLog", in: "API/ProcessLog", ["API", "NetHTTP", nio, logging]),
+        module("PodStreams", in: "API/PodStreams", ["API", "NetHTTP", nio]),
         // Net
         module(
             "NetHTTP", in: "Net/NetHTTP",
@@ -158,7 +163,7 @@ let package = Package(
         module("Tracing", in: "Net/Tracing", ["NetHTTP", "NetPKI", "Protobuf", nio, logging]),
         module("NetBalancer", in: "Net/NetBalancer", [nio, posix, logging, "NetPlaces"]),
         module("NetPlaces", in: "Net/NetPlaces", [nio]),
-        module("NetPKI", in: "Net/NetPKI", ["System", nio, x509, asn1, crypto, cryptoExtras, ssl]),
+        module("NetPKI", in: "Net/NetPKI", ["System", "CChain", nio, x509, asn1, crypto, cryptoExtras, ssl]),
         // KVStore
         module("KVCore", in: "KVStore/KVCore", ["Raft"]),
         module("KVDisk", in: "KVStore/KVDisk", ["KVCore", "Raft", "CSQLite"]),
@@ -177,7 +182,7 @@ let package = Package(
         module(
             "Objects", in: "Master/Objects",
             [
-                "API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSecretbox", nio, crypto,
+                "API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium", nio, crypto,
                 cryptoExtras
             ]),
         module("Kinds", in: "Master/Kinds", ["Objects", "API", "CEL", "KVCore", "NetPKI"]),
@@ -194,7 +199,7 @@ let package = Package(
             "APIServer", in: "Master/APIServer",
             [
                 "Admission", "Access", "Kinds", "Objects", "API", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI",
-                "Tracing", nio, posix, http1, crypto, logging
+                "CDescriptions", "PodStreams", "Tracing", nio, posix, http1, crypto, logging
             ]),
         module("Scheduler", in: "Master/Scheduler", ["API", "CEL", logging]),
         module("Controllers", in: "Master/Controllers", ["API", logging]),
@@ -221,7 +226,7 @@ let package = Package(
             "Kubelet", in: "Worker/Kubelet",
             [
                 "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
-                "Protobuf", "Tracing", "System", nio, http1, logging
+                "PodStreams", "Protobuf", "Tracing", "System", nio, http1, logging
             ]),
         module("Proxy", in: "Worker/Proxy", ["API", "CLinux", "Network", logging]),
         module("Network", in: "Worker/Network", ["API", "CLinux", logging]),

@@ -44,7 +44,7 @@ install -d "$doc/examples"
 sh packaging/documents.sh "$doc"
 install -m 644 packaging/master.env packaging/worker.env "$doc/examples/"
 # Licences of the libraries that the program contains.
-for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE*; do
+for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE* /usr/share/doc/libsodium-dev/copyright; do
   [ -f "$licence" ] || continue
   library=$(basename "$(dirname "$licence")")
   install -d "$doc/licences/$library"

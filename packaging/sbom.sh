@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints a bill of materials in SPDX 2.3: the program $1 and the libraries that are linked into it, with their versions as the
-# last build resolved them. Debian's libraries are not in it: they are the package's dependencies.
+# last build resolved them. Debian's shared libraries are not in it: they are the package's dependencies.
 set -eu
 cd "$(dirname "$0")/.."
 program=$1
@@ -38,10 +38,11 @@ END
 printf '  {"SPDXID": "SPDXRef-tern", "name": "tern", "versionInfo": "%s", "downloadLocation": "NOASSERTION", "filesAnalyzed": false, "checksums": [{"algorithm": "SHA256", "checksumValue": "%s"}], "licenseConcluded": "NOASSERTION", "licenseDeclared": "NOASSERTION", "copyrightText": "NOASSERTION"}' \
   "$version" "$sum"
 package swift-runtime "${swift:-unknown}" "https://github.com/swiftlang/swift" Apache-2.0
+package libsodium "$(pkg-config --modversion libsodium)" "https://github.com/jedisct1/libsodium" ISC
 echo "$libraries" | while read -r name from number; do package "$name" "$number" "$from" "$(licence "$name")"; done
 printf '\n ],\n "relationships": [\n'
 printf '  {"spdxElementId": "SPDXRef-DOCUMENT", "relationshipType": "DESCRIBES", "relatedSpdxElement": "SPDXRef-tern"}'
-for name in swift-runtime $(echo "$libraries" | cut -d' ' -f1); do
+for name in swift-runtime libsodium $(echo "$libraries" | cut -d' ' -f1); do
   printf ',\n  {"spdxElementId": "SPDXRef-tern", "relationshipType": "STATIC_LINK", "relatedSpdxElement": "SPDXRef-%s"}' "$name"
 done
 printf '\n ]}\n'

@@ -37,6 +37,7 @@ fi
 if is compile build test; then
   need git git; need strip binutils; need pkg-config pkg-config
   [ -e /usr/include/sqlite3.h ] || want="$want libsqlite3-dev"
+  [ -e /usr/include/sodium.h ] || want="$want libsodium-dev"
   [ -e /usr/include/zlib.h ] || want="$want zlib1g-dev"
 fi
 want=$(printf '%s\n' $want | sort -u | tr '\n' ' ')

@@ -125,6 +125,27 @@ package struct CertificateAuthority: Sendable {
         return pemText(issued)
     }
 
+    /// `certificatePEM` with this root's certificate signed again for ten years. Name, key and start stay, so that
+    /// everything it has signed stays valid.
+    package func extendedPEM(now: Int64 = wallClockSeconds()) throws(PKIError) -> String {
+        guard isSelfSigned else { throw .unsupported("another authority has signed this one, and must renew it") }
+        let start: Int64 = Int64(certificate.notValidBefore.timeIntervalSince1970) + Self.clockSkewSeconds
+        let issued: Certificate = try makeCertificate(
+            subject: certificate.subject, issuer: certificate.subject, publicKey: certificate.publicKey, signer: key,
+            authorityKey: nil, extensions: { certificate.extensions }, validity: (start, now - start + 3650 * 86_400))
+        return try pemText(issued)
+            + pemCertificates(certificatePEM).dropFirst().map { PEMBlock(type: "CERTIFICATE", bytes: $0).text }.joined()
+    }
+
+    /// A client certificate with the subject, key and start of `old`, and a later end.
+    package func prolong(_ old: ClientCertificate, until end: Int64) throws(PKIError) -> String {
+        let start: Int64 = old.notBefore + Self.clockSkewSeconds
+        let spec: CertificateSpec = CertificateSpec(
+            commonName: old.commonName, organizations: old.organizations, usages: [.client],
+            validitySeconds: end - start)
+        return try issue(spec, publicKey: try readCertificate(der: old.der).publicKey, now: start)
+    }
+
     /// A leaf certificate for the public key of another certificate or request (PEM, SubjectPublicKeyInfo).
     package func issue(
         _ spec: CertificateSpec, publicKeyPEM: String, now: Int64 = wallClockSeconds()

@@ -1,6 +1,7 @@
 // Verifies that a client's certificate chain leads to a trusted CA at the current time. It is synchronous and does no
 // I/O, because the TLS handler calls it on the event loop. It fails closed on an unknown issuer, a wrong key usage or
 // an expired certificate. Error messages match Kubernetes', because clients show them.
+import CChain
 import FoundationEssentials
 import SwiftASN1
 import X509
@@ -12,12 +13,14 @@ package struct TrustBundle: Sendable {
     /// The error for a certificate outside its validity period.
     package static let expired = PKIError.expired("x509: certificate has expired or is not yet valid")
     private let roots: [Certificate]
+    private let rootBytes: [UInt8]
 
     package init(pem: String) throws(PKIError) {
         var certificates: [Certificate] = []
         for der in try pemCertificates(pem) { certificates.append(try readCertificate(der: der)) }
         guard !certificates.isEmpty else { throw .malformed("no certificate in the CA bundle") }
         roots = certificates
+        rootBytes = try pemCertificates(pem).flatMap { $0 }
     }
 
     /// The CAs in PEM.
@@ -27,52 +30,32 @@ package struct TrustBundle: Sendable {
     package func verifyClient(_ chain: [[UInt8]], now: Int64 = wallClockSeconds()) throws(PKIError) -> ClientCertificate
     {
         guard let first = chain.first else { throw .malformed("no certificate") }
-        let leaf = try readCertificate(der: first)
-        var client = ClientCertificate(certificate: leaf, der: first)
-        try checkValidityPeriod(leaf, now)
-        var intermediates: [Certificate] = []
-        for der in chain.dropFirst().prefix(Self.depthMax) { intermediates.append(try readCertificate(der: der)) }
-        let authoritiesExpiry = try verifyPath([leaf], intermediates, now)
-        client.trustedUntil = min(client.notAfter, authoritiesExpiry)
-        guard client.usages.contains(.client) else {
-            throw .untrusted("x509: certificate specifies an incompatible key usage")
+        var client: ClientCertificate = try ClientCertificate(der: first)
+        let bytes: [UInt8] = chain.prefix(1 + Self.depthMax).flatMap { $0 }
+        let result: TernChainResult = tern_check_chain(bytes, bytes.count, rootBytes, rootBytes.count, now)
+        switch result.verdict {
+        case .valid: client.trustedUntil = result.until
+        case .expired: throw Self.expired
+        case .unknownAuthority: throw .untrusted("x509: certificate signed by unknown authority")
+        case .wrongUsage: throw .untrusted("x509: certificate specifies an incompatible key usage")
+        case .tooLong: throw .untrusted("x509: too many intermediates for path length constraint")
+        case .refused: throw .untrusted("x509: \(String(cString: result.reason))")
         }
         return client
     }
 
-    /// Builds a path from the end of `path`, which begins with the leaf, to one of the roots. Returns the earliest
-    /// expiry of the CAs on it.
-    private func verifyPath(
-        _ path: [Certificate], _ intermediates: [Certificate], _ now: Int64
-    ) throws(PKIError) -> Int64 {
-        let child = path[path.count - 1]
-        // A certificate of version 1 cannot say whether it is a CA. A trusted one that is no CA stands only for itself.
-        for root in roots where root.version == .v1 || isCertificateAuthority(root) || root == child {
-            if isIssuer(root, child) { return try checkAuthority(root, above: path, now) }
+    /// The CAs in PEM, each expired one replaced by a valid certificate of `offered` that it has signed for its own
+    /// key. Only the holder of that key can make one, so `offered` may come from anybody. nil if none is replaced.
+    package func extended(by offered: TrustBundle, now: Int64 = wallClockSeconds()) throws -> String? {
+        let date: Date = Date(timeIntervalSince1970: Double(now))
+        let newer: [Certificate] = roots.map { (root: Certificate) -> Certificate in
+            guard root.notValidAfter < date else { return root }
+            return offered.roots.first {
+                $0.notValidAfter > date && $0.publicKey == root.publicKey && isIssuer(root, $0)
+                    && isCertificateAuthority($0)
+            } ?? root
         }
-        guard path.count <= Self.depthMax else { throw .untrusted("x509: certificate signed by unknown authority") }
-        for parent in intermediates where isCertificateAuthority(parent) && isIssuer(parent, child) {
-            let end = try checkAuthority(parent, above: path, now)
-            return min(end, try verifyPath(path + [parent], intermediates, now))
-        }
-        throw .untrusted("x509: certificate signed by unknown authority")
-    }
-
-    /// Checks a CA's constraints against the certificates below it, and its validity period. Returns its expiry.
-    private func checkAuthority(
-        _ authority: Certificate, above path: [Certificate], _ now: Int64
-    ) throws(PKIError) -> Int64 {
-        try CAConstraints(authority).check(path)
-        return try checkValidityPeriod(authority, now)
-    }
-
-    /// Throws unless the certificate is valid at `now`. Returns its expiry.
-    @discardableResult
-    private func checkValidityPeriod(_ certificate: Certificate, _ now: Int64) throws(PKIError) -> Int64 {
-        let from = Int64(certificate.notValidBefore.timeIntervalSince1970)
-        let until = Int64(certificate.notValidAfter.timeIntervalSince1970)
-        guard from <= now, now <= until else { throw Self.expired }
-        return until
+        return newer == roots ? nil : try newer.map { try $0.serializeAsPEM().pemString + "\n" }.joined()
     }
 
     /// Extracts the certificate with this fingerprint and its signers from untrusted PEM text. Only certificates that

@@ -106,6 +106,14 @@ package func pemCertificates(_ pem: String) throws(PKIError) -> [[UInt8]] {
     }
 }
 
+/// Whether the first certificates of two PEM texts certify the same key.
+package func haveSameKey(_ one: String, _ other: String) throws(PKIError) -> Bool {
+    let (first, second): (ClientCertificate, ClientCertificate) = (
+        try ClientCertificate(pem: one), try ClientCertificate(pem: other)
+    )
+    return try readCertificate(der: first.der).publicKey == readCertificate(der: second.der).publicKey
+}
+
 func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
     let digits = Array("0123456789abcdef".utf8)
     var text: [UInt8] = []

@@ -1,6 +1,6 @@
 // The TLS settings of a listener: TLS 1.2 or newer, ALPN, and optional or required client certificates. They can be
 // replaced at run time and then apply to new handshakes. `TrustBundle` verifies client certificates instead of
-// BoringSSL, so that an invalid one gets a 401 and not a failed handshake. An unverified certificate is never reported
+// NIOSSL, so that an invalid one gets a 401 and not a failed handshake. An unverified certificate is never reported
 // as the client's.
 import NIOCore
 import NIOSSL

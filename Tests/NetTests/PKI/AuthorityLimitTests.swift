@@ -9,14 +9,15 @@ struct AuthorityLimitTests {
 
         /// False: there is no openssl here.
         func make(
-            _ name: String, by issuer: String? = nil, subject: String, days: Int = 30, _ extensions: String...
+            _ name: String, by issuer: String? = nil, subject: String, days: Int = 30, digest: String = "-sha256",
+            _ extensions: String...
         ) async throws -> Bool {
             let lines = ["[req]", "distinguished_name=dn", "[dn]", "[e]"] + extensions
             try PrivateFile.write(lines.joined(separator: "\n") + "\n", to: "\(folder)/\(name).cnf")
             var words = [
                 "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout",
                 "\(folder)/\(name).key", "-out", "\(folder)/\(name).crt", "-subj", subject, "-days", "\(days)",
-                "-config", "\(folder)/\(name).cnf", "-extensions", "e"
+                "-config", "\(folder)/\(name).cnf", "-extensions", "e", digest
             ]
             if let issuer { words += ["-CA", "\(folder)/\(issuer).crt", "-CAkey", "\(folder)/\(issuer).key"] }
             guard let made = try await run("openssl", words) else { return false }
@@ -108,5 +109,40 @@ struct AuthorityLimitTests {
                 }
             }
         }
+    }
+
+    @Test(arguments: [
+        ("extendedKeyUsage=clientAuth", "-sha256", true), ("extendedKeyUsage=anyExtendedKeyUsage", "-sha256", true),
+        ("extendedKeyUsage=serverAuth", "-sha256", false), ("keyUsage=digitalSignature", "-sha256", false),
+        ("1.2.3.4=critical,ASN1:NULL", "-sha256", false), ("", "-sha1", false)
+    ])
+    func `an intermediate counts only within its usages, and with a sound signature`(
+        limit: String, digest: String, isGood: Bool
+    ) async throws {
+        try await withFolder { folder in
+            let bench = Bench(folder: folder)
+            try #require(try await bench.make("root", subject: "/CN=root", Self.authority))
+            try #require(
+                try await bench.make("one", by: "root", subject: "/CN=one", digest: digest, Self.authority, limit))
+            try #require(try await bench.make("leaf", by: "one", subject: "/CN=a", Self.client))
+            if isGood {
+                #expect(try bench.verify("leaf", "one").commonName == "a")
+            } else {
+                #expect(throws: PKIError.self) { try bench.verify("leaf", "one") }
+            }
+        }
+    }
+
+    @Test func `only its own key extends an expired authority, and either may stand first`() throws {
+        let old = try CertificateAuthority.make(commonName: "ca", validitySeconds: 60, now: wallClockSeconds() - 7200)
+        let stranger = try CertificateAuthority.make(commonName: "ca")
+        let new = try CertificateAuthority(certificatePEM: try old.extendedPEM(), keyPEM: old.keyPEM)
+        let trust = try TrustBundle(pem: old.certificatePEM)
+        #expect(try trust.extended(by: TrustBundle(pem: stranger.certificatePEM)) == nil)
+        #expect(try trust.extended(by: TrustBundle(pem: new.certificatePEM)) == new.certificatePEM)
+        let leaf = try pemCertificates(new.issue(CertificateSpec(commonName: "a")).certificatePEM)
+        #expect(
+            try TrustBundle(pem: old.certificatePEM + stranger.certificatePEM + new.certificatePEM).verifyClient(leaf)
+                .commonName == "a")
     }
 }

@@ -1,6 +1,6 @@
 // The ciphers for stored values, with the same byte layout as kube-apiserver's providers `aesgcm`, `aescbc` and
 // `secretbox`. No I/O, except that each value gets a random nonce.
-import CSecretbox
+import CSodium
 import Crypto
 import FoundationEssentials
 import _CryptoExtras
@@ -36,9 +36,11 @@ package enum ValueCipher: Sendable {
                 let iv = Self.random(nonceBytes)
                 return iv + Array(try AES._CBC.encrypt(plaintext, using: key, iv: try AES._CBC.IV(ivBytes: iv)))
             case .secretbox(let key):
-                let nonce = Self.random(TERN_BOX_NONCE)
-                var sealed = [UInt8](repeating: 0, count: plaintext.count + TERN_BOX_TAG)
-                tern_box_seal(&sealed, plaintext, plaintext.count, nonce, key)
+                let nonce = Self.random(Int(crypto_secretbox_NONCEBYTES))
+                var sealed = [UInt8](repeating: 0, count: plaintext.count + Int(crypto_secretbox_MACBYTES))
+                guard Self.hasSodium,
+                    crypto_secretbox_easy(&sealed, plaintext, UInt64(plaintext.count), nonce, key) == 0
+                else { throw EncryptionError("libsodium has refused") }
                 return nonce + sealed
             }
         } catch { throw EncryptionError("encryption failed: \(error)") }
@@ -65,13 +67,14 @@ package enum ValueCipher: Sendable {
     }
 
     private static let gcmTagBytes = 16
+    private static let hasSodium: Bool = sodium_init() >= 0
 
     /// The size of the nonce or initialization vector with which an encrypted value begins.
     private var nonceBytes: Int {
         switch self {
         case .gcm: 12
         case .cbc: 16
-        case .secretbox: TERN_BOX_NONCE
+        case .secretbox: Int(crypto_secretbox_NONCEBYTES)
         }
     }
 
@@ -79,8 +82,10 @@ package enum ValueCipher: Sendable {
     private var tailBytesMin: Int { 16 }
 
     private static func openSecretbox(_ sealed: [UInt8], nonce: [UInt8], _ key: [UInt8]) throws -> [UInt8] {
-        var plaintext = [UInt8](repeating: 0, count: sealed.count - TERN_BOX_TAG)
-        guard tern_box_open(&plaintext, sealed, plaintext.count, nonce, key) == 0 else { throw EncryptionError("") }
+        var plaintext = [UInt8](repeating: 0, count: sealed.count - Int(crypto_secretbox_MACBYTES))
+        guard hasSodium, crypto_secretbox_open_easy(&plaintext, sealed, UInt64(sealed.count), nonce, key) == 0 else {
+            throw EncryptionError("")
+        }
         return plaintext
     }
 

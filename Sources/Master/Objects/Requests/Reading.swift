@@ -76,7 +76,7 @@ extension Issues {
 
     /// Requires a relative path without `..` components.
     package mutating func validateDescendingPath(_ path: FieldPath, _ text: String) {
-        if text.hasPrefix("/") { invalid(path, .string(text), "must be a relative path") }
+        if text.hasPrefix(bytes: "/") { invalid(path, .string(text), "must be a relative path") }
         validateNoBacksteps(path, text)
     }
 
@@ -87,7 +87,7 @@ extension Issues {
     /// Like `validateDescendingPath`, but also rejects names that begin with `..`, which the kubelet reserves.
     package mutating func validateNonReservedPath(_ path: FieldPath, _ text: String) {
         validateDescendingPath(path, text)
-        if text.hasPrefix("..") && !text.hasPrefix("../") {
+        if text.hasPrefix(bytes: "..") && !text.hasPrefix(bytes: "../") {
             invalid(path, .string(text), "must not start with '..'")
         }
     }
