@@ -36,7 +36,8 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/API/CEL", ["API"]),
         ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
         ("Sources/API/ProcessLog", ["API", "NetHTTP"]),
-        ("Sources/Net/NetPKI", ["System"]),
+        ("Sources/API/PodStreams", ["API", "NetHTTP"]),
+        ("Sources/Net/NetPKI", ["System", "CChain"]),
         ("Sources/Net/NetDNS", []),
         ("Sources/Net/Protobuf", []),
         ("Sources/Net/NetPlaces", []),
@@ -55,7 +56,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/Master/Operations", ["API", "System"]),
         (
             "Sources/Master/Objects",
-            ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSecretbox"]
+            ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
         ),
         ("Sources/Master/Kinds", ["Objects", "API", "CEL", "KVCore", "NetPKI"]),
         ("Sources/Master/Access", ["Kinds", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
@@ -67,7 +68,7 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Master/APIServer",
             [
                 "Admission", "Access", "Kinds", "Objects", "API", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI",
-                "Tracing"
+                "CDescriptions", "PodStreams", "Tracing"
             ]
         ),
         ("Sources/Worker/Proxy", ["API", "CLinux", "Network"]),
@@ -87,7 +88,7 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Worker/Kubelet",
             [
                 "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
-                "Protobuf", "Tracing", "System"
+                "PodStreams", "Protobuf", "Tracing", "System"
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
@@ -99,8 +100,8 @@ func imports(_ text: String) -> Set<String> {
         "Controllers", "APIServer", "Master", "Proxy", "NetHTTP2",
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
-        "CSQLite", "CDashboard", "CDeflate", "CSecretbox", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "CBuild", "NodeHost", "PodStorage"
+        "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
+        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

@@ -1,6 +1,7 @@
-// The field descriptions that `kubectl explain` shows for fields common to all objects. Other fields of built-in kinds
-// have no description; custom resources have those of their CRD.
+// The descriptions that `kubectl explain` shows: here those common to all objects, and the others in
+// `CDescriptions/descriptions.txt`. Custom resources have those of their CRD.
 import API
+import CDescriptions
 
 enum FieldDescriptions {
     static let apiVersion = "APIVersion defines the version of the schema that this object follows."
@@ -13,9 +14,31 @@ enum FieldDescriptions {
         case "apiVersion" where definition.field("metadata") != nil: return apiVersion
         case "kind" where definition.field("metadata") != nil: return kind
         case "metadata": return metadata
-        default: return nil
+        default: return table[definition.name]?[field]
         }
     }
+
+    /// The description of a type itself.
+    static func description(_ definition: TypeSchema) -> String? { table[definition.name]?["."] }
+
+    /// The sentences by type and field. The file's head has its format.
+    private static let table: [String: [String: String]] = {
+        var table: [String: [String: String]] = [:]
+        var (prefix, types): (Substring, [String]) = ("", [])
+        for line in String(cString: tern_descriptions()).split(byte: "\n") where !line.hasPrefix("#") {
+            let parts: [Substring] = line.split(byte: ":", maxSplits: 1)
+            let names: [Substring] = parts[0].split(byte: " ")
+            if line.hasPrefix("io.k8s.") {
+                prefix = line
+            } else if parts.count == 1 {
+                types = names.map { "\(prefix).\($0)" }
+            } else {
+                let sentence: String = String(parts[1].dropFirst())
+                for type in types { for name in names { table[type, default: [:]][String(name)] = sentence } }
+            }
+        }
+        return table
+    }()
 
     private static let objectMeta = [
         "annotations": "Annotations hold text for tools and people. No selector finds objects by them.",

@@ -86,6 +86,7 @@ struct OpenAPISchemas {
             properties.append(.init(key: field.name, value: value))
         }
         var json: JSON = ["type": "object"]
+        json["description"] = FieldDescriptions.description(type).map { .string($0) }
         let required = type.fields.filter(\.isRequired).map(\.name).sorted()
         if !required.isEmpty { json["required"] = .array(required.map { .string($0) }) }
         if !properties.isEmpty { json["properties"] = .object(JSONObject(uniqueMembers: properties)) }

@@ -66,7 +66,7 @@ struct RemoteAPI: Sendable {
     var path: String { "/apis/\(group)/\(version)" }
 
     /// Whether the path of a request belongs to this version.
-    func serves(_ path: String) -> Bool { path == self.path || path.hasPrefix(self.path + "/") }
+    func serves(_ path: String) -> Bool { path == self.path || path.hasPrefix(bytes: self.path + "/") }
 }
 
 /// The version of an aggregated group in the form of discovery.
@@ -86,7 +86,7 @@ struct RemoteVersion: Sendable, Hashable {
 
     /// The row of a resource, then those of its subresources.
     var resources: [(row: JSON, subresources: [JSON])] {
-        rows.filter { !Self.name($0).contains("/") }.map { row in
+        rows.filter { !Self.name($0).contains(byte: "/") }.map { row in
             (row, rows.filter { Self.name($0).hasPrefix(Self.name(row) + "/") })
         }
     }

@@ -1,0 +1,7 @@
+#include "CDescriptions.h"
+
+static const char text[] = {
+#embed "descriptions.txt" suffix(, 0)
+};
+
+const char *tern_descriptions(void) { return text; }
