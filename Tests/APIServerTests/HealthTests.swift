@@ -28,4 +28,20 @@ import Testing
         #expect(try server.curl("GET", "/readyz").status == 200)
         await server.stop()
     }
+
+    @Test func `a full store takes the steps of a deletion, and no growth`() async throws {
+        let server = try await TestServer(store: { $0.stateBytesMax = 1_000_000 })
+        let path = "/api/v1/namespaces/default/configmaps"
+        let filling = String(repeating: "x", count: 40_000)
+        #expect(
+            try server.curl("POST", path, body: #"{"metadata": {"name": "a", "finalizers": ["a.b/c"]}}"#).status == 201)
+        let filler = #"{"metadata": {"generateName": "f"}, "data": {"a": "\#(filling)"}}"#
+        #expect(try (0..<30).contains { _ in try server.curl("POST", path, body: filler).status == 500 })
+        #expect(try server.curl("DELETE", "\(path)/a").body.contains("deletionTimestamp"))
+        let grown = #"{"metadata": {"name": "a", "finalizers": ["a.b/c"]}, "data": {"a": "\#(filling)"}}"#
+        #expect(try server.curl("PUT", "\(path)/a", body: grown).status == 500)
+        #expect(try server.curl("PUT", "\(path)/a", body: #"{"metadata": {"name": "a"}}"#).status == 200)
+        #expect(try server.curl("GET", "\(path)/a").status == 404)
+        await server.stop()
+    }
 }

@@ -63,6 +63,8 @@ package struct APIServerConfiguration: Sendable {
     package var tracer: Tracer?
     /// The health of the KMS plugins that encrypt values.
     package var plugins: PluginHealth = { nil }
+    /// Watches the loops of this process.
+    package var monitor: LoopMonitor?
     /// The front-proxy client certificate. Aggregated API servers trust the `X-Remote-User` headers because of it.
     package var frontProxy: TLSIdentity?
 
@@ -146,7 +148,7 @@ package final class APIServer: HTTPService {
         auditLog = configuration.audit.map { AuditLog($0, metrics: metrics, group: group, logger: logger) }
         renewalBatcher = LeaseRenewalBatcher(executor: configuration.leaseExecutor)
         slowRequests = SlowRequests(logger)
-        health = HealthChecks(store: store, plugins: configuration.plugins)
+        health = HealthChecks(store: store, plugins: configuration.plugins, monitor: configuration.monitor)
         registerStorageMetrics()
     }
 
@@ -185,7 +187,7 @@ package final class APIServer: HTTPService {
     /// Returns a client for this master's controllers. It skips HTTP and authentication, and acts as `user`. With a
     /// `fence`, its writes take effect only in that Raft term.
     package func client(as user: UserInfo = .loopback, fence: Term? = nil) -> InProcessClient {
-        InProcessClient(objects: objects, feed: feed, user: user, fence: fence)
+        InProcessClient(objects: objects, feed: feed, user: user, fence: fence, monitor: configuration.monitor)
     }
 
     /// Builds the Status response for a request that the HTTP server itself refuses as too large, malformed or too

@@ -78,10 +78,10 @@ extension APIServer {
     /// Serves one of the master's own pages. Returns false if the path is not among them.
     func respondPage(_ exchange: Exchange, _ path: String) -> Bool {
         guard let pages = configuration.pages,
-            path == MasterPageRequest.root || path.hasPrefix(MasterPageRequest.root + "/")
+            path == MasterPageRequest.root || path.hasPrefix(bytes: MasterPageRequest.root + "/")
         else { return false }
         run(exchange) { [self] () throws(StatusError) in
-            let parts = path.split(separator: "/").dropFirst().map(String.init)
+            let parts = path.split(byte: "/").dropFirst().map(String.init)
             let request = MasterPageRequest(
                 exchange: exchange, server: self, path: parts, objects: objects.reader(await latestView()))
             // Builds the page again whenever its permission checks had to wait for an authorization webhook.

@@ -112,7 +112,7 @@ struct ConstrainedImpersonation {
 
     private static func problem(_ extra: [String: [String]]) -> String? {
         for (key, values) in extra.sorted(by: { $0.key < $1.key }) {
-            let parts = key.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+            let parts = key.split(byte: "/", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[1].isEmpty, Names.dnsSubdomain(String(parts[0])).isEmpty else {
                 return
                     "impersonating an invalid key in extra is not allowed: \(Go.quote(key)) must be a domain-prefixed "

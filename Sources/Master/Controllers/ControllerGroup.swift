@@ -31,6 +31,8 @@ package final class ControllerGroup: Sendable {
     /// The statistics of each controller's work queue on this master.
     package var queues: [(name: String, queue: WorkQueueStatistics)] { controllers.statistics }
 
+    package var unreadyNodeCount: Int { caches.nodes.all { $0.ready != "True" }.count }
+
     /// Begins to fill the caches.
     package func start() {
         caches.start()

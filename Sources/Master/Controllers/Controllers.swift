@@ -10,7 +10,8 @@ final class Controllers: Sendable {
         ServiceLoops.self, ServiceAddressLoops.self, NodeLoops.self, StorageLoops.self, AttachLoop.self, QuotaLoop.self,
         FlowSchemaLoop.self, PolicyLoop.self, DeviceLoops.self, PodCertificateLoops.self,
         PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self,
-        StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self
+        StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self,
+        BootstrapSignerLoop.self
     ]
 
     private let areas: [any ControllerArea]

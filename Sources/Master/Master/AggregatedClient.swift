@@ -17,27 +17,35 @@ struct AggregatedClient: ObjectClient {
     }
 
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) async throws(StatusError) -> JSON {
-        try await client(resource).get(resource, namespace: namespace, name: name)
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).get(resource, namespace: namespace, name: name)
     }
 
     func get(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
     ) async throws(StatusError) -> JSON {
-        try await client(resource).get(
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).get(
             resource, namespace: namespace, name: name, subresource: subresource, parameters: parameters)
     }
 
     func list(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError) -> ObjectList {
-        try await client(resource).list(resource, namespace: namespace, options)
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).list(resource, namespace: namespace, options)
     }
 
     func watch(
         _ resource: GroupVersionResource, namespace: String?, _ options: ListOptions
     ) async throws(StatusError) -> WatchStream {
-        try await client(resource).watch(resource, namespace: namespace, options)
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).watch(resource, namespace: namespace, options)
     }
 
     /// Concerns only the watches of built-in and custom resources.
@@ -46,14 +54,18 @@ struct AggregatedClient: ObjectClient {
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        try await client(resource).create(
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).create(
             resource, namespace: namespace, name: name, subresource: subresource, object)
     }
 
     func update(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        try await client(resource).update(
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).update(
             resource, namespace: namespace, name: name, subresource: subresource, object)
     }
 
@@ -61,19 +73,27 @@ struct AggregatedClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        try await client(resource).patch(
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).patch(
             resource, namespace: namespace, name: name, subresource: subresource, type: type, patch)
     }
 
     func delete(
         _ resource: GroupVersionResource, namespace: String?, name: String, _ options: DeleteOptions
     ) async throws(StatusError) {
-        try await client(resource).delete(resource, namespace: namespace, name: name, options)
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).delete(resource, namespace: namespace, name: name, options)
     }
 
     func deleteCollection(
         _ resource: GroupVersionResource, namespace: String?, _ list: ListOptions, _ options: DeleteOptions
     ) async throws(StatusError) {
-        try await client(resource).deleteCollection(resource, namespace: namespace, list, options)
+        LoopMonitor.beginRequest()
+        defer { LoopMonitor.endRequest() }
+        return try await client(resource).deleteCollection(resource, namespace: namespace, list, options)
     }
+
+    func reportStall(of scope: InformerScope, _ error: any Error) { local.reportStall(of: scope, error) }
 }

@@ -20,6 +20,7 @@ struct LeaderTaskFactory {
     /// The encryption of stored values; nil if they are stored unencrypted.
     let encryption: ValueEncryption?
     let cacheStatus: CacheStatus
+    let monitor: LoopMonitor
     let peers: MasterPeers
     let group: any EventLoopGroup
     let logger: Logger
@@ -52,6 +53,7 @@ struct LeaderTaskFactory {
                 caches: controllers.caches, group: group, logger: logger)
         case .encryption: encryption
         case .handover: makeHandover(scheduler)
+        case .strikes: StrikeTask(replica, logger)
         }
     }
 }
@@ -60,6 +62,7 @@ extension LeaderTaskFactory {
     private func makeScheduler() -> SchedulerLoop {
         var options = SchedulerOptions(identity: configuration.name)
         options.configuration = configuration.scheduler
+        options.monitor = monitor
         options.measure = { [schedulerMetrics] in schedulerMetrics.record($0) }
         return SchedulerLoop(client: server.client(), options: options)
     }

@@ -38,6 +38,7 @@ package final class MasterNode: Sendable {
     /// The servers for health and metrics of the scheduler and the controller manager.
     private let componentServers = Mutex<[HTTPServer]>([])
     private let leaderTasks: LeaderTasks
+    private let watchdog: LoopWatchdog
     private let recordUpdater: ClusterRecordUpdater
     /// Queries the other masters.
     private let peers: MasterPeers
@@ -97,6 +98,8 @@ package final class MasterNode: Sendable {
         }
         tracer?.count(in: metrics)
         settings.tracer = tracer
+        watchdog = LoopWatchdog(configuration, replica, logger)
+        settings.monitor = watchdog.monitor
         if let encryption { settings.plugins = { encryption.health } }
         var policies = configuration.serviceAccounts.policies(identity, domain: configuration.clusterDomain)
         policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
@@ -123,7 +126,10 @@ package final class MasterNode: Sendable {
             configuration, serving,
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
-                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus), group, logger)
+                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
+                monitor: watchdog.monitor,
+                returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger)),
+            group, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
@@ -131,13 +137,16 @@ package final class MasterNode: Sendable {
             local: server.client(), remote: loopbackClient, catalogue: server.catalogue)
         var options = try Self.controllerOptions(configuration, identity, server.catalogue, replica, serving)
         options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
+        options.monitor = watchdog.monitor
         let controllers = ControllerGroup(client: controllerClient, options: options)
         ControllerMetrics.follow(controllers, metrics)
+        try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)
         leaderTasks = LeaderTasks(
             try LeaderTaskFactory(
                 configuration: configuration, identity: identity, replica: replica, server: server,
                 version: settings.gitVersion, controllers: controllers,
                 schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
+                monitor: watchdog.monitor,
                 peers: peers, group: group, logger: logger
             ).all())
         recordUpdater = ClusterRecordUpdater(
@@ -165,6 +174,7 @@ package final class MasterNode: Sendable {
         await serveComponents()
         logger.info("master started", metadata: ["name": "\(configuration.name)", "port": "\(port)"])
         if configuration.isInSafeMode { logger.warning("safe mode: no controllers, scheduler, webhooks or policies") }
+        watchdog.start()
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
@@ -191,6 +201,7 @@ package final class MasterNode: Sendable {
     /// Transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
         server.drain()
+        watchdog.stop()
         clientDisconnector.stop()
         leaderTasks.end()
         do {
@@ -229,6 +240,7 @@ package final class MasterNode: Sendable {
         for loop in ["kube-controller-manager", "kube-scheduler"] where !configuration.isInSafeMode {
             logger.forComponent(loop).info("active on this master")
         }
+        watchdog.readStrikes()
         let client = server.client(fence: fence)
         let aggregated = AggregatedClient(local: client, remote: loopbackClient, catalogue: server.catalogue)
         leaderTasks.begin(LeaderTerm(fence, client: client, aggregatedClient: aggregated))
@@ -386,8 +398,10 @@ package final class MasterNode: Sendable {
             ([identity.serviceAccountKey.publicKey] + identity.tokenKeys + configuration.serviceAccounts.keys)
                 .map(\.tokenHeader))
         options.signToken = { [key = identity.serviceAccountKey] claims in try key.sign(claims: claims.serialized()) }
+        options.signDetached = { SigningAuthority.signDetached($0, keyID: $1, key: $2) }
         options.canTrust = { WebhookClientConfig($0).problem == nil }
         options.checkTypes = { PolicyTypeCheck(catalogue.current.schema).warnings($0) }
+        options.writeDelay = { replica.status.writeDelayMilliseconds }
         options.podRanges = configuration.podRanges
         options.nodeLifecycle = configuration.nodeLifecycle
         options.settings = configuration.controllers

@@ -1,6 +1,6 @@
 // A master's own HTTP endpoints under `/tern/`, such as the store's status for `tern status` and the member commands.
-// They need RBAC permission for the path (`nonResourceURLs`). The exception is the CA certificate, which a joining node
-// verifies against its hash. All other requests go to the API server.
+// They need RBAC permission for the path (`nonResourceURLs`). The exceptions are the CA certificate, which a joining
+// node verifies against its hash, and `ReturningNodes`. All other requests go to the API server.
 import API
 import APIServer
 import Access
@@ -25,6 +25,8 @@ struct MasterService: HTTPService {
     /// Knows whether this master has the keys that decrypt the stored values.
     let keyCheck: KeyCheck
     let cacheStatus: CacheStatus
+    let monitor: LoopMonitor
+    let returning: ReturningNodes
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -59,6 +61,9 @@ struct MasterService: HTTPService {
                     status: 200, headers: [("content-type", "application/x-pem-file")],
                     body: ByteBuffer(string: authorityPEM))
             }
+        }
+        if request.method == "POST", request.path == NodeKeys.returnPath {
+            return server.record(request, response) { welcome(String(buffer: request.body), response) }
         }
         // Any node may read the cluster settings, without an RBAC role.
         if request.method == "GET", request.path == ClusterSettings.path, let node = request.clientCertificate,
@@ -97,6 +102,7 @@ struct MasterService: HTTPService {
                 response, 200,
                 ["name": .string(configuration.name), "startedAt": .string(startedAt), "keys": keys.keysInUse.tree])
         case ("POST", KeyService.path): receiveKeys(request, response)
+        case ("DELETE", "/tern/set-aside"): forgetStrikes(response)
         case ("POST", "/tern/transfer"): transfer(to: request.query("to"), response)
         default: sendJSON(response, 404, ["error": "no such path"])
         }
@@ -106,6 +112,13 @@ struct MasterService: HTTPService {
         var status = MasterStatus.json(replica.status)
         status["startedAt"] = .string(startedAt)
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
+        status["loops"] = .array(
+            monitor.troubles.map {
+                [
+                    "loop": .string($0.item.loop), "object": .string($0.item.key), "state": .string($0.kind.rawValue),
+                    "reason": .string($0.reason)
+                ]
+            })
         return status
     }
 
@@ -142,6 +155,23 @@ struct MasterService: HTTPService {
             let outcome = keys.handleUpload(request.body)
             sendJSON(response, outcome.status, outcome.body)
             if outcome.status == 200 { response.onSent { keys.restartProcess() } }
+        }
+    }
+
+    private func welcome(_ certificate: String, _ response: HTTPResponseWriter) {
+        Task {
+            do throws(StatusError) {
+                sendJSON(response, 200, ["certificate": .string(try await returning.prolong(certificate))])
+            } catch { sendJSON(response, error.code, error.status) }
+        }
+    }
+
+    private func forgetStrikes(_ response: HTTPResponseWriter) {
+        replica.propose(Txn(success: [.delete(Strike.range, returnPrevious: false)]), fence: nil) { result in
+            switch result {
+            case .success: sendJSON(response, 200, ["ok": true])
+            case .failure(let error): sendJSON(response, 503, ["error": .string("\(error)")])
+            }
         }
     }
 

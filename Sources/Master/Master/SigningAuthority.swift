@@ -1,5 +1,7 @@
 // Implements the controllers' `CertificateAuthority` interface with the cluster's CA. Requests and certificates are
 // base64-encoded PEM.
+import FoundationEssentials
+import Crypto
 import API
 import Controllers
 import NetPKI
@@ -38,6 +40,14 @@ package enum SigningAuthority {
         let pem = try authority.sign(
             request, usages: [purpose], validitySeconds: seconds)
         return Base64.encode(Array(pem.utf8))
+    }
+
+    /// A JWS with HS256 and without its payload. kubeadm compares its text, so the header's order matters.
+    package static func signDetached(_ payload: String, keyID: String, key: [UInt8]) -> String {
+        let header: String = Base64URL.encode((["alg": "HS256", "kid": .string(keyID)] as JSON).serialized())
+        let signed: [UInt8] = Array("\(header).\(Base64URL.encode(payload.utf8))".utf8)
+        return
+            "\(header)..\(Base64URL.encode(HMAC<SHA256>.authenticationCode(for: signed, using: SymmetricKey(data: key))))"
     }
 
     private static func identity(_ request: CertificateRequest) -> RequestedIdentity {

@@ -70,10 +70,10 @@ package struct DashboardGate: Sendable {
     /// Whether the dashboard needs to read this path. Paths with percent-encoding are rejected, because the dashboard
     /// uses none.
     private static func isAllowedPath(_ path: String) -> Bool {
-        let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
-        if path.contains("%") || parts.contains(".") || parts.contains("..") { return false }
+        let parts = path.split(byte: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
+        if path.contains(byte: "%") || parts.contains(".") || parts.contains("..") { return false }
         if statusPaths.contains(path) || listPaths.contains(path) || parts.first == "dashboard" { return true }
-        guard path.hasPrefix("/api/v1/namespaces/"), parts.count > 4 else { return false }
+        guard path.hasPrefix(bytes: "/api/v1/namespaces/"), parts.count > 4 else { return false }
         // The parts are api/v1/namespaces/NAMESPACE/events or api/v1/namespaces/NAMESPACE/pods/NAME/log.
         let isEventList = parts[4] == "events" && parts.count == 5
         let isPodLog = parts[4] == "pods" && parts.count == 7 && parts[6] == "log"

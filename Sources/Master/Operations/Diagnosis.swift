@@ -30,6 +30,8 @@ package struct MasterFacts: Sendable {
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
+    /// The `loops` of `/tern/status`.
+    package var loops: [JSON] = []
     /// The difference between this master's clock and the local clock, if it was measured.
     package var clock: ClockDifference?
 
@@ -88,6 +90,7 @@ package enum Diagnosis {
         var findings = masters.flatMap { master($0, among: masters, now: now, at: environment) }
         let reportedMetrics = masters.compactMap(\.metrics)
         guard !reportedMetrics.isEmpty else { return findings }
+        findings += loops(masters) + webhooks(reportedMetrics, now: now)
         let voters = masters.count
         if voters == 2 {
             var finding = Finding(
@@ -241,6 +244,10 @@ package enum Diagnosis {
         let days = Int((end - now) / secondsPerDay)
         if isAuthority {
             guard Double(days) < authorityDaysMin else { return Finding(subject) }
+            if end < now {
+                return Finding(
+                    subject, "it expired \(-days) days ago", remedy: "if this clock is right: tern keys extend")
+            }
             return Finding(subject, "it expires in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
         }
         guard end < now else { return Finding(subject) }

@@ -81,54 +81,74 @@ package struct SchedulerCore: Sendable {
     }
 
     /// The next scheduling decision; nil if no pod is due.
-    package mutating func next(now: Int64, using random: inout some RandomNumberGenerator) -> Attempt? {
+    package mutating func next(
+        now: Int64, using random: inout some RandomNumberGenerator, monitor: LoopMonitor? = nil
+    ) -> Attempt? {
         while let key = queue.next(now: now) {
             guard let pod = pendingPods[key] else {
                 queue.remove(key)
                 continue
             }
-            if !pod.deviceClaims.isEmpty { snapshot.devices.rebuildStalePools() }
-            let cycle = SchedulingCycle(pod, snapshot)
-            // A ResourceClaim has yet to be created from its template. The pod waits, and nothing is reported.
-            if cycle.devices?.awaitsClaim == true {
-                queue.markUnschedulable(key, now: now)
+            guard let monitor else {
+                if let attempt = decide(pod, now: now, using: &random) { return attempt }
                 continue
             }
-            // A problem with the pod's claims, such as a missing one, rules out every node.
-            if !cycle.problem.isEmpty {
-                queue.markUnschedulable(key, now: now)
-                let text = "0/\(snapshot.sortedSlots.count) nodes are available: \(cycle.problem)."
-                return Attempt(pod: pod, decision: .refuse(message: text, preemption: nil))
-            }
-            switch Decider.findNode(cycle, snapshot, using: &random) {
-            case .node(let node):
-                let reservations = cycle.devices?.reservations(on: node, using: &random) ?? []
-                for reservation in reservations {
-                    snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid)
-                }
-                let volumes = cycle.volumes.choices(on: node, in: snapshot)
-                for choice in volumes { snapshot.storage.hold(choice) }
-                snapshot.put(pod, on: node)
-                assumed[key] = pod.uid
-                withdrawNomination(key)
-                return Attempt(
-                    pod: pod, decision: .bind(node: node), volumes: volumes, devices: reservations.map(\.claim))
-            case .unschedulable(let refusals):
-                queue.markUnschedulable(key, now: now)
-                let claimToDeallocate = cycle.devices?.claimToDeallocate
-                let search = PreemptionSearch(cycle, snapshot, refusals)
-                if search.isExpensive {
-                    let decision = Decision.refuse(message: "", preemption: nil)
-                    return Attempt(
-                        pod: pod, decision: decision, needsPreemptionSearch: true, claimToDeallocate: claimToDeallocate)
-                }
-                return Attempt(pod: pod, decision: search.run(), claimToDeallocate: claimToDeallocate)
-            case .failed(let message):
+            switch monitor.run(pod.workItem, { decide(pod, now: now, using: &random) }) {
+            case .some(let attempt?): return attempt
+            case .some(nil): continue
+            case nil:
                 queue.markFailed(key, now: now)
-                return Attempt(pod: pod, decision: .fail(message: message))
+                return Attempt(pod: pod, decision: .fail(message: "the pod is set aside: it has stopped two masters"))
             }
         }
         return nil
+    }
+
+    /// nil if the pod waits and there is nothing to report.
+    private mutating func decide(
+        _ pod: SchedulingPod, now: Int64, using random: inout some RandomNumberGenerator
+    ) -> Attempt? {
+        let key: String = pod.key
+        if !pod.deviceClaims.isEmpty { snapshot.devices.rebuildStalePools() }
+        let cycle = SchedulingCycle(pod, snapshot)
+        // A ResourceClaim has yet to be created from its template. The pod waits, and nothing is reported.
+        if cycle.devices?.awaitsClaim == true {
+            queue.markUnschedulable(key, now: now)
+            return nil
+        }
+        // A problem with the pod's claims, such as a missing one, rules out every node.
+        if !cycle.problem.isEmpty {
+            queue.markUnschedulable(key, now: now)
+            let text = "0/\(snapshot.sortedSlots.count) nodes are available: \(cycle.problem)."
+            return Attempt(pod: pod, decision: .refuse(message: text, preemption: nil))
+        }
+        switch Decider.findNode(cycle, snapshot, using: &random) {
+        case .node(let node):
+            let reservations = cycle.devices?.reservations(on: node, using: &random) ?? []
+            for reservation in reservations {
+                snapshot.devices.assume(reservation.claim.key, reservation.assumed, for: pod.uid)
+            }
+            let volumes = cycle.volumes.choices(on: node, in: snapshot)
+            for choice in volumes { snapshot.storage.hold(choice) }
+            snapshot.put(pod, on: node)
+            assumed[key] = pod.uid
+            withdrawNomination(key)
+            return Attempt(
+                pod: pod, decision: .bind(node: node), volumes: volumes, devices: reservations.map(\.claim))
+        case .unschedulable(let refusals):
+            queue.markUnschedulable(key, now: now)
+            let claimToDeallocate = cycle.devices?.claimToDeallocate
+            let search = PreemptionSearch(cycle, snapshot, refusals)
+            if search.isExpensive {
+                let decision = Decision.refuse(message: "", preemption: nil)
+                return Attempt(
+                    pod: pod, decision: decision, needsPreemptionSearch: true, claimToDeallocate: claimToDeallocate)
+            }
+            return Attempt(pod: pod, decision: search.run(), claimToDeallocate: claimToDeallocate)
+        case .failed(let message):
+            queue.markFailed(key, now: now)
+            return Attempt(pod: pod, decision: .fail(message: message))
+        }
     }
 
     /// Prepares the search for preemption victims for a pod that fitted no node. Returns nil if the pod has a node or
@@ -245,4 +265,8 @@ extension SchedulerCore {
             if let pod = pendingPods[key] { snapshot.nominate(pod, for: node) }
         }
     }
+}
+
+extension SchedulingPod {
+    var workItem: LoopMonitor.Item { LoopMonitor.Item(loop: "scheduler", key: key) }
 }

@@ -15,6 +15,7 @@ package struct SchedulerOptions: Sendable {
     package var writesMax = 128
     /// The clock, in milliseconds since 1970.
     package var now: @Sendable () -> Int64
+    package var monitor: LoopMonitor = LoopMonitor()
     /// Receives measurements for the metrics.
     package var measure: @Sendable (SchedulerMeasure) -> Void = { _ in }
 
@@ -136,6 +137,8 @@ package final class SchedulerLoop: Sendable {
         await lease.run(client)
     }
 
+    /// After so long, decisions release the lock, so that changes such as the deletion of a costly pod get in.
+    private static let slice: Duration = .milliseconds(100)
     private static let epoch = ContinuousClock.now
 
     /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
@@ -191,13 +194,18 @@ package final class SchedulerLoop: Sendable {
         let now = Self.monotonicNow()
         // The start of the current decision: each begins when the previous one ends.
         var began = ContinuousClock.now
-        while state.writesInFlight < options.writesMax, let attempt = state.core.next(now: now, using: &state.random) {
+        let sliceEnd: ContinuousClock.Instant = began + Self.slice
+        while state.writesInFlight < options.writesMax,
+            let attempt = state.core.next(now: now, using: &state.random, monitor: options.monitor)
+        {
             state.writesInFlight += 1
             state.waitingTimes.recordAttempt(attempt.pod.uid)
             let start = began
             began = .now
             options.measure(.algorithm(began - start))
             Task { await self.execute(attempt, client, term, since: start) }
+
+            if began >= sliceEnd { return scheduleWakeUp(at: now + 1, now, &state) }
         }
         if state.writesInFlight < options.writesMax, let deadline = state.core.deadline() {
             scheduleWakeUp(at: deadline, now, &state)
@@ -244,7 +252,7 @@ package final class SchedulerLoop: Sendable {
     /// Searches for victims without holding the scheduler's lock. Returns no decision if the pod was requeued instead.
     private func search(for pod: SchedulingPod, _ term: Int) -> (Decision?, displaced: [SchedulingPod]) {
         let search = state.withLock { state in state.term == term ? state.core.search(for: pod) : nil }
-        let decision = search?.run()
+        let decision: Decision? = search.flatMap { search in options.monitor.run(pod.workItem) { search.run() } }
         guard case .refuse(_, let preemption?)? = decision else { return (decision, []) }
         let displaced = state.withLock { state in
             state.term == term ? state.core.nominate(pod, on: preemption.node) : []

@@ -73,7 +73,7 @@ struct UpkeepTests {
     @Test func `controllers are chosen by either of their names, and the first mention decides`() throws {
         #expect(try ControllerChoice(["*", "-cronjob", "cronjob-controller"]).disabledLoops == ["cronjob-controller"])
         let kubeadm = try ControllerChoice(["*", "bootstrapsigner", "tokencleaner"])
-        #expect(kubeadm.disabledLoops.isEmpty && kubeadm.missing == ["bootstrap-signer-controller"])
+        #expect(kubeadm.disabledLoops.isEmpty && kubeadm.missing.isEmpty)
         let only = try ControllerChoice(["deployment"]).disabledLoops
         #expect(only.contains("job-controller") && !only.contains("deployment-controller"))
         for word in ["-cron", "-", "--job", "-csrsigning"] {

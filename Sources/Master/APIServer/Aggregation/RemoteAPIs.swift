@@ -65,7 +65,7 @@ final class RemoteAPIs: Sendable {
 
     /// The aggregated API to which a path belongs; nil if this server answers.
     func api(for path: String) -> RemoteAPI? {
-        guard serverCount.load(ordering: .relaxed) > 0, path.hasPrefix("/apis/") else { return nil }
+        guard serverCount.load(ordering: .relaxed) > 0, path.hasPrefix(bytes: "/apis/") else { return nil }
         return state.withLock { $0.servers.values.first { $0.api.serves(path) }?.api }
     }
 

@@ -17,9 +17,14 @@ package struct InProcessClient: ObjectClient {
     /// The leader's term that the client's writes depend on, if any. A write that is appended in another term has no
     /// effect.
     package var fence: Term?
+    var monitor: LoopMonitor?
     /// The field manager name of the master's controllers.
     static let fieldManager = "kube-controller-manager"
     private static let pageBytesMax = 1 << 20
+
+    package func reportStall(of scope: InformerScope, _ error: any Error) {
+        monitor?.report(LoopMonitor.Item(loop: "watch", key: scope.resource.groupResource), failure: "\(error)")
+    }
 
     package func fenced(by term: Term?) -> InProcessClient {
         var client = self

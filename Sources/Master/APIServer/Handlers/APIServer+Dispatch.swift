@@ -8,7 +8,7 @@ import Synchronization
 extension APIServer {
     func dispatch(_ exchange: Exchange) {
         // Each call returns true if it takes the request: for an aggregated API server, or for `metrics.k8s.io`.
-        if exchange.path.path.hasPrefix("/apis/"), respondRemote(exchange) || respondUsage(exchange) { return }
+        if exchange.path.path.hasPrefix(bytes: "/apis/"), respondRemote(exchange) || respondUsage(exchange) { return }
         guard exchange.path.isResource else {
             return respondNonResource(exchange, isDraining: draining.load(ordering: .acquiring), health)
         }

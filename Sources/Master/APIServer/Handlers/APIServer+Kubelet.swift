@@ -1,5 +1,6 @@
 // The pod subresources log, exec, attach and portforward. The API server looks up the pod and relays the request to its
 // kubelet.
+import PodStreams
 import API
 import KVCore
 import NIOCore
@@ -88,6 +89,15 @@ extension APIServer {
             pairs.append("\(kubeletName)=\(percentEncode(isFlag ? (Parameter.bool(value) ? "1" : "0") : value))")
         }
         let pathWithQuery = pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
+        if upgrade == "websocket", node?.isStockNode == true {
+            let offered: [String] = WebSocketProtocols(exchange.request).offered
+            if subresource == "portforward", offered.contains(SPDYTunnel.subprotocol) {
+                return try await dialer.tunnelForward(exchange, endpoint, pathWithQuery)
+            }
+            if subresource != "portforward", offered.contains(RemoteCommandProtocol.v5.rawValue) {
+                return try await dialer.bridgeCommand(exchange, endpoint, pathWithQuery)
+            }
+        }
         try await connectStream(exchange, subresource, dialer, endpoint, pathWithQuery)
     }
 

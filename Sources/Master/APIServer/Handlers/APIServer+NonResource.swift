@@ -29,7 +29,7 @@ extension APIServer {
                 200, "application/jwk-set+json", body, more: [("cache-control", "public, max-age=3600")])
         default: break
         }
-        if trimmed.hasPrefix("/openapi/") { return respondOpenAPI(exchange, trimmed) }
+        if trimmed.hasPrefix(bytes: "/openapi/") { return respondOpenAPI(exchange, trimmed) }
         if let flowControl, trimmed.hasPrefix(FlowPages.root) {
             let showsDetails = !(exchange.query("includeRequestDetails") ?? "").isEmpty
             if let page = FlowPages.page(trimmed, flowControl, showsDetails: showsDetails) {
@@ -61,7 +61,7 @@ extension APIServer {
         case "/": return discovery.paths()
         default: break
         }
-        let parts = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
+        let parts = path.split(byte: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
         switch (parts.first, parts.count) {
         case ("api", 2): return discovery.resourceList("", parts[1])
         case ("apis", 2): return discovery.group(parts[1])
@@ -73,7 +73,7 @@ extension APIServer {
     /// Whether an unknown path is below `/api` or a known group. Such a path gets a Status as its 404; others get plain
     /// text.
     private func isVersioned(_ path: String, _ discovery: Discovery) -> Bool {
-        let parts = path.split(separator: "/").map(String.init)
+        let parts = path.split(byte: "/").map(String.init)
         guard let root = parts.first else { return false }
         if root == "api" { return true }
         return root == "apis" && parts.count > 2 && discovery.groups.contains { $0.name == parts[1] }

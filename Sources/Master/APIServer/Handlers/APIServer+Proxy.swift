@@ -108,7 +108,7 @@ extension APIServer {
         let chosen = EndpointChoice.choose(slices, portName: portName ?? name.port, service, using: &generator) {
             backend in
             // `backend.pod` has the form `namespace/name`.
-            guard let pod = backend.pod?.split(separator: "/"), pod.count == 2, pod[0] == service.namespace,
+            guard let pod = backend.pod?.split(byte: "/"), pod.count == 2, pod[0] == service.namespace,
                 let object = reader.get(.pods, namespace: service.namespace, name: String(pod[1]))
             else { return false }
             let addresses = object["status", "podIPs"]?.elements ?? []

@@ -1,5 +1,6 @@
 // Handles get and list. Responses come from memory, as fresh as the client asks. Only long lists and conversions
 // leave the event loop. Stored JSON is sent without being parsed.
+import Synchronization
 import API
 import Access
 import KVCore
@@ -143,8 +144,20 @@ extension APIServer {
             do throws(StatusError) { use(try scan.run()) } catch { exchange.fail(error) }
         }
         guard scan.mayBeLong else { return work() }
-        NIOThreadPool.singleton.submit { _ in if !exchange.response.isFinished { work() } }
+        guard Self.queuedScans.add(1, ordering: .relaxed).newValue <= Self.queuedScansMax else {
+            Self.queuedScans.subtract(1, ordering: .relaxed)
+            return exchange.fail(
+                Status.tooManyRequests("Too many lists wait, please try again later.", retryAfterSeconds: 1))
+        }
+        NIOThreadPool.singleton.submit { _ in
+            Self.queuedScans.subtract(1, ordering: .relaxed)
+            if !exchange.response.isFinished { work() }
+        }
     }
+
+    /// A cancelled list gives its seat back and stays in the pool's queue, so flow control does not bound that.
+    private static let queuedScans: Atomic<Int> = Atomic(0)
+    private static let queuedScansMax: Int = 8192
 
     /// Answers with the result of a scan.
     func sendList(

@@ -13,7 +13,7 @@ extension APIServer {
 
     /// Whether the path that a kubelet gets runs a command or opens a stream. Reads the path as kubelets do.
     static func reachesIntoPod(_ kubeletPath: String) -> Bool {
-        kubeletPath.split(separator: "/").first.map { streamPaths.contains(String($0)) } ?? false
+        kubeletPath.split(byte: "/").first.map { streamPaths.contains(String($0)) } ?? false
     }
 
     /// Refuses a stream unless the user also has the verb `create`.

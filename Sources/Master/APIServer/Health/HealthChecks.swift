@@ -14,6 +14,7 @@ struct HealthChecks: Sendable {
     let store: any ReplicatedStore
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
+    var monitor: LoopMonitor?
     /// Records the result of each check for `/metrics/slis`.
     let results = HealthResults()
     /// How long a master must be without a leader before its health responses also carry `retry-after`. Older load
@@ -25,12 +26,13 @@ struct HealthChecks: Sendable {
     static let readinessChecks = ["ping", "log", "etcd", "etcd-readiness", "storage-space", "informer-sync", "shutdown"]
     private static let withheldReason = "reason withheld"
     private static let trailingReason: String = "this master's disk hangs, or is far slower than the others'"
+    private static let noLeaderReason: String = "this master reaches no leader"
     private static let noSpaceReason =
         "writes that need room are refused: the store is at its limit, or too many masters' disks are nearly full"
 
     /// Answers `/livez`, `/livez/etcd` and the like. Returns false if the path is not a health endpoint.
     func respond(_ exchange: Exchange, isDraining: Bool) -> Bool {
-        let segments = exchange.path.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(
+        let segments = exchange.path.path.split(byte: "/", omittingEmptySubsequences: false).dropFirst().map(
             String.init)
         guard let root = segments.first, ["healthz", "livez", "readyz"].contains(root) else { return false }
         var names = root == "readyz" ? Self.readinessChecks : Self.livenessChecks
@@ -38,8 +40,13 @@ struct HealthChecks: Sendable {
         // data key.
         let pluginCheck = root == "healthz" ? plugins() : nil
         if let pluginCheck { names.insert(pluginCheck.name, at: (names.firstIndex(of: "etcd") ?? 0) + 1) }
-        // The failed checks with their reasons. At this point only the KMS check can have failed.
-        let pluginFailures = pluginCheck.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
+        // The failed checks with their reasons, as far as they do not depend on the store.
+        var known: [String: String] = pluginCheck.flatMap { check in check.problem.map { [check.name: $0] } } ?? [:]
+        if root != "livez", let monitor {
+            names.append("loops")
+            // Anybody may ask, so the object is not named.
+            known["loops"] = monitor.stalled(forMoreThan: LoopMonitor.stallTicks).map { "\($0.loop) stands still" }
+        }
         // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let singleCheck = segments.dropFirst().joined(separator: "/")
         if segments.count > 1 && !names.contains(singleCheck) {
@@ -48,21 +55,22 @@ struct HealthChecks: Sendable {
         }
         let excluded = Set(exchange.request.queryAll("exclude"))
         guard root == "readyz" else {
-            sendResults(exchange, root, names, singleCheck, excluded, failed: pluginFailures)
+            sendResults(exchange, root, names, singleCheck, excluded, failed: known)
             return true
         }
-        // A read would wait for the disk.
-        if store.isTrailing {
-            let failed: [String: String] = ["etcd": Self.trailingReason, "etcd-readiness": Self.trailingReason]
+        // A read would wait for the disk, or for a leader.
+        if store.isTrailing || store.isLeaderless {
+            let reason: String = store.isTrailing ? Self.trailingReason : Self.noLeaderReason
+            let failed: [String: String] = known.merging(["etcd": reason, "etcd-readiness": reason]) { $1 }
             sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
             return true
         }
         // Readiness needs a successful ReadIndex. The store's checks keep kube-apiserver's names, `etcd` and so on.
-        store.barrier { [names] outcome in
-            var failed = pluginFailures
+        store.barrier { [names, known] outcome in
+            var failed = known
             if isDraining { failed["shutdown"] = Self.withheldReason }
             if case .failure = outcome {
-                for name in ["etcd", "etcd-readiness"] { failed[name] = Self.withheldReason }
+                for name in ["etcd", "etcd-readiness"] { failed[name] = Self.noLeaderReason }
             }
             if store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
             sendResults(exchange, root, names, singleCheck, excluded, failed: failed)

@@ -1,5 +1,6 @@
 // Calls kubelets with the master's client certificate: relays logs, and joins upgraded connections. `splice` passes
 // WebSocket and SPDY frames on as bytes; the `translate` functions convert protocols that kubelets do not support.
+import PodStreams
 import API
 import Logging
 import NIOCore
@@ -149,22 +150,7 @@ struct KubeletDialer: Sendable {
     func translateForward(
         _ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String, _ subprotocol: String, _ ports: [UInt16]
     ) async throws(StatusError) {
-        let headers = [
-            ("connection", "Upgrade"), ("upgrade", "SPDY/3.1"), ("x-stream-protocol-version", "portforward.k8s.io")
-        ]
-        var request = HTTPClientRequest(
-            method: "POST", endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30))
-        request.http1Only = true
-        let response: HTTPUpgradeResponse
-        do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
-        guard let raw = response.connection else {
-            throw Status.failure(
-                Status.reason(of: response.status), String(buffer: response.body), code: response.status)
-        }
-        guard let session = await SPDYSession.start(on: raw) else {
-            raw.abort()
-            throw Status.internalError("the kubelet closed the session")
-        }
+        let session: SPDYSession = try await openSession(endpoint, target, version: "portforward.k8s.io")
         let recordEnd = exchange.observer.streamStarted(exchange)
         session.onClose { recordEnd() }
         exchange.response.acceptWebSocket(subprotocol) {
@@ -174,8 +160,69 @@ struct KubeletDialer: Sendable {
         }
     }
 
+    /// Runs a command of the protocol v5 on a stock kubelet, whose runtime may have only SPDY for it.
+    func bridgeCommand(_ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String) async throws(StatusError) {
+        func wants(_ name: String) -> Bool { exchange.query(name).map { Parameter.bool($0) } ?? false }
+        let session: SPDYSession = try await openSession(endpoint, target, version: RemoteCommandProtocol.v4.rawValue)
+        guard
+            let bridge = RemoteCommandBridge(
+                session, (wants("stdin"), wants("stdout"), wants("stderr"), wants("tty")), .v5)
+        else {
+            throw Status.internalError("the kubelet closed the session")
+        }
+        session.onClose(exchange.observer.streamStarted(exchange))
+        exchange.response.acceptWebSocket(RemoteCommandProtocol.v5.rawValue) {
+            session.close()
+        } then: {
+            bridge.join(ChannelSocket(socket: $0, isText: false))
+        }
+    }
+
+    /// Unwraps kubectl's port-forwarding for a stock kubelet.
+    func tunnelForward(_ exchange: Exchange, _ endpoint: HTTPEndpoint, _ target: String) async throws(StatusError) {
+        let kubelet: RawConnection = try await upgradeToSPDY(endpoint, target, version: "portforward.k8s.io")
+        kubelet.onClose(exchange.observer.streamStarted(exchange))
+        exchange.response.acceptWebSocket(SPDYTunnel.subprotocol) {
+            kubelet.close()
+        } then: {
+            SPDYTunnel.join($0, kubelet)
+        }
+    }
+
+    private func upgradeToSPDY(
+        _ endpoint: HTTPEndpoint, _ target: String, version: String
+    ) async throws(StatusError) -> RawConnection {
+        let headers: [(String, String)] = [
+            ("connection", "Upgrade"), ("upgrade", "SPDY/3.1"), ("x-stream-protocol-version", version)
+        ]
+        var request: HTTPClientRequest = HTTPClientRequest(
+            method: "POST", endpoint: endpoint, target: target, headers: headers, timeout: .seconds(30))
+        request.http1Only = true
+        let response: HTTPUpgradeResponse
+        do { response = try await http.upgrade(request) } catch { throw Self.unreachable(error) }
+        guard let raw = response.connection else {
+            throw Status.failure(
+                Status.reason(of: response.status), String(buffer: response.body), code: response.status)
+        }
+        return raw
+    }
+
+    private func openSession(
+        _ endpoint: HTTPEndpoint, _ target: String, version: String
+    ) async throws(StatusError) -> SPDYSession {
+        let raw: RawConnection = try await upgradeToSPDY(endpoint, target, version: version)
+        guard let session = await SPDYSession.start(on: raw) else {
+            raw.abort()
+            throw Status.internalError("the kubelet closed the session")
+        }
+        return session
+    }
+
     private static func unreachable(_ error: HTTPClientError) -> StatusError {
-        Status.failure("InternalError", "error dialing backend: \(error)", code: 500)
+        let advice: String =
+            "\(error)".contains("CERTIFICATE_VERIFY_FAILED")
+            ? "; a stock kubelet needs 'serverTLSBootstrap: true' in its configuration" : ""
+        return Status.failure("InternalError", "error dialing backend: \(error)\(advice)", code: 500)
     }
 
     /// Turns a kubelet's error response into a Status. It stops reading the body after 64 KiB.

@@ -35,10 +35,10 @@ struct ClusterServices: ServiceResolver {
             via: route(to: backend.address, backend.port, node: backend.node, reader))
     }
 
-    /// The route to an address: through the kubelet of its node, or directly when the endpoint has no node.
+    /// The route to an address: through the kubelet of its node, or directly if that is no worker of Tern.
     func route(to address: String, _ port: Int, node: String?, _ reader: any ObjectReader) -> HTTPRoute {
         guard let kubelets, let node, let object = reader.get(.nodes, namespace: nil, name: node),
-            let kubelet = kubelets.endpoint(of: object)
+            !object.isStockNode, let kubelet = kubelets.endpoint(of: object)
         else { return HTTPRoute(host: address, port: port) }
         let relay = HTTPRelay(host: kubelet.host, port: kubelet.port, tls: kubelets.tunnelTLS(object))
         return HTTPRoute(host: address, port: port, relay: relay)

@@ -1,3 +1,5 @@
+import API
+
 // Parses an HTTP method and path into group, version, namespace, resource, name, subresource and RBAC verb. It does not
 // check that the resource exists. Authorization and the handlers share this one result, so that a request is never
 // authorized as one thing and executed as another. No I/O.
@@ -45,7 +47,7 @@ package struct RequestPath: Sendable, Hashable {
     /// Whether the path has an empty segment. Only the proxied part of a path may have one.
     private func hasEmptySegment(_ segments: [String]) -> Bool {
         guard let first = segments.firstIndex(of: "") else { return false }
-        let proxiedSegmentCount = rest.split(separator: "/", omittingEmptySubsequences: false).count - 1
+        let proxiedSegmentCount = rest.split(byte: "/", omittingEmptySubsequences: false).count - 1
         return subresource != "proxy" || first < segments.count - proxiedSegmentCount
     }
 

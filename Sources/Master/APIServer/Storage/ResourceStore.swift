@@ -165,6 +165,18 @@ struct WritePlan: Sendable {
     /// The new object, when it has to be converted before the transaction is proposed.
     var unconverted: UnconvertedObject?
 
+    /// The most that one step of a deletion adds to a stored object: a timestamp, conditions, their owners.
+    private static let deletionBytesMax: Int = 4096
+
+    /// Whether the write brings an object nearer to its removal, and takes hardly any room.
+    func isPartOfDeletion(in view: KVView) -> Bool {
+        guard let txn, outcome.isRemoved || outcome.object.isBeingDeleted else { return false }
+        return txn.success.allSatisfy { (op: Op) -> Bool in
+            guard case .put(let put) = op else { return true }
+            return put.value.count <= (view.get(put.key)?.value.count ?? 0) + Self.deletionBytesMax
+        }
+    }
+
     /// A plan that writes nothing: a dry run, or an update that changes nothing.
     static func answer(
         _ outcome: WriteOutcome, _ annotations: [(key: String, value: String)] = []
@@ -190,7 +202,8 @@ extension ResourceStore {
             let planned = try await makePlan(view, consultation, call, &webhookTime, plan)
             let finalPlan = try await inStorageVersion(planned, view)
             recordAuditAnnotations(finalPlan)
-            guard let txn = finalPlan.txn else { return finalPlan.outcome }
+            guard var txn = finalPlan.txn else { return finalPlan.outcome }
+            txn.isPartOfDeletion = finalPlan.isPartOfDeletion(in: view)
             // Lets the other writes of the group make their plans, so that all proposals come together.
             if call?.isBatched == true { await Task.yield() }
             // Here and below, `times` only records timestamps for tracing.

@@ -42,7 +42,7 @@ package struct PolicyRule: Sendable, Hashable {
         guard Self.includes(verbs, request.verb) else { return false }
         if !request.isResourceRequest { return urls.contains { Self.matches(url: request.path, rule: $0) } }
         return Self.includes(groups, request.group) && matches(request.resource, request.subresource)
-            && (names.isEmpty || names.contains(request.name))
+            && (names.isEmpty || hasName(request.name))
     }
 
     private static func includes(_ list: [String], _ value: String) -> Bool {
@@ -62,8 +62,13 @@ package struct PolicyRule: Sendable, Hashable {
 /// Comparing rules with each other.
 extension PolicyRule {
     /// Returns the permissions in `wanted` that the `owned` rules do not grant, each as a rule of its own.
+    /// The list is cut short once it has `atomsMax` entries.
     static func missing(_ wanted: [PolicyRule], owned: [PolicyRule]) -> [PolicyRule] {
-        wanted.flatMap(\.atoms).filter { atom in !owned.contains { $0.covers(atom) } }
+        var missing: [PolicyRule] = []
+        for rule in wanted where missing.count < atomsMax {
+            missing += rule.atoms.filter { atom in !owned.contains { $0.covers(atom) } }
+        }
+        return missing
     }
 
     /// The maximum number of single permissions into which a rule is split; a rule with more is compared as a whole.
@@ -108,8 +113,10 @@ extension PolicyRule {
             guard let slash = wanted.firstIndex(of: "/") else { return Self.includes(resources, wanted) }
             return Self.includes(resources, wanted) || resources.contains("*" + wanted[slash...])
         }
-        return isCovered && (names.isEmpty || (!atom.names.isEmpty && atom.names.allSatisfy(names.contains)))
+        return isCovered && (names.isEmpty || (!atom.names.isEmpty && atom.names.allSatisfy(hasName)))
     }
+
+    private func hasName(_ name: String) -> Bool { names.contains { ExactText($0) == ExactText(name) } }
 
     /// Merges single permissions on the same resource back into one rule.
     static func compact(_ atoms: [PolicyRule]) -> [PolicyRule] {

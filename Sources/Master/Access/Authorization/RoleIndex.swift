@@ -37,16 +37,18 @@ struct RoleIndex: Sendable {
         }
     }
 
-    private var users: [String: Grants] = [:]
-    private var groups: [String: Grants] = [:]
+    private var users: [ExactText: Grants] = [:]
+    private var groups: [ExactText: Grants] = [:]
     /// The rules of each role, by `<namespace>/<name>`. The namespace of a ClusterRole is empty.
-    private var roles: [String: [PolicyRule]] = [:]
+    private var roles: [ExactText: [PolicyRule]] = [:]
 
     init() {}
 
     init(reader: any ObjectReader) {
-        for role in reader.list(.clusterRoles, namespace: nil) { roles["/\(role.name)"] = Self.rules(role) }
-        for role in reader.list(.roles, namespace: nil) { roles["\(role.namespace)/\(role.name)"] = Self.rules(role) }
+        for role in reader.list(.clusterRoles, namespace: nil) { roles[ExactText("/\(role.name)")] = Self.rules(role) }
+        for role in reader.list(.roles, namespace: nil) {
+            roles[ExactText("\(role.namespace)/\(role.name)")] = Self.rules(role)
+        }
         let bindings = reader.list(.clusterRoleBindings, namespace: nil) + reader.list(.roleBindings, namespace: nil)
         for (position, binding) in bindings.enumerated() { add(binding, at: position) }
     }
@@ -59,7 +61,7 @@ struct RoleIndex: Sendable {
         let roleName = binding["roleRef", "name"]?.string ?? ""
         let missing = "\(roleKind.lowercased()).rbac.authorization.k8s.io \(Go.quote(roleName)) not found"
         let rules: Result<[PolicyRule], MissingRole> =
-            roles["\(roleKind == "Role" ? namespace : "")/\(roleName)"].map { .success($0) }
+            roles[ExactText("\(roleKind == "Role" ? namespace : "")/\(roleName)")].map { .success($0) }
             ?? .failure(MissingRole(message: missing))
         let source =
             namespace.isEmpty
@@ -73,12 +75,12 @@ struct RoleIndex: Sendable {
                 return Grant(position: position, rules: rules, reason: reason)
             }
             switch subject.kind {
-            case "User": users[name, default: Grants()].add(grant(to: name), in: namespace)
-            case "Group": groups[name, default: Grants()].add(grant(to: name), in: namespace)
+            case "User": users[ExactText(name), default: Grants()].add(grant(to: name), in: namespace)
+            case "Group": groups[ExactText(name), default: Grants()].add(grant(to: name), in: namespace)
             case "ServiceAccount":
                 let subjectNamespace = subject["namespace"]?.string ?? ""
                 let home = subjectNamespace.isEmpty ? namespace : subjectNamespace
-                users["system:serviceaccount:\(home):\(name)", default: Grants()]
+                users[ExactText("system:serviceaccount:\(home):\(name)"), default: Grants()]
                     .add(grant(to: "\(name)/\(home)"), in: namespace)
             default: break
             }
@@ -94,8 +96,8 @@ struct RoleIndex: Sendable {
             found += grants.everywhere
             if let local = grants.byNamespace[namespace] { found += local }
         }
-        collect(users[user.name])
-        for group in user.groups { collect(groups[group]) }
+        collect(users[ExactText(user.name)])
+        for group in user.groups { collect(groups[ExactText(group)]) }
         // The sort is stable, so the user's own grant of a binding is kept rather than a group's.
         found.sort { $0.position < $1.position }
         var lastPosition = -1

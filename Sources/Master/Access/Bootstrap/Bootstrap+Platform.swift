@@ -48,12 +48,16 @@ extension Bootstrap {
     }
 
     /// Creates the default StorageClass, which uses directories on the nodes' disks. To use another default, an
-    /// administrator removes its annotation. If it is deleted, the next leader recreates it.
+    /// administrator removes its annotation. If it is deleted, the next leader recreates it, as the default only
+    /// if there is no other.
     package func ensureDefaultStorageClass() async throws(StatusError) {
+        let annotation: String = "storageclass.kubernetes.io/is-default-class"
+        let classes: [JSON] = try await client.list(.storageClasses, namespace: nil, ListOptions()).items
+        let isDefault: Bool = !classes.contains { $0.annotations[annotation] == "true" }
         let local: JSON = [
             "kind": "StorageClass", "apiVersion": "storage.k8s.io/v1",
             "metadata": [
-                "name": "local", "annotations": ["storageclass.kubernetes.io/is-default-class": "true"]
+                "name": "local", "annotations": [annotation: .string("\(isDefault)")]
             ],
             "provisioner": .string(LocalStorage.provisioner), "reclaimPolicy": "Delete",
             "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": true

@@ -80,7 +80,7 @@ struct CertificateAdmission: AdmissionPlugin {
 
     /// Whether the author has `verb` on the signer `name`, or on all signers of its domain (`<domain>/*`).
     private func isAllowed(_ verb: String, _ name: String, _ write: WriteRequest, _ reader: any ObjectReader) -> Bool {
-        let domain = name.split(separator: "/").first.map { "\($0)/*" } ?? ""
+        let domain = name.split(byte: "/").first.map { "\($0)/*" } ?? ""
         for candidate in [name, domain] {
             let request = RequestAttributes(
                 user: write.attributes.user, verb: verb, isResourceRequest: true, group: "certificates.k8s.io",

@@ -94,16 +94,21 @@ struct NodeLoops: ControllerArea {
                 return ReconcileResult(requeueAfter: settings.monitorPeriodMilliseconds)
             }
             let nodes = caches.nodes.all
+            // A renewal whose answer came too late conflicts, reads the Lease and writes again: three turns of the store.
+            let allowance: Int64 = 3 * options.writeDelay()
             let silences = health.withLock { health in
                 let silences = Dictionary(
-                    nodes.map { ($0.name, health.silence(of: $0.name, now: steady)) }, uniquingKeysWith: { $1 })
+                    nodes.map {
+                        ($0.name, health.silence(of: $0, grace: settings.gracePeriodMilliseconds, now: steady))
+                    }, uniquingKeysWith: { $1 })
                 // A Lease may outlive its Node.
                 health.forget(seenBefore: steady - settings.gracePeriodMilliseconds) { silences[$0] == nil }
                 return silences
             }
             let round = memory.withLock { memory in
                 NodeLifecyclePlan(settings, now: now).round(
-                    nodes, &memory, silence: { silences[$0] ?? 0 }, pods: { caches.pods.values("node:\($0)") })
+                    nodes, &memory, silence: { max(0, (silences[$0] ?? 0) - allowance) },
+                    pods: { caches.pods.values("node:\($0)") })
             }
             if !round.nodes.isEmpty || nodes.contains(where: { $0.ready != "True" }) {
                 isSettled.withLock { $0 = false }
@@ -153,12 +158,12 @@ struct NodeLoops: ControllerArea {
             switch event {
             case .listed(let leases, _):
                 health.withLock { health in
-                    for lease in leases { health.observe(lease: lease.renewTime, of: lease.name, now: now) }
+                    for lease in leases { health.observe(lease, now: now) }
                     health.leasesWereListed(now: now)
                 }
             case .changed(.added(let object)), .changed(.modified(let object)):
                 let lease = LeaseView(object)
-                health.withLock { $0.observe(lease: lease.renewTime, of: lease.name, now: now) }
+                health.withLock { $0.observe(lease, now: now) }
             case .changed(.deleted), .changed(.bookmark), .failed: break
             }
         }

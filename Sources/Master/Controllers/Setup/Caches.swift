@@ -26,6 +26,8 @@ package final class Caches: Sendable {
     package let serviceAccounts: IndexedCache<Target>
     /// The ConfigMaps named `rootCAName`.
     let rootCAs: IndexedCache<JSON>
+    /// The ConfigMap `kube-public/cluster-info`.
+    let clusterInfo: IndexedCache<JSON>
     package let clusterRoles: IndexedCache<JSON>
     let signingRequests: IndexedCache<JSON>
     /// The ClusterTrustBundles that contain the API server's CA.
@@ -82,6 +84,8 @@ package final class Caches: Sendable {
         serviceAccounts = IndexedCache(
             registry, InformerScope(.serviceAccounts), transform: { Target($0) }, identity: { ($0.uid, false) })
         rootCAs = .wholeObjects(registry, InformerScope(.configMaps, fieldSelector: "metadata.name=\(Self.rootCAName)"))
+        clusterInfo = .wholeObjects(
+            registry, InformerScope(.configMaps, namespace: "kube-public", fieldSelector: "metadata.name=cluster-info"))
         clusterRoles = .wholeObjects(registry, InformerScope(.clusterRoles))
         signingRequests = .wholeObjects(registry, InformerScope(.certificateSigningRequests))
         servingBundles = .wholeObjects(

@@ -96,7 +96,7 @@ package struct ControllerChoice: Sendable {
         Entry(
             "persistentvolumeclaim-protection-controller", "pvc-protection", loops: ["storage-protection-controller"]),
         Entry("volumeattributesclass-protection-controller", loops: ["storage-protection-controller"]),
-        Entry("bootstrap-signer-controller", "bootstrapsigner", loops: []),
+        Entry("bootstrap-signer-controller", "bootstrapsigner"),
         Entry("cloud-node-lifecycle-controller", "cloud-node-lifecycle", loops: []),
         Entry("node-route-controller", "route", loops: []),
         Entry("podgroup-protection-controller", loops: []),

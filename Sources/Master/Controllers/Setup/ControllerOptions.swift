@@ -26,6 +26,8 @@ package struct ControllerOptions: Sendable {
     /// The JWT headers of trusted signing keys. A Secret whose token has another header gets a new token. If empty, no
     /// token is replaced.
     package var tokenHeaders: Set<String> = []
+    /// Makes a JWS without its payload. If nil, `cluster-info` is not signed.
+    package var signDetached: (@Sendable (_ payload: String, _ keyID: String, _ key: [UInt8]) -> String)?
     /// The cloud provider, if one is configured.
     package var cloud: (any CloudProvider)?
     /// Returns the type errors in the expressions of a ValidatingAdmissionPolicy. If nil, no policy status is written.
@@ -34,6 +36,9 @@ package struct ControllerOptions: Sendable {
     package var canTrust: @Sendable (_ client: JSON) -> Bool = { _ in true }
     /// Receives the observations for the controllers' metrics.
     package var measure: @Sendable (MetricObservation) -> Void = { _ in }
+    package var monitor: LoopMonitor = LoopMonitor()
+    /// The longest time that a recent write took in the store, in milliseconds.
+    package var writeDelay: @Sendable () -> Int64 = { 0 }
     /// Milliseconds since 1970.
     package var now: @Sendable () -> Int64
 

@@ -36,6 +36,7 @@ package final class Loop: Sendable {
     private let isEnabled: Bool
     private let workersMax: Int
     private let caches: Caches
+    private let monitor: LoopMonitor
     private let initialKeys: @Sendable () -> [String]
     private let work: Work
     private let state = Mutex(State())
@@ -50,6 +51,7 @@ package final class Loop: Sendable {
         isEnabled = !setup.options.settings.choice.disabledLoops.contains(name)
         workersMax = width
         caches = setup.caches
+        monitor = setup.options.monitor
         initialKeys = seed
         self.work = work
         setup.add(self)
@@ -117,7 +119,8 @@ package final class Loop: Sendable {
             return finish(key, ReconcileResult(requeueAfter: 5), term)
         }
         state.withLock { if $0.term == term { $0.expectations.clear(for: key) } }
-        let result = await work(key, leader)
+        let item: LoopMonitor.Item = LoopMonitor.Item(loop: name, key: key)
+        let result: ReconcileResult = await monitor.runAsync(item) { await work(key, leader) } ?? .retryInOneSecond
         // The write may still commit. A plan that does not see it could create or delete a second pod.
         if result.failures.contains(where: \.isOutcomeUnknown) { await leader.waitForPendingWrites(caches.copies) }
         finish(key, result, term)
@@ -127,6 +130,9 @@ package final class Loop: Sendable {
         state.withLock { state in
             guard state.term == term else { return }
             state.expectations.expect(result.written, for: key, now: MonotonicClock.milliseconds)
+            if state.queue.keepsFailing(key) {
+                monitor.report(LoopMonitor.Item(loop: name, key: key), failure: result.failures.first?.error.message)
+            }
             let delay = state.queue.done(key, failed: !result.failures.isEmpty, at: MonotonicClock.nanoseconds)
             if let wait = [delay, result.requeueAfter].compactMap({ $0 }).min() {
                 scheduleRequeue(key, wait, &state, term)

@@ -10,7 +10,10 @@ package struct NodeHealth: Sendable {
         var heartbeat: String
         var seenAt: Int64
     }
+    /// The default of a stock kubelet, for the time before its first Lease.
+    private static let stockLeaseMilliseconds: Int64 = 40_000
     private var heartbeats: [String: Heartbeat] = [:]
+    private var leaseMilliseconds: [String: Int64] = [:]
     /// The start of the current grace period for all nodes. It restarts when leadership changes, because kubelets
     /// cannot renew their Leases without a leader.
     private var graceStartedAt: Int64 = 0
@@ -50,7 +53,18 @@ package struct NodeHealth: Sendable {
         heartbeats[node] = Heartbeat(lease: heartbeats[node]?.lease ?? "", heartbeat: heartbeat, seenAt: now)
     }
 
-    package mutating func forget(_ node: String) { heartbeats[node] = nil }
+    mutating func observe(_ lease: LeaseView, now: Int64) {
+        observe(lease: lease.renewTime, of: lease.name, now: now)
+        leaseMilliseconds[lease.name] = lease.milliseconds
+    }
+
+    /// The node's silence, less the time by which a stock kubelet's Lease is longer than the grace period.
+    func silence(of node: NodeView, grace: Int64, now: Int64) -> Int64 {
+        let lease: Int64 = node.isStock ? leaseMilliseconds[node.name] ?? Self.stockLeaseMilliseconds : 0
+        return max(0, silence(of: node.name, now: now) - max(0, lease - grace))
+    }
+
+    package mutating func forget(_ node: String) { (heartbeats[node], leaseMilliseconds[node]) = (nil, nil) }
 
     /// Forgets those of the names without a recent heartbeat for which `isGone` returns true.
     package mutating func forget(seenBefore time: Int64, where isGone: (String) -> Bool) {

@@ -70,12 +70,12 @@ enum ClaimProvision {
         if claim["spec", "dataSource"] != nil || claim["spec", "dataSourceRef"] != nil {
             return failure(claim, "directories on nodes can not be filled from a data source")
         }
-        if claim.annotations[LocalStorage.selectedNode] != nil && inputs.node == nil {
+        if claim.annotations[LocalStorage.selectedNode] != nil && inputs.node?.isStock != false {
             return clearSelectedNode(claim)
         }
         // `inputs.node` is the node that the scheduler selected, if any. `inputs.nodes` are all ready, schedulable
         // nodes.
-        guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes) else {
+        guard let node = inputs.node ?? pickNode(for: claim, inputs.nodes.filter { !$0.isStock }) else {
             return failure(claim, "no node can hold the volume")
         }
         let volume = volume(for: claim, storageClass, on: node)

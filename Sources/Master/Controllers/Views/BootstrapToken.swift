@@ -6,9 +6,17 @@ package struct BootstrapToken: Sendable, Hashable {
     package var target: Target
     /// The expiration time in milliseconds since 1970; nil if the token never expires.
     package var expiration: Int64?
+    /// The secret part of a token that may sign.
+    var signingKey: [UInt8]?
+    var id: String
 
     package init(_ secret: JSON) {
         target = Target(secret)
+        func field(_ name: String) -> [UInt8] { secret["data", name]?.string.flatMap(Base64.bytes) ?? [] }
+        id = String(decoding: field("token-id"), as: UTF8.self)
+        let signs: Bool =
+            field("usage-bootstrap-signing") == Array("true".utf8) && secret.name == "bootstrap-token-\(id)"
+        signingKey = signs && !field("token-secret").isEmpty ? field("token-secret") : nil
         // An expiration that cannot be parsed counts as past, as Kubernetes decides.
         expiration = secret["data", "expiration"]?.string.map { Self.decodeTime($0) ?? 0 }
     }

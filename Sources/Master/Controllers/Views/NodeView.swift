@@ -70,6 +70,7 @@ package final class NodeView: Sendable {
     /// The node's IP addresses in canonical form.
     package let addresses: [String]
     package let kubeletVersion: String
+    let isStock: Bool
     /// The allocatable CPUs.
     let cpus: Double
     /// The value of `cacheTimeAnnotation`.
@@ -101,6 +102,7 @@ package final class NodeView: Sendable {
         }
         addresses = statusAddresses.compactMap { IPAddress($0.address)?.description }
         kubeletVersion = json["status", "nodeInfo", "kubeletVersion"]?.string ?? ""
+        isStock = json.isStockNode
         cpus = Quantity(json["status", "allocatable", "cpu"])?.double ?? 0
         cacheSeconds = json["metadata", "annotations", Self.cacheTimeAnnotation]?.string.flatMap { Int($0) }
     }
@@ -125,9 +127,12 @@ package final class NodeView: Sendable {
 struct LeaseView: Sendable, Hashable {
     var name: String
     var renewTime: String
+    /// `leaseDurationSeconds`. A node chooses it itself, so it counts for at most five minutes.
+    var milliseconds: Int64
 
     init(_ json: JSON) {
         name = json.name
         renewTime = json["spec", "renewTime"]?.string ?? ""
+        milliseconds = 1000 * min(max(0, json["spec", "leaseDurationSeconds"]?.int ?? 0), 300)
     }
 }

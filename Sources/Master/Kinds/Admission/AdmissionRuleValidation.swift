@@ -50,7 +50,7 @@ enum AdmissionRuleValidation {
                 issues.required(path[i])
                 continue
             }
-            let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+            let parts = text.split(byte: "/", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2 else {
                 // As in Kubernetes, each entry overwrites the flag, so only the last one without a subresource counts.
                 hasResourceWithoutSubresource = text != "*"

@@ -86,7 +86,7 @@ struct CronJobKind: StoredKind {
         let name = spec[text: "timeZone"]
         let path: FieldPath = "spec.timeZone"
         if name.isEmpty { return issues.invalid(path, "", "timeZone must be nil or non-empty string") }
-        let parts = name.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = name.split(byte: "/", omittingEmptySubsequences: false)
         guard parts.allSatisfy(Self.isValidTimeZoneSegment) else {
             return issues.invalid(path, .string(name), "unknown time zone \(name)")
         }

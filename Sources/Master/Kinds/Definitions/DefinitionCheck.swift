@@ -12,6 +12,8 @@ struct DefinitionCheck {
     /// Compiles the regular expressions and CEL rules of schemas.
     private let language: any SchemaLanguage
     private let allowsInvalidCABundle: Bool
+    /// The fields that have the same value in all versions.
+    private let sharedFields: [String]
 
     /// `old` is the stored definition, if this is an update.
     init(_ object: JSON, old: JSON? = nil, _ language: any SchemaLanguage) {
@@ -23,12 +25,14 @@ struct DefinitionCheck {
         allowsInvalidCABundle = !isEstablished || WebhookClientConfig(client).problem != nil
         specJSON = object["spec"] ?? [:]
         versions = specJSON["versions"]?.elements ?? []
+        sharedFields = ["schema", "subresources", "additionalPrinterColumns", "selectableFields"].filter {
+            [versions] field in
+            versions.allSatisfy { $0[field] == versions[0][field] }
+        }
     }
 
     /// Whether a field has the same value in all versions.
-    private func isSameInAllVersions(_ field: String) -> Bool {
-        versions.allSatisfy { $0[field] == versions[0][field] }
-    }
+    private func isSameInAllVersions(_ field: String) -> Bool { sharedFields.contains(field) }
 
     mutating func validateSpec() {
         let path: FieldPath = "spec"

@@ -118,7 +118,7 @@ struct FlowSchemaKind: StoredKind {
     private static func urlProblem(_ url: String) -> String? {
         if url.isEmpty { return "must not be empty" }
         if url == "/" { return nil }
-        if !url.hasPrefix("/") { return "must start with slash" }
+        if !url.hasPrefix(bytes: "/") { return "must start with slash" }
         if url.contains(" ") { return "must not contain white-space" }
         if url.contains("//") { return "must not contain double slash" }
         let wildcardCount = url.filter { $0 == "*" }.count

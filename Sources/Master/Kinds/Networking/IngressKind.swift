@@ -72,7 +72,7 @@ struct IngressKind: StoredKind {
         // Both types match the path literally, so it must be absolute and normalized.
         let isLiteral = type == "Exact" || type == "Prefix"
         if isLiteral || type == "ImplementationSpecific" {
-            if !text.hasPrefix("/") && (isLiteral || !text.isEmpty) {
+            if !text.hasPrefix(bytes: "/") && (isLiteral || !text.isEmpty) {
                 issues.invalid(path["path"], .string(text), "must be an absolute path")
             }
             if isLiteral { Self.validatePathSegments(text, at: path["path"], &issues) }

@@ -26,7 +26,7 @@ enum StorageValidation {
                 issues.invalid(path["partition"], .int(partition), "must be between 1 and 255, inclusive")
             }
         case "nfs":
-            if !value[text: "path"].hasPrefix("/") {
+            if !value[text: "path"].hasPrefix(bytes: "/") {
                 issues.invalid(path["path"], .string(value[text: "path"]), "must be an absolute path")
             }
         case "iscsi": validateISCSI(value, volume[text: "name"], at: volumePath, &issues)
@@ -102,7 +102,7 @@ enum StorageValidation {
         if !name.isEmpty && !uid.isEmpty {
             issues.invalid(path, "resource", "datasetName and datasetUUID can not be specified simultaneously")
         }
-        if name.contains("/") { issues.invalid(path["datasetName"], .string(name), "must not contain '/'") }
+        if name.contains(byte: "/") { issues.invalid(path["datasetName"], .string(name), "must not contain '/'") }
     }
 
     private static func validateRBD(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -183,10 +183,10 @@ enum StorageValidation {
             "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}"
         let blobFormat = "https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd"
         if value["kind"] == "Managed" {
-            if !diskURI.hasPrefix("/subscriptions/") {
+            if !diskURI.hasPrefix(bytes: "/subscriptions/") {
                 issues.unsupported(path["diskURI"], .string(diskURI), [managedFormat])
             }
-        } else if value.has("kind") && !diskURI.hasPrefix("https://") {
+        } else if value.has("kind") && !diskURI.hasPrefix(bytes: "https://") {
             issues.unsupported(path["diskURI"], .string(diskURI), [blobFormat])
         }
     }

@@ -32,7 +32,7 @@ package enum OwnerReferences {
 
     /// Whether `apiVersion` names a version: `v1` or `group/v1`.
     static func hasVersion(_ owner: JSON) -> Bool {
-        let parts = owner.apiVersion.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = owner.apiVersion.split(byte: "/", omittingEmptySubsequences: false)
         return parts.count <= 2 && parts.last?.isEmpty == false
     }
 

@@ -112,6 +112,10 @@ package struct MasterConfiguration: Sendable {
     package var serviceAccounts = ServiceAccountSettings()
     /// Stops this process gracefully and starts it again. If nil, the operator has to restart the master.
     package var restart: (@Sendable () -> Void)?
+    /// Replaces the process without waiting for anything, because a loop has stalled.
+    package var restartAtOnce: (@Sendable () -> Void)?
+    /// How long a loop may stand still before that; 0 for no limit.
+    package var stallSeconds: Int = 0
     /// Encryption at rest.
     package var encryption = EncryptionSettings()
     /// The TLS versions and cipher suites of all ports of this master.

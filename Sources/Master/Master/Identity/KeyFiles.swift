@@ -133,6 +133,17 @@ package struct KeyFiles: Sendable, Hashable {
     /// Adds a final newline if it is missing, as it may be in a file that an operator supplied.
     private static func withFinalNewline(_ text: String) -> String { text.hasSuffix("\n") ? text : text + "\n" }
 
+    /// Signs each expired CA again with its own key. Returns the names of the changed files.
+    package mutating func extendExpired(now: Int64 = wallClockSeconds()) throws(PKIError) -> [String] {
+        var names: [String] = []
+        for key in ClusterKey.allCases where key != .serviceAccounts {
+            guard try ClientCertificate(pem: try authority(key).ownPEM).notAfter < now else { continue }
+            self["\(key.file).crt"] = try authority(key).extendedPEM(now: now)
+            names.append("\(key.file).crt")
+        }
+        return names
+    }
+
     // MARK: - The three steps
 
     /// Step 1: creates a new key and adds it to the trusted keys. `now` becomes part of the new CA's name.

@@ -9,6 +9,7 @@ package struct SchedulingNode: Sendable, Hashable {
     package var labels: [String: String]
     package var taints: [Taint]
     package var unschedulable: Bool
+    var isStock: Bool = false
     package var allocatable: Resources
     /// The size of each image in bytes, by name.
     package var images: [String: Int64]
@@ -25,6 +26,7 @@ package struct SchedulingNode: Sendable, Hashable {
 
     package init(_ json: JSON) {
         name = json.name
+        isStock = json.isStockNode
         labels = json.labels
         taints = (json["spec", "taints"]?.elements ?? []).map(Taint.init)
         unschedulable = json["spec", "unschedulable"]?.bool ?? false

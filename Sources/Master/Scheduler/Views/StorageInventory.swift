@@ -129,7 +129,7 @@ package struct SchedulingStorageClass: Sendable, Hashable {
     }
 
     func canProvision(on node: SchedulingNode) -> Bool {
-        hasProvisioner
+        hasProvisioner && !(node.isStock && provisioner == LocalStorage.provisioner)
             && (allowedTopologies.isEmpty || allowedTopologies.contains { $0.allSatisfy { $0.matches(node.labels) } })
     }
 }

@@ -119,7 +119,7 @@ struct ValidatingPolicy: Sendable {
             case .success(.string(let computed)) = try expression.evaluate(bindings, &budget)
         {
             let text = computed.trimmedSpace
-            let isUsable = !text.isEmpty && text.utf8.count <= CELLimits.messageBytesMax && !text.contains("\n")
+            let isUsable = !text.isEmpty && text.utf8.count <= CELLimits.messageBytesMax && !text.contains(byte: "\n")
             if isUsable { return text }
         }
         let text = validation.message.trimmedSpace

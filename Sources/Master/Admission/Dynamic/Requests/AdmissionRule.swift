@@ -43,7 +43,7 @@ package struct AdmissionRule: Sendable {
         groups = Set(strings("apiGroups"))
         versions = Set(strings("apiVersions"))
         resources = strings("resources").map { text in
-            let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+            let parts = text.split(byte: "/", maxSplits: 1, omittingEmptySubsequences: false)
             return (parts[0], parts.count == 2 ? parts[1] : "")
         }
         scope = json["scope"]?.string ?? "*"

@@ -16,11 +16,13 @@ package struct WebhookTarget: Sendable, Hashable {
     /// The webhook's `clientConfig`: its URL or Service, and its CA bundle.
     package var place: WebhookClientConfig
     package var timeoutSeconds: Int
+    var ignoresFailures: Bool
     /// The first version of AdmissionReview that both sides support: `v1` or `v1beta1`; nil if there is none.
     package var version: String?
 
     package init(_ json: JSON, identity: String) {
         self.identity = identity
+        ignoresFailures = json["failurePolicy"] == "Ignore"
         name = json["name"]?.string ?? ""
         place = WebhookClientConfig(json["clientConfig"])
         // Kubernetes allows 1 to 30 seconds; the default is 10.

@@ -28,7 +28,7 @@ struct Webhook: Sendable {
         self.configuration = configuration
         target = WebhookTarget(json, identity: identity)
         criteria = MatchCriteria(webhook: json)
-        ignoresFailures = json["failurePolicy"]?.string == "Ignore"
+        ignoresFailures = target.ignoresFailures
         allowsReinvocation = json["reinvocationPolicy"]?.string == "IfNeeded"
         allowsDryRun = ["None", "NoneOnDryRun"].contains(json["sideEffects"]?.string)
         conditions = MatchConditions(

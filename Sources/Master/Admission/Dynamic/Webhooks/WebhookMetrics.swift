@@ -5,8 +5,14 @@ import NetHTTP
 package struct WebhookMetrics: Sendable {
     private let calls: MetricFamily
     private let durations: MetricFamily
+    private let refusals: MetricFamily
+    private let lastRefusal: MetricFamily
 
     package init(_ registry: MetricsRegistry) {
+        refusals = registry.gauge(
+            "tern_webhook_refusals", help: "Requests that a webhook has refused in a row.", labels: ["name"])
+        lastRefusal = registry.gauge(
+            "tern_webhook_last_refusal_seconds", help: "When a webhook last refused, since 1970.", labels: ["name"])
         calls = registry.counter(
             "apiserver_admission_webhook_request_total", help: "Calls of admission webhooks.",
             labels: ["name", "operation", "rejected"])
@@ -22,5 +28,9 @@ package struct WebhookMetrics: Sendable {
         let labels = [call.webhook.name, call.request["operation"]?.string ?? "", "\(isRejected)"]
         calls.add(1, labels)
         durations.observe(seconds, labels)
+        if case .failure = result, call.webhook.ignoresFailures { isRejected = false }
+        guard isRejected else { return refusals.set(0, [call.webhook.name]) }
+        refusals.add(1, [call.webhook.name])
+        lastRefusal.set(Timestamp.nowSeconds(), [call.webhook.name])
     }
 }

@@ -20,7 +20,7 @@ package struct WebhookURL {
         self.place = place
         let query = timeoutSeconds.map { "?timeout=\($0)s" } ?? ""
         if let service = place.service {
-            let path = service.path.hasPrefix("/") ? service.path : "/\(service.path)"
+            let path = service.path.hasPrefix(bytes: "/") ? service.path : "/\(service.path)"
             endpoint = HTTPEndpoint(host: service.host, port: service.port, isSecure: true)
             target = path + query
             authority = "\(service.host):\(service.port)"

@@ -1,0 +1,43 @@
+// Lets a node come back whose certificate expired while it was off (decision 0041). The answer certifies the same key
+// for one more day, so it is of use only to the holder of that key, and the request needs no credentials.
+import API
+import Logging
+import NetPKI
+
+struct ReturningNodes: Sendable {
+    private static let prefix: String = "system:node:"
+    private static let certificateBytesMax: Int = 16 << 10
+
+    let authority: CertificateAuthority
+    let client: any ObjectClient
+    let logger: Logger
+
+    func prolong(_ pem: String) async throws(StatusError) -> String {
+        let now: Int64 = wallClockSeconds()
+        let old: ClientCertificate
+        do throws(PKIError) {
+            guard pem.utf8.count <= Self.certificateBytesMax else { throw .malformed("the certificate is too large") }
+            let leaf: ClientCertificate = try ClientCertificate(pem: pem)
+            old = try TrustBundle(pem: authority.certificatePEM).verifyClient([leaf.der], now: leaf.notAfter - 1)
+        } catch { throw Self.refusal("\(error)") }
+        guard old.commonName.hasPrefix(bytes: Self.prefix), old.organizations == ["system:nodes"], old.notAfter < now
+        else {
+            throw Self.refusal("this is no expired certificate of a node")
+        }
+        let name: String = String(old.commonName.dropFirst(Self.prefix.count))
+        let lease: JSON
+        do {
+            _ = try await client.get(.nodes, namespace: nil, name: name)
+            lease = try await client.get(.leases, namespace: "kube-node-lease", name: name)
+        } catch { throw error.isNotFound ? Self.refusal("the node \(name) was deleted") : error }
+        guard let heard = lease["spec", "renewTime"]?.string.flatMap(Timestamp.parse), Double(old.notBefore) <= heard,
+            heard <= Double(old.notAfter)
+        else {
+            throw Self.refusal("the node \(name) has last reported with another certificate")
+        }
+        logger.notice("a node returns with an expired certificate", metadata: ["node": "\(name)"])
+        do { return try authority.prolong(old, until: now + 86_400) } catch { throw Status.internalError("\(error)") }
+    }
+
+    private static func refusal(_ reason: String) -> StatusError { Status.failure("Forbidden", reason, code: 403) }
+}

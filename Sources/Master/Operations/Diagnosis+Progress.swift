@@ -1,0 +1,63 @@
+// Finds what stops work although all machines are well: loops, watches and webhooks. No I/O.
+import API
+
+extension Diagnosis {
+    /// So many refusals in a row are no user's single mistake.
+    private static let refusalsMin: Double = 5
+    /// Older reports are over.
+    private static let recentSeconds: Double = 120
+
+    /// An upgrade may be the cure, so none of these findings holds one back.
+    private static func obstacle(_ subject: String, _ trouble: String, remedy: String) -> Finding {
+        var finding: Finding = Finding(subject, trouble, remedy: remedy)
+        finding.allowsUpgrade = true
+        return finding
+    }
+
+    static func loops(_ masters: [MasterFacts]) -> [Finding] {
+        var seen: Set<JSON> = []
+        let troubles: [JSON] = masters.flatMap { $0.loops }.filter { seen.insert($0).inserted }
+        return LoopMonitor.Trouble.Kind.allCases.flatMap { (kind: LoopMonitor.Trouble.Kind) -> [Finding] in
+            let (verb, remedy): (String, String) =
+                switch kind {
+                case .failing: ("keeps failing on", "remove that cause; the loop tries again by itself")
+                case .stalled: ("stands still on", "wait: its master gives way after --stall-timeout")
+                case .setAside:
+                    ("has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
+                }
+            return troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
+                obstacle(
+                    $0["loop"]?.string ?? "", "it \(verb) \($0["object"]?.string ?? ""): \($0["reason"]?.string ?? "")",
+                    remedy: remedy)
+            }
+        }
+    }
+
+    static func webhooks(_ masters: [MetricsText], now: Double) -> [Finding] {
+        var refusals: [String: Double] = [:]
+        for metrics in masters {
+            let times: [MetricsText.Sample] = metrics.samples["tern_webhook_last_refusal_seconds"] ?? []
+            let recent: Set<String?> = Set(times.filter { now - $0.value < recentSeconds }.map { $0.labels["name"] })
+            for sample in metrics.samples["tern_webhook_refusals"] ?? [] where recent.contains(sample.labels["name"]) {
+                refusals[sample.labels["name"] ?? "", default: 0] += sample.value
+            }
+        }
+        return refusals.filter { $0.value >= refusalsMin }.keys.sorted().map {
+            obstacle(
+                "webhook \($0)", "it has refused or failed all of its last requests",
+                remedy: "mend its server, or delete its configuration: "
+                    + "kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations")
+        }
+    }
+
+    /// Reads the workers' events of the reason `WatchStalled`.
+    package static func stalledWatches(_ events: [JSON], now: Double) -> [Finding] {
+        events.filter { now - ($0["lastTimestamp"]?.string.flatMap(Timestamp.parse) ?? 0) < 3 * recentSeconds }.prefix(
+            listedItemsMax
+        ).map {
+            obstacle(
+                "node \($0["involvedObject", "name"]?.string ?? "")", $0["message"]?.string ?? "",
+                remedy: "on that machine: journalctl -u tern-worker")
+        }
+    }
+}
