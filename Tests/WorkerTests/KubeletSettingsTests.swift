@@ -7,9 +7,23 @@ import Protobuf
 import Testing
 
 struct KubeletSettingsTests {
-    @Test func `known names are expanded, unknown ones and doubled dollars stay`() {
+    @Test func `known names are expanded, unknown ones and doubled dollars stay`() throws {
         let known = ["A": "1", "B": "two"]
-        #expect(Expansion.expand("$(A) $(B) $(C) $$(A) $A $", { known[$0] }) == "1 two $(C) $(A) $A $")
+        var expansion = Expansion()
+        let text = try expansion.expand("$(A) $(B) $(C) $$(A) $A $ $(") { known[$0] }
+        #expect(text == "1 two $(C) $(A) $A $ $(")
+    }
+
+    @Test func `variables that double each other end with an error`() {
+        let entries: [JSON] =
+            [["name": "A", "value": "x"]] + Array(repeating: ["name": "A", "value": "$(A)$(A)"], count: 26)
+        #expect(throws: ConfigurationError.self) {
+            try Environment.variables(["env": .array(entries)], [:], PodFacts())
+        }
+    }
+
+    @Test func `an environment file may have the line ends of Windows`() throws {
+        #expect(try EnvironmentFile.value("B", in: "A='1'\r\nB='2'\r\n") == "2")
     }
 
     @Test func `quantities become thousandths`() {

@@ -18,6 +18,8 @@ final class DNSForwarder: Sendable {
 
     private struct State {
         var servers: [SocketAddress] = []
+        /// The servers of stub domains, by their labels.
+        var stubs: [ArraySlice<String>: [SocketAddress]] = [:]
         /// Shares the limit on concurrent queries among the clients.
         var slots = FairSlots(DNSForwarder.pendingQueriesMax)
         /// The time until which each server that failed is tried last.
@@ -35,7 +37,19 @@ final class DNSForwarder: Sendable {
 
     /// Replaces the upstream servers. Each is an address with an optional `#port`. Queries in flight are not affected.
     func use(_ upstreams: [String]) {
-        let servers = upstreams.compactMap { text -> SocketAddress? in
+        let servers: [SocketAddress] = addresses(upstreams)
+        state.withLock { ($0.servers, $0.penalizedUntil) = (servers, [:]) }
+    }
+
+    func use(stubDomains: [DNSName: [String]]) {
+        let stubs: [ArraySlice<String>: [SocketAddress]] = Dictionary(
+            stubDomains.map { ($0.labels[...], addresses($1)) }
+        ) { $1 }
+        state.withLock { ($0.stubs, $0.penalizedUntil) = (stubs, [:]) }
+    }
+
+    private func addresses(_ upstreams: [String]) -> [SocketAddress] {
+        upstreams.compactMap { text -> SocketAddress? in
             let parts = text.split(separator: "#", maxSplits: 1)
             // Parse the port as 16 bits, because `SocketAddress` traps on any other number.
             let port: UInt16? = parts.count > 1 ? UInt16(parts[1]) : nil
@@ -46,7 +60,6 @@ final class DNSForwarder: Sendable {
                 return nil
             }
         }
-        state.withLock { ($0.servers, $0.penalizedUntil) = (servers, [:]) }
     }
 
     /// Forwards a question. `reply` gets nil if no server answered, or if the client has too many pending queries.
@@ -55,10 +68,14 @@ final class DNSForwarder: Sendable {
         _ reply: @escaping @Sendable (ForwardedAnswer?) -> Void
     ) {
         let serversToTry: [SocketAddress]? = state.withLock { state in
-            guard !state.servers.isEmpty, state.slots.reserve(client) else { return nil }
+            // The longest stub domain wins.
+            let labels: [String] = question.name.labels
+            let servers: [SocketAddress] =
+                (0...labels.count).compactMap { state.stubs[labels[$0...]] }.first ?? state.servers
+            guard !servers.isEmpty, state.slots.reserve(client) else { return nil }
             let now = NIODeadline.now()
-            let penalized = state.servers.filter { state.penalizedUntil[$0].map { $0 > now } ?? false }
-            let ordered = state.servers.filter { !penalized.contains($0) } + penalized
+            let penalized = servers.filter { state.penalizedUntil[$0].map { $0 > now } ?? false }
+            let ordered = servers.filter { !penalized.contains($0) } + penalized
             // A single server is tried twice, because a packet may be lost.
             return Array((ordered.count == 1 ? ordered + ordered : ordered).prefix(Self.attemptsMax))
         }

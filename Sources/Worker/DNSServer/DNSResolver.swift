@@ -34,6 +34,7 @@ final class DNSResolver: Sendable {
     private let forwarder: DNSForwarder
     private let loop: any EventLoop
     private let cache = Mutex(AnswerCache())
+    let additions: Mutex<DNSAdditions> = Mutex(DNSAdditions())
     /// The number of unanswered questions.
     private let pendingCount = Atomic(0)
 
@@ -103,6 +104,9 @@ final class DNSResolver: Sendable {
     }
 
     private func forward(_ request: DNSRequest) {
+        if let records = additions.withLock({ $0.records(for: request.query.question) }) {
+            return request.answer(DNSResponse(answers: records))
+        }
         ask(request.query.question, request) { answer, age in
             guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
             request.reply(answer.shuffled().encoded(for: request.query, age: age, bytesMax: request.bytesMax))
@@ -113,6 +117,9 @@ final class DNSResolver: Sendable {
     /// as the CNAME, and do not send a second query.
     private func resolveAlias(_ aliases: [DNSRecord], to target: DNSName, _ request: DNSRequest) {
         let question = DNSQuestion(name: target, type: request.query.question.type)
+        if let records = additions.withLock({ $0.records(for: question) }) {
+            return request.answer(DNSResponse(answers: aliases + records))
+        }
         ask(question, request) { answer, age in
             guard let answer else { return request.replyWithError(DNSCode.serverFailure) }
             let records = answer.shuffled().answers.map { record in

@@ -61,6 +61,18 @@ package final class DNSService: Sendable {
         resolver.withLock { $0 }?.clearCache()
     }
 
+    /// Call this after `start`.
+    package func use(_ additions: DNSAdditions) {
+        guard let resolver = resolver.withLock({ $0 }),
+            resolver.additions.withLock({ exchange(&$0, with: additions) }) != additions
+        else { return }
+        for entry in additions.malformed {
+            logger.warning("dns: an annotation of kube-dns has a malformed entry: \(entry.debugDescription)")
+        }
+        forwarder.use(stubDomains: additions.stubDomains)
+        resolver.clearCache()
+    }
+
     /// Starts listening on UDP and TCP. Throws if an address cannot be bound. `sockets`, if given, has a pair of bound
     /// sockets for each of the configured hosts; the service takes ownership of them.
     package func start(_ sockets: [(datagrams: CInt, streams: CInt)]? = nil) async throws {

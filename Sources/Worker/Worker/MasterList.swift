@@ -28,7 +28,7 @@ package struct MasterList: Sendable {
     package static func saved(_ file: String) -> [Backend] {
         guard Files.exists(file) else { return [] }
         do {
-            return try Files.text(file).split(separator: "\n").prefix(mastersMax).compactMap { Backend(String($0)) }
+            return try Files.text(file).split(byte: "\n").prefix(mastersMax).compactMap { Backend(String($0)) }
         } catch { return [] }
     }
 

@@ -14,11 +14,14 @@ struct WatchedService: Equatable {
     /// One for each family of the cluster in which the Service has an address.
     var proxies: [ProxyService]
     var dns: ServiceRecord?
+    /// Only of the Service `kube-dns`.
+    var additions: DNSAdditions?
 
     init(_ service: JSON, _ families: [IPFamily]) {
         key = "\(service.namespace)/\(service.name)"
         proxies = families.compactMap { ProxyService(service, $0) }
         dns = ServiceRecord(service)
+        if key == "kube-system/kube-dns" { additions = DNSAdditions(annotations: service.annotations) }
     }
 }
 
@@ -104,6 +107,15 @@ final class ServiceAgent: Sendable {
         node.onChange { [weak self] in self?.nodeChanged($0) }
     }
 
+    func onDNSAdditions(_ use: @escaping @Sendable (DNSAdditions) -> Void) {
+        services.onChange { change in
+            switch change {
+            case .added(_, let service), .updated(_, _, let service): service.additions.map(use)
+            case .deleted(_, let service): if service.additions != nil { use(DNSAdditions()) }
+            }
+        }
+    }
+
     var health: ProxyHealth { healthState.withLock { $0 } }
 
     /// Requests a check that the table still exists, because another program may have removed it.
@@ -119,11 +131,13 @@ final class ServiceAgent: Sendable {
         services.start()
         slices.start()
         node.start()
-        await services.waitForSync()
-        await slices.waitForSync()
+        await services.startAndSync()
+        await slices.startAndSync()
+        try Task.checkCancellation()
         // The DNS server holds queries back until the zone is complete.
         dnsZone.markComplete()
-        await node.waitForSync()
+        await node.startAndSync()
+        try Task.checkCancellation()
         wakeUpSignal.yield()
         var (isFirstSync, earliestNextSync) = (true, ContinuousClock.now)
         for await _ in wakeUps {

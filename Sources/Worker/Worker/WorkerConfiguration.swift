@@ -79,6 +79,8 @@ package struct WorkerConfiguration: Sendable {
     package var labels: [String: String] = [:]
     /// The file with the machine's DNS servers, for pods that use them.
     package var resolvConf = "/etc/resolv.conf"
+    /// The DNS servers that pods get instead of the worker's own.
+    package var podNameServers: [IPAddress]?
     /// Whether the worker changes machine-wide sysctls or only checks them.
     package var machineSettings = MachineSettings.Rule.set
     /// A folder with manifests of static pods, or one manifest.

@@ -62,9 +62,11 @@ package final class WorkerNode: Sendable {
             probe: MasterProbe(probeClient).check(_:within:), logger: logger)
         var clientSettings = RESTClientConfiguration(
             servers: ["https://127.0.0.1:\(configuration.balancerPort)"], tls: tls)
+        clientSettings.node = configuration.name
         client = try RESTClient(clientSettings, group: group, logger: logger)
         // Time out Lease requests after a quarter of the Lease's duration, which leaves time for retries.
         clientSettings.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
+        clientSettings.timeoutFactorMax = 5
         leaseClient = try RESTClient(clientSettings, group: urgentLoop.group, logger: logger)
         let network = configuration.network
         let dnsAddresses = network.dnsAddresses.map(\.description)
@@ -134,6 +136,7 @@ package final class WorkerNode: Sendable {
                 group.addTask { await self.makeMasterList(kubelet).run() }
                 if configuration.rotatesCertificates {
                     group.addTask { await self.makeCertificateRotation(kubelet.metrics).run() }
+                    group.addTask { await self.nodeReturn.run() }
                 }
                 group.addTask { try await self.services.run(healthChecks) }
                 group.addTask { await self.tableWatch.run(self.repair) }
@@ -172,6 +175,7 @@ package final class WorkerNode: Sendable {
             sockets[udp].flatMap { udpSocket in sockets[tcp].map { tcpSocket in (udpSocket, tcpSocket) } }
         }
         try await dns.start(dnsSockets)
+        services.onDNSAdditions { [dns] in dns.use($0) }
     }
 
     /// Returns the task that polls the masters for their addresses and for the cluster's current CAs and token key.
@@ -183,6 +187,13 @@ package final class WorkerNode: Sendable {
             configured: configuration.masters, file: configuration.mastersFile, client: client, balancer: balancer,
             logger: logger
         ) { settings in await keys.follow(settings, now: .now) { kubelet.dropTokens(ofOthersThan: $0) } }
+    }
+
+    private var nodeReturn: NodeReturn {
+        NodeReturn(
+            files: configuration.files,
+            masters: Set(configuration.masters + MasterList.saved(configuration.mastersFile)).sorted(),
+            clientTLS: clientTLS, servingTLS: servingTLS, group: group, logger: logger)
     }
 
     private var externalNetworking: ExternalNetworking { ExternalNetworking(configuration, logger: logger) }
@@ -235,7 +246,7 @@ package final class WorkerNode: Sendable {
         settings.listenHost = addresses.wildcardAddress
         settings.runtimeEndpoint = endpoint
         settings.networkFile = CNIConfigurationFile(logger: logger).path
-        settings.clusterDNS = addresses.dnsAddresses.map(\.description)
+        settings.clusterDNS = (configuration.podNameServers ?? addresses.dnsAddresses).map(\.description)
         settings.clusterDomain = configuration.clusterDomain
         settings.allowedSysctls = configuration.allowedSysctls
         settings.sandboxImage = PauseImage.reference

@@ -43,6 +43,8 @@ package final class ImageSource: Sendable {
     private let pulls: ImagePulls
     /// The images that starting containers need, and those that are being removed.
     private let uses = Mutex(ImageUsageTracker())
+    /// For each repository with a pull that has no record yet: the images that the node had before, by pull.
+    private let unrecorded: Mutex<[String: [UInt64: KnownImages]]> = Mutex([:])
 
     /// `pullsMax` limits the concurrent pulls; nil for no limit.
     package init(
@@ -156,15 +158,25 @@ package final class ImageSource: Sendable {
         let marker = updateRecords(onFailure: "failed to record the start of a pull") { records throws(FileError) in
             try records.begin(name)
         }
+        let (repository, number): (String, UInt64) = (ImageName.repository(name), .random(in: 1 ... .max))
+        unrecorded.withLock { $0[repository, default: [:]][number] = imagesBefore }
+        defer {
+            unrecorded.withLock { pulls in
+                pulls[repository]?[number] = nil
+                if pulls[repository]?.isEmpty == true { pulls[repository] = nil }
+            }
+        }
         let outcome = await pull()
         if case .success(let result) = outcome {
             do throws(RuntimeError) {
                 if let image = try await runtime.image(result.reference) {
-                    recordAccess(image.id, name, result.login, isNew: !imagesBefore.contains(image.id))
+                    recordAccess(image.id, name, result.login, isNew: isUnrecorded(image.id, of: repository))
                 }
             } catch {
                 logger.warning(
                     "failed to inspect a pulled image; its record stays incomplete", metadata: ["error": "\(error)"])
+                // The number 0 stays.
+                unrecorded.withLock { if $0[repository]?[0] == nil { $0[repository]?[0] = imagesBefore } }
                 return outcome
             }
         }
@@ -180,6 +192,11 @@ package final class ImageSource: Sendable {
     /// present, so the pulled one is treated as preloaded and never garbage-collected.
     private func presentImages() async -> KnownImages {
         do throws(RuntimeError) { return .listed(Set(try await runtime.images().map(\.id))) } catch { return .unknown }
+    }
+
+    /// Whether the image may have come with a pull that has no record yet, and so must not count as preloaded.
+    private func isUnrecorded(_ id: String, of repository: String) -> Bool {
+        unrecorded.withLock { $0[repository]?.values.contains { !$0.contains(id) } ?? false }
     }
 
     private enum KnownImages {
@@ -256,6 +273,8 @@ extension ImageSource {
         _ image: Image, _ name: String, _ pod: JSON, _ previousReference: @Sendable () async -> String?
     ) async -> Bool {
         let repository = ImageName.repository(name)
+        // Asked first, because a pull writes its record before it stops being pending.
+        let isPending: Bool = isUnrecorded(image.id, of: repository)
         // Nil for a preloaded image, which has no record.
         let access: ImageAccess?
         do throws(FileError) {
@@ -267,7 +286,7 @@ extension ImageSource {
             // An empty record admits no pod.
             access = ImageAccess()
         }
-        guard let access else { return true }
+        guard let access else { return !isPending }
         if access.isOpen(repository) { return true }
         if let previous = await previousReference(), ([image.id] + image.digests).contains(previous) { return true }
         return access.admits(repository, await keyring(pod, name).logins(for: name))

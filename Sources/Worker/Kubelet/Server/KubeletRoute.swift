@@ -1,5 +1,6 @@
 // Maps a request path to a kubelet endpoint and to the permissions that it needs (subresources of `nodes`). All of the
 // kubelet's permissions are defined here. An unknown path never reaches an endpoint. No I/O.
+import API
 import NetHTTP
 
 package enum KubeletRoute: Sendable, Equatable {
@@ -33,7 +34,7 @@ package enum KubeletRoute: Sendable, Equatable {
             self = .connect(target: request.target)
             return
         }
-        let parts = request.path.split(separator: "/").map(String.init)
+        let parts = request.path.split(byte: "/").map(String.init)
         switch parts.first {
         case "healthz": self = .health
         case "pods" where parts.count == 1: self = .pods

@@ -1,6 +1,7 @@
 // Serves the node's log files at `/logs/`, for `kubectl get --raw /api/v1/nodes/NAME/proxy/logs/`. A directory is
 // returned as a page of links. A request cannot reach a file outside the log directory, not even through a symbolic
 // link that a pod has put there.
+import API
 import Glibc
 import NIOCore
 import NetHTTP
@@ -17,7 +18,7 @@ package struct NodeLogs: Sendable {
             let advice = "read a file as /logs/NAME, or run 'journalctl -u tern-worker' on the node"
             return response.plain(501, "queries of the node's logs are not supported: \(advice)\n")
         }
-        let parts = request.path.split(separator: "/").dropFirst().map(String.init)
+        let parts = request.path.split(byte: "/").dropFirst().map(String.init)
         guard !parts.contains(".."), !parts.contains("."), !request.path.utf8.contains(0) else {
             return response.plain(400, "invalid path\n")
         }

@@ -1,6 +1,7 @@
 // Bridges port-forwarding from WebSocket channels, as the Python and JavaScript clients use them, to the SPDY streams
 // of the runtime's streaming server. Each port has two channels (data and errors), and each channel begins with the
 // port number.
+import PodStreams
 import NIOCore
 import NetHTTP
 import Synchronization

@@ -1,11 +1,7 @@
-// Translates exec and attach sessions from WebSocket to SPDY. Clients use numbered channels: 0 stdin, 1 stdout, 2
-// stderr, 3 error and 4 resize; v5 adds 255, which closes the channel named in the message. The runtime is reached over
-// SPDY, because only that can half-close stdin, which `echo x | kubectl exec -i` needs in order to end.
-import API
+// Connects a WebSocket client of exec or attach to the runtime's streaming server.
 import CRI
-import NIOCore
 import NetHTTP
-import Synchronization
+import PodStreams
 
 extension StreamingProxy {
     /// Bridges a WebSocket client to the runtime's session at `url`. `chosen` is the client's subprotocol.
@@ -18,123 +14,15 @@ extension StreamingProxy {
             runtime.abort()
             return response.plain(500, "no memory for a SPDY session")
         }
-        guard let bridge = RemoteCommandBridge(session, options, chosen) else {
+        guard
+            let bridge = RemoteCommandBridge(
+                session, (options.stdin, options.stdout, options.stderr, options.tty), chosen)
+        else {
             session.close()
             return response.plain(502, "the container runtime closed the session")
         }
         response.upgradeToWebSocket(protocol: chosen.name, headers: []) { socket in
             bridge.join(ChannelSocket(socket: socket, isText: chosen.isText))
-        }
-    }
-}
-
-/// One remote command between a client's WebSocket and the runtime's SPDY session.
-final class RemoteCommandBridge: Sendable {
-    private enum Channel {
-        static let stdin: UInt8 = 0, stdout: UInt8 = 1, stderr: UInt8 = 2, error: UInt8 = 3, resize: UInt8 = 4,
-            close: UInt8 = 255
-    }
-    /// The limit for the buffered error stream, which carries only a small Status. Further data is dropped.
-    private static let statusBytesMax = 64 << 10
-
-    private struct State {
-        /// The output and error channels whose streams have not ended yet.
-        var openChannels: Set<UInt8>
-        /// The bytes of the error stream so far: the command's result as a Status in JSON.
-        var status = ByteBuffer()
-    }
-
-    private let session: SPDYSession
-    private let version: RemoteCommandProtocol
-    private let error: SPDYStream
-    private let stdin: SPDYStream?
-    private let resize: SPDYStream?
-    private let outputs: [(channel: UInt8, stream: SPDYStream)]
-    private let state: Mutex<State>
-
-    /// Opens the streams that `options` asks for. Returns nil if the session is already closed.
-    init?(_ session: SPDYSession, _ options: StreamOptions, _ version: RemoteCommandProtocol) {
-        func open(_ type: String, _ isWanted: Bool) -> SPDYStream? {
-            isWanted ? session.open([("streamtype", type)]) : nil
-        }
-        guard let error = open("error", true) else { return nil }
-        self.session = session
-        self.version = version
-        self.error = error
-        stdin = open("stdin", options.stdin)
-        var outputs: [(channel: UInt8, stream: SPDYStream)] = []
-        if let stream = open("stdout", options.stdout) { outputs.append((Channel.stdout, stream)) }
-        if let stream = open("stderr", options.stderr && !options.tty) { outputs.append((Channel.stderr, stream)) }
-        resize = open("resize", options.tty)
-        self.outputs = outputs
-        state = Mutex(State(openChannels: Set(outputs.map(\.channel) + [Channel.error])))
-    }
-
-    /// Connects the client's WebSocket to the streams, and forwards data until the session ends.
-    func join(_ channels: ChannelSocket) {
-        let socket = channels.socket
-        // Send an empty message to tell the client that the session is established.
-        channels.send(ByteBuffer(), on: outputs.first?.channel ?? Channel.error)
-        socket.onClose { [session] _ in session.close() }
-        for (channel, stream) in outputs {
-            stream.onReceive { [session] bytes in
-                channels.send(bytes, on: channel)
-                guard !socket.isWritable else { return }
-                session.pauseReading()
-                socket.onWritable { session.resumeReading() }
-            }
-            stream.onEnd { self.ended(channel, channels) }
-        }
-        error.onReceive { bytes in
-            self.state.withLock { state in
-                var bytes = bytes
-                if state.status.readableBytes < Self.statusBytesMax { state.status.writeBuffer(&bytes) }
-            }
-        }
-        error.onEnd { self.ended(Channel.error, channels) }
-        channels.onMessage { channel, bytes in self.received(channel, bytes, socket) }
-    }
-
-    // MARK: from the client
-
-    private func received(_ channel: UInt8, _ bytes: ByteBuffer, _ socket: WebSocketConnection) {
-        var rest = bytes
-        switch channel {
-        case Channel.stdin: if rest.readableBytes > 0 { stdin?.send(rest) }
-        case Channel.resize: resize?.send(rest)
-        case Channel.close where version == .v5:
-            if let closed: UInt8 = rest.readInteger(), closed == Channel.stdin { stdin?.finishSending() }
-        default: break
-        }
-        guard !session.isWritable else { return }
-        socket.pauseReading()
-        session.onWritable { socket.resumeReading() }
-    }
-
-    // MARK: from the runtime
-
-    /// Records the end of a stream. After the last one it sends the command's result and closes the session, so that no
-    /// output is lost.
-    private func ended(_ channel: UInt8, _ channels: ChannelSocket) {
-        let status = state.withLock { state -> ByteBuffer? in
-            guard state.openChannels.remove(channel) != nil, state.openChannels.isEmpty else { return nil }
-            return state.status
-        }
-        guard let status else { return }
-        let outcome = version.hasStatus ? status : Self.message(of: status)
-        if outcome.readableBytes > 0 { channels.send(outcome, on: Channel.error) }
-        channels.socket.close()
-        session.close()
-    }
-
-    /// Converts a Status for the v1 protocols, which send nothing for a success and only the message for a failure.
-    private static func message(of status: ByteBuffer) -> ByteBuffer {
-        do throws(JSONError) {
-            let json = try JSON.parse(Array(status.readableBytesView))
-            return json["status"]?.string == "Success"
-                ? ByteBuffer() : ByteBuffer(string: json["message"]?.string ?? "")
-        } catch {
-            return status
         }
     }
 }

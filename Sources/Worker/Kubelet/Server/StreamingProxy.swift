@@ -1,5 +1,6 @@
 // Proxies exec, attach and port-forward sessions between the API server and the runtime's streaming server, and tunnels
 // masters' connections to pods. Bytes are forwarded with backpressure and never stored.
+import PodStreams
 import API
 import CRI
 import Logging
@@ -82,7 +83,6 @@ struct StreamingProxy: Sendable {
     // MARK: port-forward
 
     private static let portsMax = 32
-    static let tunnelProtocol = "SPDY/3.1+portforward.k8s.io"
 
     /// Forwards ports over plain SPDY, over SPDY inside a WebSocket (as kubectl does), or over the channels of a
     /// WebSocket.
@@ -92,12 +92,12 @@ struct StreamingProxy: Sendable {
         switch request.upgradeProtocol {
         case "websocket":
             let offered = WebSocketHandshake.offered(request)
-            guard offered.contains(Self.tunnelProtocol) else {
+            guard offered.contains(SPDYTunnel.subprotocol) else {
                 return await forwardChannels(response, url: url, offered, ports)
             }
             let versions = [("X-Stream-Protocol-Version", "portforward.k8s.io")]
             guard let runtime = await dialRuntime(response, url: url, headers: versions)?.connection else { return }
-            response.upgradeToWebSocket(protocol: Self.tunnelProtocol, headers: []) { Self.tunnel($0, runtime) }
+            response.upgradeToWebSocket(protocol: SPDYTunnel.subprotocol, headers: []) { SPDYTunnel.join($0, runtime) }
         case .some(let name) where name.hasPrefix("spdy/"): await passThrough(request, response, url: url)
         default: response.plain(400, "Upgrade request required")
         }
@@ -132,26 +132,6 @@ struct StreamingProxy: Sendable {
         }
     }
 
-    /// Copies bytes in both directions without translation: the WebSocket messages carry the SPDY stream.
-    private static func tunnel(_ socket: WebSocketConnection, _ runtime: RawConnection) {
-        socket.onClose { _ in runtime.close() }
-        runtime.onClose { socket.close() }
-        runtime.onInputClosed { socket.close() }
-        socket.onMessage { bytes, _ in
-            runtime.send(bytes)
-            guard !runtime.isWritable else { return }
-            socket.pauseReading()
-            runtime.onWritable { socket.resumeReading() }
-        }
-        // This closure causes no leak, because the connection releases its callbacks when it closes.
-        runtime.onReceive { bytes in
-            socket.send(binary: bytes)
-            guard !socket.isWritable else { return }
-            runtime.pauseReading()
-            socket.onWritable { runtime.resumeReading() }
-        }
-    }
-
     // MARK: connections to pods
 
     /// Connects to `endpoint` and pipes the client's connection to it.
@@ -162,27 +142,5 @@ struct StreamingProxy: Sendable {
         } catch {
             response.plain(502, "\(error)")
         }
-    }
-}
-
-/// The subprotocols of remote commands that the kubelet speaks, best first.
-enum RemoteCommandProtocol: String, Sendable, CaseIterable {
-    case v5 = "v5.channel.k8s.io"
-    case v4 = "v4.channel.k8s.io"
-    case v4Text = "v4.base64.channel.k8s.io"
-    case v1 = "channel.k8s.io"
-    case v1Text = "base64.channel.k8s.io"
-    /// The client offered no subprotocol.
-    case unnamed = ""
-
-    /// Whether data is sent as base64 in text messages.
-    var isText: Bool { self == .v4Text || self == .v1Text }
-    /// Whether the command's result is sent as a Status object. Older protocols send only its message.
-    var hasStatus: Bool { self == .v5 || self == .v4 || self == .v4Text }
-    /// The subprotocol's name in the response; nil if the client offered none.
-    var name: String? { rawValue.isEmpty ? nil : rawValue }
-
-    static func choose(_ offered: [String]) -> Self? {
-        offered.isEmpty ? .unnamed : allCases.first { offered.contains($0.rawValue) }
     }
 }

@@ -85,7 +85,7 @@ package final class DevicePlugins: Sendable {
     func register(_ registration: PluginRegistration) throws(GRPCStatus) {
         let (resource, endpoint) = (registration.resource, registration.endpoint)
         try Self.validate(resource, versions: [registration.version])
-        guard AtomicWriter.isSafe(endpoint), !endpoint.contains("/") else {
+        guard AtomicWriter.isSafe(endpoint), !endpoint.contains(byte: "/") else {
             throw GRPCStatus(.invalidArgument, "invalid endpoint \(endpoint)")
         }
         let channel = GRPCChannel(target: .unix(path: "\(directory)/\(endpoint)"), group: group)
@@ -188,7 +188,7 @@ package final class DevicePlugins: Sendable {
     /// Restores the resource names, and the devices that a previous kubelet process allocated to these pods.
     package func restore(_ pods: [String]) throws {
         let namesPath = directory + "/tern-resources"
-        for name in Files.exists(namesPath) ? try Files.text(namesPath).split(separator: "\n") : [] {
+        for name in Files.exists(namesPath) ? try Files.text(namesPath).split(byte: "\n") : [] {
             state.withLock { if !$0.ledger.offers(String(name)) { $0.ledger.set(String(name), [:]) } }
         }
         for uid in pods {

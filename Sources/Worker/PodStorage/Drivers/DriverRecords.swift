@@ -74,7 +74,7 @@ struct DriverPaths: Sendable {
     private static let plugin = "kubernetes.io~csi"
 
     /// Whether an untrusted name is safe to use as a single path component.
-    static func isSafePathComponent(_ name: String) -> Bool { AtomicWriter.isSafe(name) && !name.contains("/") }
+    static func isSafePathComponent(_ name: String) -> Bool { AtomicWriter.isSafe(name) && !name.contains(byte: "/") }
 
     /// The directory in which a volume is published to a pod. The mount point is its subdirectory `mount`.
     func published(_ volume: DriverVolume, to uid: String) -> String {

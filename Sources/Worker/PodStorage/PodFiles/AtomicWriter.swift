@@ -41,7 +41,7 @@ package enum AtomicWriter {
         try volume.link(version, at: "..data")
         try linkTopLevelNames(files.keys, volume)
         // The pod may have changed the link, so remove its target only if that is the name of an older version.
-        if let oldVersion, oldVersion.hasPrefix(".."), oldVersion != "..", !oldVersion.contains("/"),
+        if let oldVersion, oldVersion.hasPrefix(bytes: ".."), oldVersion != "..", !oldVersion.contains(byte: "/"),
             oldVersion != version
         {
             try volume.remove(oldVersion)
@@ -59,8 +59,8 @@ package enum AtomicWriter {
 
     /// Whether `name` is a relative path that stays inside its directory and does not begin with `..`.
     package static func isSafe(_ name: String) -> Bool {
-        let parts = name.split(separator: "/", omittingEmptySubsequences: false)
-        return !name.isEmpty && !name.hasPrefix("..")
+        let parts = name.split(byte: "/", omittingEmptySubsequences: false)
+        return !name.isEmpty && !name.hasPrefix(bytes: "..")
             && parts.allSatisfy { !$0.isEmpty && $0 != ".." && $0 != "." && !$0.utf8.contains(0) }
     }
 
@@ -80,7 +80,7 @@ package enum AtomicWriter {
         for topLevelName in topLevelNames.sorted() where volume.readLink(topLevelName) != "..data/" + topLevelName {
             try volume.link("..data/" + topLevelName, at: topLevelName)
         }
-        for name in try volume.names() where !name.hasPrefix("..") && !topLevelNames.contains(name) {
+        for name in try volume.names() where !name.hasPrefix(bytes: "..") && !topLevelNames.contains(name) {
             try volume.remove(name)
         }
     }

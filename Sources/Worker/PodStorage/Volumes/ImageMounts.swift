@@ -1,6 +1,7 @@
 // Implements image volumes for runtimes that cannot mount an image themselves (containerd before 2.1). The image is
 // mounted under the pod's directory and passed to containers like any other volume. Its snapshot in the runtime is
 // named after the pod and the volume, so that a restarted kubelet can find and remove it.
+import API
 import CLinux
 import CRI
 import Glibc
@@ -25,7 +26,7 @@ package struct ImageMounts: Sendable {
     /// Mounts the image and returns the path of its files. `image` is the image's ID, `volume` the name of the pod's
     /// volume, and `uid` the pod's UID.
     package func mount(_ image: String, volume: String, uid: String) async throws -> String {
-        guard AtomicWriter.isSafe(volume), !volume.contains("/") else {
+        guard AtomicWriter.isSafe(volume), !volume.contains(byte: "/") else {
             throw VolumeError("invalid volume name \(volume)")
         }
         let path = "\(directory(uid))/\(volume)"
@@ -77,7 +78,7 @@ package struct ImageFiles: Sendable, Equatable {
         options = keptOptions.joined(separator: ",")
         guard let layersOption = keptOptions.first(where: { $0.hasPrefix(Self.layersPrefix) }) else { return }
         let paths = layersOption.dropFirst(Self.layersPrefix.count).split(separator: ":").map {
-            $0.split(separator: "/")
+            $0.split(byte: "/")
         }
         guard var commonPrefix = paths.first?.dropLast(), !paths.isEmpty else { return }
         for path in paths {

@@ -24,7 +24,7 @@ package final class LocalVolumeCleaner: Sendable {
 
     /// Returns the directory of a provisioned volume. Throws for a name that is unsafe or not the provisioner's.
     package static func path(_ name: String, below root: String) throws(VolumeError) -> String {
-        guard name.hasPrefix("pvc-"), AtomicWriter.isSafe(name), !name.contains("/") else {
+        guard name.hasPrefix("pvc-"), AtomicWriter.isSafe(name), !name.contains(byte: "/") else {
             throw VolumeError("volume \(name) is not a volume of the built-in provisioner")
         }
         return "\(root)/\(LocalStorage.folder)/\(name)"

@@ -41,14 +41,14 @@ package struct PodVolumes: Sendable {
     package func prepare(
         _ pod: JSON, _ facts: PodFacts, only names: Set<String>? = nil
     ) async throws(VolumeError) -> [String: ReadyVolume] {
-        guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains("/") else {
+        guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains(byte: "/") else {
             throw VolumeError("invalid pod UID \(pod.uid)")
         }
         var ready: [String: ReadyVolume] = [:]
         for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
             let name = volume["name"]?.string ?? ""
             if names?.contains(name) == false { continue }
-            guard AtomicWriter.isSafe(name), !name.contains("/") else {
+            guard AtomicWriter.isSafe(name), !name.contains(byte: "/") else {
                 throw VolumeError("invalid volume name \(name)")
             }
             let startedAt = Clock.steady()
@@ -218,7 +218,7 @@ package struct PodVolumes: Sendable {
     /// Creates the path if its `type` asks for that, checks that it has this type, and returns it.
     static func checkHostPath(_ host: JSON) throws(FileErrorOrVolumeError) -> String {
         let path = host["path"]?.string ?? ""
-        guard path.hasPrefix("/"), !path.pathSteps.contains("..") else {
+        guard path.hasPrefix(bytes: "/"), !path.pathSteps.contains("..") else {
             throw .volume(VolumeError("invalid host path \(path)"))
         }
         let type = host["type"]?.string ?? ""
@@ -272,7 +272,7 @@ package struct PodVolumes: Sendable {
     private func emptyDirsParent(_ uid: String) -> String { "\(podDirectory(uid))/volumes/kubernetes.io~empty-dir" }
 
     package func hasEmptyDirs(uid: String) -> Bool {
-        AtomicWriter.isSafe(uid) && !uid.contains("/") && Files.isDirectory(emptyDirsParent(uid))
+        AtomicWriter.isSafe(uid) && !uid.contains(byte: "/") && Files.isDirectory(emptyDirsParent(uid))
     }
 
     /// Unmounts and removes the emptyDir volumes of a pod that will not run again.
@@ -290,7 +290,7 @@ package struct PodVolumes: Sendable {
     package func tearDown(uid: String) throws(FileError) { try remove(uid: uid) { $0 != PodRecords.fileName } }
 
     private func remove(uid: String, names isChosen: (String) -> Bool) throws(FileError) {
-        guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
+        guard AtomicWriter.isSafe(uid), !uid.contains(byte: "/") else { return }
         let base = podDirectory(uid)
         guard Files.isDirectory(base) else { return }
         for path in try Files.mountPoints(below: base).reversed() { try Files.unmount(path) }
@@ -299,7 +299,7 @@ package struct PodVolumes: Sendable {
 
     /// Removes the pod's directory, which `tearDown` has emptied.
     package func forget(uid: String) throws(FileError) {
-        guard AtomicWriter.isSafe(uid), !uid.contains("/") else { return }
+        guard AtomicWriter.isSafe(uid), !uid.contains(byte: "/") else { return }
         try Files.removeTree(podDirectory(uid))
     }
 }

@@ -79,7 +79,8 @@ package struct VolumeMounts: Sendable {
         _ expression: String, _ variables: [String: String]
     ) throws(ConfigurationError) -> String {
         var missing: Set<String> = []
-        let path: String = Expansion.expand(expression) { name in
+        var expansion: Expansion = Expansion()
+        let path: String = try expansion.expand(expression) { name in
             if variables[name, default: ""].isEmpty { missing.insert(name) }
             return variables[name]
         }
@@ -124,7 +125,7 @@ package struct VolumeMounts: Sendable {
         throws(ConfigurationError) -> String
     {
         let parts = subPath.pathSteps
-        guard !subPath.hasPrefix("/"), !parts.contains("..") else {
+        guard !subPath.hasPrefix(bytes: "/"), !parts.contains("..") else {
             throw ConfigurationError("subPath \"\(subPath)\" must be a relative path without '..'")
         }
         do throws(FileError) {
@@ -140,7 +141,7 @@ package struct VolumeMounts: Sendable {
 
     /// The text of a regular file in a volume; nil if there is none. The path cannot escape the volume.
     package static func text(_ path: String, in volume: String) throws(FileError) -> String? {
-        guard !path.hasPrefix("/"), !path.pathSteps.contains("..") else { return nil }
+        guard !path.hasPrefix(bytes: "/"), !path.pathSteps.contains("..") else { return nil }
         do throws(FileError) {
             let bytes = try TenantDirectory(volume).read(path, limit: EnvironmentFile.bytesMax)
             return String(decoding: bytes, as: UTF8.self)

@@ -92,12 +92,22 @@ package struct CertificateRotation: Sendable {
         // replaced by two separate ones.
         var renewals = [Renewal(.serving), Renewal(.client)]
         while !Task.isCancelled {
+            // With an expired certificate a request would only fail, and back off.
+            guard !isExpired else {
+                do { try await Task.sleep(for: .seconds(2)) } catch { return }
+                continue
+            }
             for i in renewals.indices {
                 await advance(&renewals[i], jitter: jitter, now: .now, signingWait: Self.signingWait)
             }
             let next = renewals.compactMap(\.nextAt).min() ?? .now + Renewal.backoffMin
             do { try await Task.sleep(until: next) } catch { return }
         }
+    }
+
+    /// False if the file cannot be read, which `advance` then reports.
+    private var isExpired: Bool {
+        do { return try files.hasExpiredCertificate(now: Timestamp.nowSeconds()) } catch { return false }
     }
 
     /// Takes the next step in renewing one certificate, if one is due. `jitter` is a random number in 0..<1 that keeps

@@ -101,7 +101,7 @@ package struct NodeFiles: Sendable {
         return previous
     }
 
-    private func read(isServing: Bool) throws(PKIError) -> IssuedCertificate {
+    func read(isServing: Bool) throws(PKIError) -> IssuedCertificate {
         if let previous = try standIn(isServing: isServing) { return previous }
         return try pair(isServing ? servingKey : key, isServing)
     }
@@ -111,9 +111,15 @@ package struct NodeFiles: Sendable {
         if let start = text.firstRange(of: "\n-----BEGIN CERTIFICATE-----"),
             text[..<start.lowerBound].contains("PRIVATE KEY-----")
         {
-            return IssuedCertificate(
-                certificatePEM: String(text[start.lowerBound...].dropFirst()), keyPEM: String(text[..<start.lowerBound])
+            let (key, inner): (String, String) = (
+                String(text[..<start.lowerBound]), String(text[start.lowerBound...].dropFirst())
             )
+            let file: String = isServing ? servingCertificate : certificate
+            let outer: String =
+                PrivateFile.exists(file) && keyFile != previousFile(isServing: isServing)
+                ? try PrivateFile.read(file) : inner
+            // An operator's key file may contain an old certificate for the same key.
+            return IssuedCertificate(certificatePEM: try haveSameKey(outer, inner) ? outer : inner, keyPEM: key)
         }
         return IssuedCertificate(
             certificatePEM: try PrivateFile.read(isServing ? servingCertificate : certificate), keyPEM: text)
