@@ -110,3 +110,68 @@ tests:
       exp_annotations:
         summary: 95% of the memory of node 10.0.0.5:10250 is in use
         mend: move pods to other nodes or give them limits
+- name: m1 is unwell in every way, and m2 is well
+  interval: 30s
+  input_series:
+  - {series: 'etcd_server_proposals_applied_total{job="tern-master",instance="m1"}', values: '5x20'}
+  - {series: 'etcd_server_proposals_applied_total{job="tern-master",instance="m2"}', values: '5+9x20'}
+  - {series: 'tern_store_sync_seconds{job="tern-master",instance="m1"}', values: '0+30x20'}
+  - {series: 'tern_store_sync_seconds{job="tern-master",instance="m2"}', values: '1x20'}
+  - {series: 'tern_clock_seconds{job="tern-master",instance="m1"}', values: '90+30x20'}
+  - {series: 'tern_clock_seconds{job="tern-master",instance="m2"}', values: '1+30x20'}
+  - {series: 'tern_loop_troubles{job="tern-master",instance="m1"}', values: '1x20'}
+  - {series: 'tern_loop_troubles{job="tern-master",instance="m2"}', values: '0x20'}
+  - {series: 'tern_nodes_not_ready{job="tern-master",instance="m1"}', values: '1x20'}
+  - {series: 'tern_authority_expiry_seconds{job="tern-master",instance="m1"}', values: '86400x20'}
+  - {series: 'kubelet_certificate_manager_server_ttl_seconds{job="tern-node",instance="m1"}', values: '86400x20'}
+  - {series: 'kubelet_certificate_manager_server_ttl_seconds{job="tern-node",instance="m2"}', values: '8640000x20'}
+  alert_rule_test:
+  - eval_time: 8m
+    alertname: TernMemberTrails
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-master, instance: m1}
+      exp_annotations:
+        summary: Master m1 is more than a minute behind the others
+        mend: "tern doctor on a master"
+  - eval_time: 8m
+    alertname: TernDiskHangs
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-master, instance: m1}
+      exp_annotations:
+        summary: The disk of master m1 hangs
+        mend: "there: dmesg --level=err,warn"
+  - eval_time: 8m
+    alertname: TernClockSkew
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-master, instance: m1}
+      exp_annotations:
+        summary: The clock of master m1 is wrong
+        mend: "there: timedatectl set-ntp true"
+  - eval_time: 8m
+    alertname: TernLoopStuck
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-master, instance: m1}
+      exp_annotations:
+        summary: A loop of master m1 makes no progress on an object
+        mend: "tern doctor names the object"
+  - eval_time: 8m
+    alertname: TernNodeNotReady
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: A node is not Ready
+        mend: "tern doctor names the node"
+  - eval_time: 8m
+    alertname: TernAuthorityExpires
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: A CA of the cluster expires within 180 days
+        mend: "tern keys replace: docs/keys.md"
+  - eval_time: 8m
+    alertname: TernNodeCertificateExpires
+    exp_alerts:
+    - exp_labels: {severity: warning, job: tern-node, instance: m1}
+      exp_annotations:
+        summary: A certificate of node m1 is not renewed
+        mend: "kubectl get events --field-selector reason=CertificateNotRenewed"

@@ -149,3 +149,55 @@ groups:
     annotations:
       summary: "Container {{ $labels.namespace }}/{{ $labels.pod }}/{{ $labels.container }} ran out of memory"
       mend: "raise its memory limit"
+
+- name: tern-health
+  rules:
+  - alert: TernMemberTrails
+    expr: scalar(max(etcd_server_proposals_applied_total{job="tern-master"} offset 1m)) > etcd_server_proposals_applied_total{job="tern-master"}
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "Master {{ $labels.instance }} is more than a minute behind the others"
+      mend: "tern doctor on a master"
+  - alert: TernDiskHangs
+    expr: tern_store_sync_seconds{job="tern-master"} >= 10
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "The disk of master {{ $labels.instance }} hangs"
+      mend: "there: dmesg --level=err,warn"
+  - alert: TernClockSkew
+    expr: abs(tern_clock_seconds{job="tern-master"} - timestamp(tern_clock_seconds{job="tern-master"})) > 30
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "The clock of master {{ $labels.instance }} is wrong"
+      mend: "there: timedatectl set-ntp true"
+  - alert: TernLoopStuck
+    expr: sum by (job, instance) (tern_loop_troubles{job="tern-master"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A loop of master {{ $labels.instance }} makes no progress on an object"
+      mend: "tern doctor names the object"
+  - alert: TernNodeNotReady
+    expr: min(tern_nodes_not_ready{job="tern-master"}) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "A node is not Ready"
+      mend: "tern doctor names the node"
+  - alert: TernAuthorityExpires
+    expr: min(tern_authority_expiry_seconds{job="tern-master"}) - time() < 180 * 86400
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A CA of the cluster expires within 180 days"
+      mend: "tern keys replace: docs/keys.md"
+  - alert: TernNodeCertificateExpires
+    expr: kubelet_certificate_manager_client_ttl_seconds{job="tern-node"} < 14 * 86400 or kubelet_certificate_manager_server_ttl_seconds{job="tern-node"} < 14 * 86400
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A certificate of node {{ $labels.instance }} is not renewed"
+      mend: "kubectl get events --field-selector reason=CertificateNotRenewed"

@@ -29,7 +29,7 @@ struct BackupCommand: AsyncParsableCommand {
         let settings = try machine.settings(.master)
         // The identity is the directory with the cluster's CAs and keys. The daily timer passes no --data-dir.
         let serviceIdentity = settings.map { InstalledMaster($0).identity }
-        let usesServiceIdentity = machine.dataDir == MachineServices.defaultDataDirectory
+        let usesServiceIdentity = [nil, MachineServices.defaultDataDirectory].contains(machine.givenDataDir)
         let identity = (usesServiceIdentity ? serviceIdentity : nil) ?? "\(machine.dataDir)/pki"
         guard settings != nil || Files.exists("\(identity)/sa.key") else {
             throw CommandFailure("this machine is no master: \(identity) has no identity")

@@ -133,6 +133,11 @@ struct DoctorCommand: AsyncParsableCommand {
         var findings = [
             Diagnosis.certificate("cluster's authority", end: Double(caExpiry), now: now, isAuthority: true)
         ]
+        // No master can be asked then.
+        guard Double(caExpiry) >= now else {
+            await connection.client.shutdown()
+            return findings
+        }
         var unresponsiveNames: Set<String> = []
         do {
             let masters = try await connection.masterFacts(identity: directory)
@@ -157,6 +162,9 @@ struct DoctorCommand: AsyncParsableCommand {
             let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
             findings += Diagnosis.duplicateNodes(
                 try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
+            let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
+            findings += Diagnosis.stalledWatches(
+                try await connection.client.list(.events, namespace: "default", stalls).items, now: now)
             // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
             findings += Diagnosis.pods(
                 pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)

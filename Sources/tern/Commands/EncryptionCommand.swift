@@ -113,7 +113,7 @@ struct EncryptionCommand: ParsableCommand {
 
         /// Turns `/registry/<group>/<plural>/...` into `<plural>.<group>`, or into `<plural>` for the core group.
         private static func resourceName(of key: Key) -> String {
-            let parts = key.text.split(separator: "/").map(String.init)
+            let parts = key.text.split(byte: "/").map(String.init)
             guard parts.count > 2 else { return "" }
             let (group, plural) = (parts[1], parts[2])
             return group == "core" ? plural : "\(plural).\(group)"

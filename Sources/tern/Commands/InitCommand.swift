@@ -181,6 +181,7 @@ struct InitCommand: AsyncParsableCommand {
         _ = try MasterCommand.parse(settings.flags)
         try Files.makeDirectory(machine.dataDir, mode: 0o700)
         try Files.makeDirectory(identity, mode: 0o700)
+        try HardwareReport.disk(machine.dataDir)
         _ = try ClusterIdentity(directory: identity)
         try machine.write(settings)
         return settings

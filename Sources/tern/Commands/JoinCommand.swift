@@ -137,6 +137,7 @@ struct JoinCommand: AsyncParsableCommand {
         if let existing {
             settings = existing
         } else {
+            await HardwareReport.links(to: backends, from: .worker)
             settings = try await createWorkerSettings(join, directory, group, logger)
         }
         try start(

@@ -22,7 +22,7 @@ struct KeysCommand: AsyncParsableCommand {
             front-proxy       the CA that aggregated API servers use to authenticate the masters
             service-accounts  the key that signs service-account tokens
             """,
-        subcommands: [Status.self, Replace.self, Finish.self], defaultSubcommand: Status.self)
+        subcommands: [Status.self, Replace.self, Finish.self, Extend.self], defaultSubcommand: Status.self)
 
     /// Reads the key files of the directory. Throws if `key` is a CA that an external CA signed, since only self-signed
     /// CAs can be replaced.
@@ -149,6 +149,27 @@ struct KeysCommand: AsyncParsableCommand {
             try rollout.renewKubeconfigs(key)
             await rollout.close()
             printLine("The \(key.rawValue) key is replaced.")
+        }
+    }
+
+    struct Extend: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "extend", abstract: "Give CAs that have expired ten more years. Needs no running master.")
+
+        @Option(help: "The directory with the cluster's certificates and keys. [default: this master's]")
+        var pkiDir: String?
+
+        func run() throws {
+            let directory: String = try pkiDir ?? ClusterAccess.parse([]).identityDirectory
+            var files: KeyFiles = try KeyFiles(directory: directory)
+            let names: [String] = try files.extendExpired()
+            guard !names.isEmpty else {
+                throw CommandFailure("no CA in \(directory) has expired; until then, 'tern keys replace' renews one")
+            }
+            try files.write(directory)
+            if pkiDir == nil { try Administrator.renewKubeconfigs(directory) }
+            printLine("Extended in \(directory): \(names.joined(separator: ", "))")
+            printLine("Copy these files to the other masters, and restart all masters. Workers follow by themselves.")
         }
     }
 }

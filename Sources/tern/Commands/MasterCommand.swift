@@ -73,6 +73,8 @@ struct MasterCommand: AsyncParsableCommand {
     var schedulerPort = 10259
     @Flag(help: "For repairs: run no controllers, scheduler, webhooks or policies, and let etcdctl delete objects.")
     var safeMode: Bool = false
+    @Option(help: "How long a controller or the scheduler may stand still before the master restarts; 0: for ever.")
+    var stallTimeout: DurationArgument = DurationArgument(seconds: 60)
     @Option(
         help:
             """
@@ -260,6 +262,8 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.tracing = try tracing.settings()
         configuration.serviceAccounts = try serviceAccounts.settings()
         configuration.restart = { ProgramRestart.request() }
+        configuration.restartAtOnce = { ProgramRestart.execAtOnce() }
+        configuration.stallSeconds = stallTimeout.seconds
         configuration.encryption = encryption.settings
         configuration.access = try access.settings(issuers: issuers)
         try admission.apply(to: &configuration.access, file: admissionControlConfigFile)
@@ -277,6 +281,7 @@ struct MasterCommand: AsyncParsableCommand {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
         tern_tune_allocator()
+        CrashDelay.install()
         let (members, ownMember) = try initialMembers()
         let pki = pkiDir ?? "\(dataDir)/pki"
         guard initialClusterState == "new" || Files.exists("\(pki)/\(ClusterIdentity.completionMarkerFile)") else {

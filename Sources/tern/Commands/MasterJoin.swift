@@ -67,6 +67,8 @@ struct MasterJoin {
         }
         try progress.record(.begun)
         try write(identityFiles)
+        try HardwareReport.disk(machine.dataDir)
+        await HardwareReport.links(to: servers, from: .master)
         let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
         let settings = try await registerMember(connection, previousSettings)
         await connection.client.shutdown()

@@ -135,7 +135,7 @@ struct UndeleteCommand: AsyncParsableCommand {
         var found: [DeletedObject] = []
         contents.records.forEach(.all) { record in
             // The parts of a key: "", registry, group, plural, and the namespace and name.
-            let parts = record.key.text.split(separator: "/", omittingEmptySubsequences: false)
+            let parts = record.key.text.split(byte: "/", omittingEmptySubsequences: false)
             guard parts.count >= 5, let kind = served[parts[..<4].joined(separator: "/") + "/"],
                 parts.count == (kind.isNamespaced ? 6 : 5), let name = parts.last,
                 selection.contains(

@@ -59,6 +59,8 @@ struct WorkerCommand: AsyncParsableCommand {
     var serviceAddress = "10.96.0.1"
     @Option(help: "The IP address of the Service named 'kube-dns'; for dual-stack, one per family: A,B.")
     var clusterDns = "10.96.0.10"
+    @Option(help: "DNS servers that new pods use instead of the worker's own, such as a Service of CoreDNS: A,B.")
+    var podDns: String?
     @Option(help: "The cluster's DNS domain.")
     var clusterDomain = "cluster.local"
     @Option(help: "The range of pod addresses, or one of each family, A,B.")
@@ -212,6 +214,12 @@ struct WorkerCommand: AsyncParsableCommand {
 
     private func applyNetworkFlags(to configuration: inout WorkerConfiguration) throws {
         configuration.clusterDomain = clusterDomain
+        configuration.podNameServers = try podDns?.split(byte: ",", omittingEmptySubsequences: false).map { text in
+            guard let address = IPAddress(text) else {
+                throw ValidationError("--pod-dns has IP addresses, not '\(text)'")
+            }
+            return address
+        }
         configuration.overlay = try podNetwork.backend()
         configuration.enforcesPolicies = podNetwork.networkPolicy
         configuration.proxiesServices = podNetwork.proxy

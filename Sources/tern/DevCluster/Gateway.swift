@@ -19,12 +19,17 @@ struct Gateway {
     /// How many ports are tried, from `firstPort` on.
     private static let portCount = 200
     static let name = "gateway"
+    private static let portLockFile: String = "/run/tern-gateway.lock"
     var layout: Layout
     var binary: String
 
     /// Starts the gateway unless it is running, and returns its port.
     func ensureRunning() throws -> Int {
         if let port = runningPort { return port }
+        // Until this gateway listens, another cluster's would choose the same port.
+        let lock: Int32 = open(Self.portLockFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw FileError("lock", Self.portLockFile) }
+        defer { close(lock) }
         let port = try freePort()
         try Files.write("\(port)\n", to: layout.portFile)
         let pidFile = layout.pidFile(Self.name)

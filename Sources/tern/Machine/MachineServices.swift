@@ -9,9 +9,21 @@ struct MachineServices: ParsableArguments {
     static let defaultDataDirectory = "/var/lib/tern"
     static let defaultSettingsDirectory = "/etc/tern"
     private static let startTimeoutSeconds = 120
-    @Option(help: "The data directory.") var dataDir = MachineServices.defaultDataDirectory
+    @Option(name: .customLong("data-dir"), help: "The data directory. [default: the installed one, or /var/lib/tern]")
+    var givenDataDir: String?
     @Option(help: "Where the settings of the services are kept.") var configDir = MachineServices
         .defaultSettingsDirectory
+
+    var dataDir: String {
+        if let givenDataDir { return givenDataDir }
+        do {
+            if let directory = try settings(.master)?["--data-dir"] { return directory }
+            if let directory = try settings(.worker)?["--data-dir"], directory.hasSuffix("/worker") {
+                return Files.parent(of: directory)
+            }
+        } catch { printError("warning: \(error); the data directory is taken to be \(Self.defaultDataDirectory)") }
+        return Self.defaultDataDirectory
+    }
 
     /// The systemd environment file that holds the service's flags.
     func settingsFile(_ role: ServiceFlags.Role) -> String { "\(configDir)/\(role.rawValue).env" }
@@ -23,7 +35,8 @@ struct MachineServices: ParsableArguments {
     }
 
     func validate() throws {
-        for (flag, path) in [("--data-dir", dataDir), ("--config-dir", configDir)] where !path.hasPrefix("/") {
+        for (flag, path) in [("--data-dir", givenDataDir ?? "/"), ("--config-dir", configDir)]
+        where !path.hasPrefix("/") {
             throw ValidationError("\(flag) must be an absolute path, not '\(path)'")
         }
     }

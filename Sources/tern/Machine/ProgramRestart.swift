@@ -18,6 +18,17 @@ enum ProgramRestart {
         if !isRequested.load(ordering: .sequentiallyConsistent) { SystemdNotifier.stopping() }
     }
 
+    /// Restarts the program without a shutdown, which threads that stand still would never finish.
+    static func execAtOnce() -> Never {
+        isRequested.store(true, ordering: .sequentiallyConsistent)
+        // The caller may be a thread of the store, whose raised priority the new main thread would keep.
+        _ = setpriority(
+            __priority_which_t(PRIO_PROCESS.rawValue), 0,
+            getpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(getpid())))
+        do { try execIfRequested() } catch { printError("\(error)") }
+        _exit(1)
+    }
+
     /// Restarts the program if that was requested, and otherwise returns.
     static func execIfRequested() throws {
         guard isRequested.load(ordering: .sequentiallyConsistent) else { return }

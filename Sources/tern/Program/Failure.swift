@@ -1,4 +1,6 @@
 // The error type of commands, and the helpers that commands share: output, paths, exec and the check for root.
+import System
+import API
 import Glibc
 
 /// An error with a message for the user. The command prints it and exits with 1.
@@ -26,8 +28,15 @@ func printError(_ text: String) { write(text, to: STDERR_FILENO) }
 /// Writes a line to standard output, unbuffered.
 func printLine(_ text: String) { write(text, to: STDOUT_FILENO) }
 
+private func escapingCells(_ line: Substring) -> String {
+    line.split(byte: "\t", omittingEmptySubsequences: false).map { String($0).escapingControls }.joined(separator: "\t")
+}
+
 private func write(_ text: String, to descriptor: Int32) {
-    let bytes = Array((text + "\n").utf8)
+    // Names and messages of users must not command the operator's terminal.
+    let lines: [Substring] = text.split(byte: "\n", omittingEmptySubsequences: false)
+    let shown: String = isatty(descriptor) == 1 ? lines.map(escapingCells).joined(separator: "\n") : text
+    let bytes = Array((shown + "\n").utf8)
     var written = 0
     while written < bytes.count {
         let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

@@ -1,0 +1,44 @@
+// Measures this machine's disk and links for `tern init` and `tern join`, and prints what the figures mean.
+import Glibc
+import NIOCore
+import NIOPosix
+import NetBalancer
+import Operations
+import System
+
+enum HardwareReport {
+    /// Prints the median of three synced writes.
+    static func disk(_ directory: String) throws {
+        let path: String = "\(directory)/sync-probe"
+        let file: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw FileError("open", path) }
+        defer { close(file) }
+        unlink(path)
+        let block: [UInt8] = [UInt8](repeating: 1, count: 4096)
+        let times: [Duration] = try (0..<3).map { _ in
+            try ContinuousClock().measure {
+                guard pwrite(file, block, block.count, 0) == block.count, fdatasync(file) == 0 else {
+                    throw FileError("write", path)
+                }
+            }
+        }
+        printLine(HardwareVerdict.disk(syncSeconds: times.sorted()[1] / .seconds(1)))
+    }
+
+    static func links(to masters: [Backend], from role: ServiceFlags.Role) async {
+        for master in masters {
+            printLine(HardwareVerdict.link(to: master.host, seconds: await roundTrip(to: master), from: role))
+        }
+    }
+
+    /// The kernel's time for the handshake of a new connection; nil without an answer.
+    private static func roundTrip(to master: Backend) async -> Double? {
+        do {
+            let channel: any Channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connectTimeout(.seconds(3)).connect(host: master.host, port: master.port).get()
+            defer { channel.close(promise: nil) }
+            return try await (channel as? any SocketOptionProvider)?.getTCPInfo().map { Double($0.tcpi_rtt) / 1e6 }
+                .get()
+        } catch { return nil }
+    }
+}
