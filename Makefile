@@ -149,3 +149,4 @@ endif
 fuzz: ## long runs of the seeded mutators: FUZZ=n times what make test does
 	$(call quietly,--build-tests)
 	TIMES=$(FUZZ) $(run_tests) --no-parallel --filter FuzzTests
+	TIMES=$(FUZZ) sh scripts/test.sh --filter 'objects that grow'

@@ -80,8 +80,8 @@ final class TestCluster: Sendable {
     func attempt(_ words: String...) throws -> SubprocessResult { try attempt(program: ["kubectl"] + words) }
 
     /// Another client of the cluster, whatever its exit status.
-    func attempt(program words: [String]) throws -> SubprocessResult {
-        try Subprocess.attempt(inFolder(words), environment: environment)
+    func attempt(program words: [String], timeoutSeconds: Int = 120) throws -> SubprocessResult {
+        try Subprocess.attempt(inFolder(words), environment: environment, timeoutSeconds: timeoutSeconds)
     }
 
     /// Starts a program that goes on beside the test. Its output is kept with the hosts' logs.

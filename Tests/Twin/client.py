@@ -36,14 +36,14 @@ class Credentials:
 class Client:
     """One API server. Each thread has a connection of its own."""
 
-    def __init__(self, address: str, credentials: Credentials, kubectl: Path, folder: Path) -> None:
+    def __init__(self, address: str, credentials: Credentials, kubectl: Path, folder: Path, port: int = PORT) -> None:
         context = ssl.create_default_context(cafile=credentials.authority)
         context.load_cert_chain(credentials.certificate, credentials.key)
         self.address, self.context, self.local = address, context, threading.local()
-        self.folder = folder
+        self.folder, self.port = folder, port
         self.may_panic = False
         self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
-        cluster = {"server": f"https://{address}:{PORT}", "certificate-authority": str(credentials.authority)}
+        cluster = {"server": f"https://{address}:{port}", "certificate-authority": str(credentials.authority)}
         user = {"client-certificate": str(credentials.certificate), "client-key": str(credentials.key)}
         (folder / "kubeconfig").write_text(text({
             "apiVersion": "v1", "kind": "Config", "current-context": "twin",
@@ -51,7 +51,7 @@ class Client:
             "contexts": [{"name": "twin", "context": {"cluster": "twin", "user": "twin"}}]}))
 
     def _connect(self, timeout: float | None) -> http.client.HTTPSConnection:
-        return http.client.HTTPSConnection(self.address, PORT, context=self.context, timeout=timeout)
+        return http.client.HTTPSConnection(self.address, self.port, context=self.context, timeout=timeout)
 
     @property
     def connection(self) -> http.client.HTTPSConnection:

@@ -1,0 +1,16 @@
+// Runs Tests/Twin/growth.py: one seed in `make test`, and a fifth of `TIMES` in `make fuzz`.
+import Glibc
+import Testing
+import Worker
+
+extension ClusterTests {
+    @Test func `objects that grow in one namespace leave the others working`() throws {
+        let cluster = try cluster()
+        for seed in 1...max(1, (getenv("TIMES").flatMap { Int(String(cString: $0)) } ?? 1) / 5) {
+            let script = "\(TestCluster.clients)/../../Twin/growth.py"
+            let result = try cluster.attempt(
+                program: ["python3", "-B", script, "--seed", "\(seed)"], timeoutSeconds: 400)
+            try #require(result.status == 0, "\(result.output)")
+        }
+    }
+}

@@ -1,0 +1,221 @@
+"""Grows the size, depth and repetition of objects of every kind and of CEL expressions, from a seed, and sends them to
+the development cluster of the current directory. Meanwhile another namespace's Deployment, Service and policy must
+work, and no master or worker may pass a cap on memory. Cluster-wide kinds, which only administrators write, are dry
+runs."""
+import argparse
+import base64
+import hashlib
+import json
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from random import Random
+
+import kinds
+from bases import BASES
+from client import Client, Credentials
+
+BYTES_MAX = 1_200_000
+MEMORY_MAX = 1 << 30
+# Only a guard against hanging: the run prints how long the neighbour really took.
+PATIENCE_SECONDS = 90
+CEL_STEPS = ["{}.map(a, [a, a])", "{}.map(a, {{a: a}})", "{}.map(a, dyn(a) + dyn(a))", "[{}]", "({} + [1])",
+             "[1, 2, 3].map(b, {})", "['%s'.format([{}])]", "{}.map(a, optional.of([a, a]))"]
+
+
+def kubectl(*words):
+    return subprocess.run(["kubectl", "--kubeconfig=.tern/kubeconfig", *words], capture_output=True, text=True,
+                          timeout=2 * PATIENCE_SECONDS)
+
+
+def connect(folder):
+    config = json.loads(kubectl("config", "view", "--flatten", "--minify", "-o", "json").stdout)
+    fields = config["clusters"][0]["cluster"] | config["users"][0]["user"]
+    files = [folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
+    for file in files:
+        file.write_bytes(base64.b64decode(fields[f"{file.name}-data"]))
+    return Client("127.0.0.1", Credentials(*files), Path("kubectl"), folder, int(Path(".tern/port").read_text()))
+
+
+def places(value, at=()):
+    """Each value's parent and path."""
+    for step in list(value) if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else []:
+        yield value, (*at, step)
+        yield from places(value[step], (*at, step))
+
+
+def distinct(value, number):
+    if isinstance(value, dict):
+        names = ("name", "key", "path", "mountPath", "type", "port", "containerPort")
+        return {key: distinct(each, number) if key in names else each for key, each in value.items()}
+    return f"{value}{number}" if isinstance(value, str) else number + 1 if type(value) is int else value
+
+
+def grow(chance, document):
+    """Changes the document in one place, and says how."""
+    found = [(parent, path) for parent, path in places(document) if isinstance(parent[path[-1]], (list, dict, str))]
+    weights = [6 if isinstance(parent[path[-1]], list) else 1 for parent, path in found]
+    parent, path = chance.choices(found, weights)[0]
+    old = parent[path[-1]]
+    count = min(chance.choice([30, 500, 4000, 30_000]), BYTES_MAX // (len(json.dumps(old)) + 12))
+    if chance.random() < 0.1 or path == ("metadata",):
+        depth, deep = chance.choice([90, 240, 390, 490, 505, 600]), {}
+        for _ in range(depth):
+            deep = {"f:a": deep}
+        document["metadata"]["managedFields"] = [
+            {"manager": "a", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": deep}]
+        return f"depth {depth}"
+    if isinstance(old, str):
+        parent[path[-1]] = chance.choice([old, "$(", "/\u0301", "\r\n"]) * count
+    elif isinstance(old, dict):
+        old.update({f"k{number}": next(iter(old.values()), "a") for number in range(count)})
+    else:
+        is_repeated = chance.random() < 0.3
+        parent[path[-1]] = [each if is_repeated else distinct(each, n) for n in range(count) for each in old[:1]]
+    return f"{'.'.join(map(str, path))} x {count}"
+
+
+def claim(chance):
+    expression, steps = "[1]", chance.sample(CEL_STEPS, 2)
+    for _ in range(chance.choice([5, 20, 40, 200])):
+        expression = chance.choice(steps).format(expression)
+    selectors = [{"cel": {"expression": f"dyn({expression}) == dyn({expression})"}}]
+    request = {"name": "a", "exactly": {"deviceClassName": "growth", "selectors": selectors}}
+    return {"spec": {"devices": {"requests": [request]}}}
+
+
+class Run:
+    def __init__(self, client, seed):
+        self.client, self.chance, self.namespace = client, Random(seed), f"growth-{seed}"
+        self.neighbour = f"neighbour-{seed}"
+        self.sources = [source for source in kinds.sources(client) if source.name != "Custom"]
+        self.chance.shuffle(self.sources)
+        self.stored = 0
+
+    def post(self, version, plural, name, body, namespace="", query=""):
+        root = f"/apis/{version}" if "/" in version else "/api/v1"
+        scope = f"/namespaces/{namespace}" if namespace else ""
+        body = body | {"metadata": (body.get("metadata") or {}) | ({"name": name} if name else {})}
+        return self.client.send("POST", f"{root}{scope}/{plural}{query}", body)
+
+    def create(self, *arguments):
+        answer = self.post(*arguments)
+        assert answer.code == 201, answer
+
+    def prepare(self):
+        labels = {"pod-security.kubernetes.io/enforce": "baseline"}
+        for name in (self.namespace, self.neighbour):
+            self.create("v1", "namespaces", name, {"metadata": {"labels": labels}})
+            self.wait("an account", lambda name=name: kubectl("-n", name, "get", "sa/default").returncode == 0)
+        self.create("v1", "resourcequotas", "pods", {"spec": {"hard": {"pods": "30"}}}, self.namespace)
+        self.create("resource.k8s.io/v1", "deviceclasses", "growth", BASES["DeviceClass"])
+        devices = BASES["ResourceSlice"]["spec"] | {"nodeName": "w1"}
+        self.create("resource.k8s.io/v1", "resourceslices", "growth", {"spec": devices})
+        pod = {"containers": [{"name": "a", "image": "tern.local/tools:1"}], "terminationGracePeriodSeconds": 0}
+        self.create("v1", "pods", "client", {"spec": pod}, self.neighbour)
+
+    def send(self, what, version, plural, name, body, namespace, query=""):
+        # The images do not exist, and no registry is asked for them.
+        for parent, path in list(places(body)):
+            if path[-1] in ("image", "reference") and isinstance(parent[path[-1]], str):
+                parent["imagePullPolicy" if path[-1] == "image" else "pullPolicy"] = "Never"
+        print(f"{plural}/{name}: {what}: ", end="", flush=True)
+        began = time.monotonic()
+        answer = self.post(version, plural, name, body, namespace, query)
+        print(f"{answer.code} in {time.monotonic() - began:.1f} s", flush=True)
+        assert answer.code < 500, str(answer.body)[:500]
+        self.stored += answer.code == 201 and not query
+
+    def step(self, number):
+        example = self.sources[number % len(self.sources)].example(self.chance.randrange(1 << 30))
+        subject = example.subject
+        name = subject.name and kinds.NAMES.get(subject.kind, f"g{number}")
+        where = (subject.api_version, subject.plural, name)
+        namespace = subject.namespace and self.namespace
+        for _ in range(10):
+            document = json.loads(json.dumps(example.manifest(self.chance)))
+            document["metadata"] = {"labels": {"a": "a"}, "annotations": {"a": "a"}}
+            if self.post(*where, document, namespace, "?dryRun=All").code == 201:
+                break
+        is_stored = namespace and subject.kind not in kinds.LIMITING
+        self.send(grow(self.chance, document), *where, document, namespace, "" if is_stored else "?dryRun=All")
+        if number % 8 == 0:
+            name = f"cel{number}"
+            self.send("CEL", "resource.k8s.io/v1", "resourceclaims", name, claim(self.chance), self.namespace)
+            pod = BASES["Pod"]["spec"] | {"resourceClaims": [{"name": "a", "resourceClaimName": name}]}
+            self.send("its user", "v1", "pods", name, {"spec": pod}, self.namespace)
+
+    def wait(self, what, is_done):
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while not is_done():
+            assert time.monotonic() < deadline, f"the neighbour waits in vain for {what}"
+            time.sleep(0.3)
+
+    def check_neighbour(self):
+        began, labels = time.monotonic(), {"app": "web"}
+        spread = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
+                  "labelSelector": {"matchLabels": labels}}
+        pod = {"containers": [{"name": "a", "image": "tern.local/web:1"}], "terminationGracePeriodSeconds": 0,
+               "topologySpreadConstraints": [spread]}
+        template = {"metadata": {"labels": labels}, "spec": pod}
+        self.create("apps/v1", "deployments", "web",
+                    {"spec": {"replicas": 2, "selector": {"matchLabels": labels}, "template": template}}, self.neighbour)
+        self.create("v1", "services", "web", {"spec": {"selector": labels, "ports": [{"port": 80}]}}, self.neighbour)
+        path = f"/apis/apps/v1/namespaces/{self.neighbour}/deployments/web"
+        self.wait("a pod on each node", lambda: self.client.require("GET", path)["status"].get("readyReplicas") == 2)
+        fetch = ("-n", self.neighbour, "exec", "client", "--", "sh", "-c",
+                 "timeout 2 wget -q -O /dev/null http://web && echo open || echo closed")
+        self.wait("its Service", lambda: kubectl(*fetch).stdout == "open\n")
+        policy = {"spec": {"podSelector": {"matchLabels": labels}}}
+        self.create("networking.k8s.io/v1", "networkpolicies", "deny", policy, self.neighbour)
+        self.wait("its policy", lambda: kubectl(*fetch).stdout == "closed\n")
+        return time.monotonic() - began
+
+    def remove(self):
+        result = kubectl("delete", f"ns/{self.namespace}", f"ns/{self.neighbour}", "deviceclass/growth",
+                         "resourceslice/growth", "--ignore-not-found", f"--timeout={PATIENCE_SECONDS}s")
+        assert result.returncode == 0, result.stderr
+
+
+def peaks():
+    """The peak memory of each master and worker of this cluster, by process."""
+    mark = f"tern-{hashlib.sha256(bytes(Path.cwd())).hexdigest()[:6]}-"
+    found = {}
+    for process in Path("/proc").glob("[0-9]*"):
+        try:
+            words = (process / "cmdline").read_bytes().split(b"\0")
+            if words[1:2] in ([b"master"], [b"worker"]) and mark in (process / "cgroup").read_text():
+                found[process.name] = int((process / "status").read_text().split("VmHWM:")[1].split()[0]) << 10
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # It has ended.
+    return found
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--count", type=int, default=1, help="how many seeds; each grows one object of each kind")
+    options = parser.parse_args()
+    sys.setrecursionlimit(5000)
+    processes = set(peaks())
+    assert len(processes) == 5, "it needs the five hosts of a development cluster"
+    with tempfile.TemporaryDirectory() as folder:
+        for seed in range(options.seed, options.seed + options.count):
+            run = Run(connect(Path(folder)), seed)
+            try:
+                run.prepare()
+                for number in range(len(run.sources)):
+                    run.step(number)
+                    assert max(peaks().values()) < MEMORY_MAX, peaks()
+                seconds = run.check_neighbour()
+            finally:
+                run.remove()
+            assert set(peaks()) == processes, "a process has ended"
+            assert run.stored >= 5 and max(peaks().values()) < MEMORY_MAX, (run.stored, peaks())
+            print(f"seed {seed}: {run.stored} stored, neighbour {seconds:.1f} s, peak {max(peaks().values()) >> 20} MiB")
+
+
+if __name__ == "__main__":
+    main()
