@@ -1,5 +1,6 @@
 // Looks at this master's loops once a second, from a thread of its own, since stalled loops may hold all others. It
 // logs their troubles. After a crash or a stall it records a strike, and lets the process go (decision 0040).
+import NIOPosix
 import API
 import KVCore
 import KVReplica
