@@ -11,7 +11,8 @@ import Testing
         var fields: [String: [String]] = [:]
         var type = ""
         for words in try lines("Sources/API/CSchema/definitions.tern").map({ $0.components(separatedBy: "\t") }) {
-            if words[0] == "T" { type = words[1] } else if words[0] == "F" { fields[type, default: []].append(words[1]) }
+            if words[0] == "T" { type = words[1] }
+            if words[0] == "F" { fields[type, default: []].append(words[1]) }
         }
         var described: [String: [String]] = [:]
         var (group, types) = ("", [String]())

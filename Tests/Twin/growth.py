@@ -160,8 +160,8 @@ class Run:
         pod = {"containers": [{"name": "a", "image": "tern.local/web:1"}], "terminationGracePeriodSeconds": 0,
                "topologySpreadConstraints": [spread]}
         template = {"metadata": {"labels": labels}, "spec": pod}
-        self.create("apps/v1", "deployments", "web",
-                    {"spec": {"replicas": 2, "selector": {"matchLabels": labels}, "template": template}}, self.neighbour)
+        spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": template}
+        self.create("apps/v1", "deployments", "web", {"spec": spec}, self.neighbour)
         self.create("v1", "services", "web", {"spec": {"selector": labels, "ports": [{"port": 80}]}}, self.neighbour)
         path = f"/apis/apps/v1/namespaces/{self.neighbour}/deployments/web"
         self.wait("a pod on each node", lambda: self.client.require("GET", path)["status"].get("readyReplicas") == 2)
@@ -214,7 +214,7 @@ def main():
                 run.remove()
             assert set(peaks()) == processes, "a process has ended"
             assert run.stored >= 5 and max(peaks().values()) < MEMORY_MAX, (run.stored, peaks())
-            print(f"seed {seed}: {run.stored} stored, neighbour {seconds:.1f} s, peak {max(peaks().values()) >> 20} MiB")
+            print(f"seed {seed}: {run.stored} stored, neighbour {seconds:.1f} s, {max(peaks().values()) >> 20} MiB")
 
 
 if __name__ == "__main__":

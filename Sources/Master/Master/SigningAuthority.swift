@@ -46,8 +46,8 @@ package enum SigningAuthority {
     package static func signDetached(_ payload: String, keyID: String, key: [UInt8]) -> String {
         let header: String = Base64URL.encode((["alg": "HS256", "kid": .string(keyID)] as JSON).serialized())
         let signed: [UInt8] = Array("\(header).\(Base64URL.encode(payload.utf8))".utf8)
-        return
-            "\(header)..\(Base64URL.encode(HMAC<SHA256>.authenticationCode(for: signed, using: SymmetricKey(data: key))))"
+        let code: HMAC<SHA256>.MAC = HMAC<SHA256>.authenticationCode(for: signed, using: SymmetricKey(data: key))
+        return "\(header)..\(Base64URL.encode(code))"
     }
 
     private static func identity(_ request: CertificateRequest) -> RequestedIdentity {

@@ -6,7 +6,7 @@ package enum HardwareVerdict {
             switch syncSeconds {
             case ..<0.02: "fast"
             case ..<3:
-                "it works, but each write to the API takes about \(PodTraceTable.time(2 * syncSeconds)); an SSD is faster"
+                "it works, but each write to the API takes about \(PodTraceTable.time(2 * syncSeconds))"
             default: "too slow for a master, writes will time out"
             }
         return "The disk syncs in \(PodTraceTable.time(syncSeconds)): \(meaning)."

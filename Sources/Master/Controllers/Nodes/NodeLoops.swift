@@ -94,7 +94,7 @@ struct NodeLoops: ControllerArea {
                 return ReconcileResult(requeueAfter: settings.monitorPeriodMilliseconds)
             }
             let nodes = caches.nodes.all
-            // A renewal whose answer came too late conflicts, reads the Lease and writes again: three turns of the store.
+            // A renewal whose answer came too late conflicts, reads the Lease and writes again: three turns.
             let allowance: Int64 = 3 * options.writeDelay()
             let silences = health.withLock { health in
                 let silences = Dictionary(
