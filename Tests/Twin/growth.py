@@ -5,6 +5,7 @@ runs."""
 import argparse
 import base64
 import hashlib
+import http.client
 import json
 import subprocess
 import sys
@@ -199,6 +200,7 @@ def main():
     parser.add_argument("--count", type=int, default=1, help="how many seeds; each grows one object of each kind")
     options = parser.parse_args()
     sys.setrecursionlimit(5000)
+    http.client._MAXHEADERS = 1000  # Each unknown field gets a warning.
     processes = set(peaks())
     assert len(processes) == 5, "it needs the five hosts of a development cluster"
     with tempfile.TemporaryDirectory() as folder:

@@ -1,8 +1,7 @@
-import API
-
 // Parses an HTTP method and path into group, version, namespace, resource, name, subresource and RBAC verb. It does not
 // check that the resource exists. Authorization and the handlers share this one result, so that a request is never
 // authorized as one thing and executed as another. No I/O.
+import API
 
 /// A request's target, taken apart as upstream's `RequestInfo` does.
 package struct RequestPath: Sendable, Hashable {
