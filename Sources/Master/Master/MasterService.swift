@@ -45,6 +45,10 @@ struct MasterService: HTTPService {
     func admit(
         _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void
     ) {
+        // A returning node has no valid credentials.
+        if head.method == "POST", head.path == NodeKeys.returnPath {
+            return decide(.admitted(party: "system:anonymous", context: nil))
+        }
         server.admit(head, on: eventLoop, decide)
     }
 

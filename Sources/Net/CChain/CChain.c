@@ -33,11 +33,79 @@ static TernChain verdict(int error) {
     }
 }
 
+static int is_in_range(const ASN1_OCTET_STRING *address, const ASN1_OCTET_STRING *range) {
+    int size = ASN1_STRING_length(address);
+    if (ASN1_STRING_length(range) != 2 * size) return 0;
+    const uint8_t *bytes = ASN1_STRING_get0_data(address), *network = ASN1_STRING_get0_data(range);
+    for (int i = 0; i < size; i++) {
+        if ((bytes[i] ^ network[i]) & network[size + i]) return 0;
+    }
+    return 1;
+}
+
+// 1 if a range has the address, 0 if none has it, and -1 if there are no ranges.
+static int find_address(const ASN1_OCTET_STRING *address, STACK_OF(GENERAL_SUBTREE) *subtrees) {
+    int found = -1;
+    for (size_t i = 0; found < 1 && i < sk_GENERAL_SUBTREE_num(subtrees); i++) {
+        GENERAL_NAME *base = sk_GENERAL_SUBTREE_value(subtrees, i)->base;
+        if (base->type == GEN_IPADD) found = is_in_range(address, base->d.iPAddress);
+    }
+    return found;
+}
+
+static void remove_ranges(STACK_OF(GENERAL_SUBTREE) *subtrees) {
+    for (size_t i = sk_GENERAL_SUBTREE_num(subtrees); i-- > 0;) {
+        if (sk_GENERAL_SUBTREE_value(subtrees, i)->base->type != GEN_IPADD) continue;
+        GENERAL_SUBTREE_free(sk_GENERAL_SUBTREE_delete(subtrees, i));
+    }
+}
+
+// BoringSSL gives up at a constraint on IP addresses. This checks those, and then has it check the others.
+static int permits_names(X509 *authority, X509 *certificate) {
+    int has_limits = 0, has_names = 0;
+    NAME_CONSTRAINTS *limits = X509_get_ext_d2i(authority, NID_name_constraints, &has_limits, NULL);
+    if (!limits) return has_limits == -1;
+    GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, &has_names, NULL);
+    int is_permitted = names || has_names == -1;
+    for (size_t i = 0; is_permitted && i < sk_GENERAL_NAME_num(names); i++) {
+        GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        if (name->type != GEN_IPADD) continue;
+        is_permitted = find_address(name->d.iPAddress, limits->permittedSubtrees) != 0
+            && find_address(name->d.iPAddress, limits->excludedSubtrees) != 1;
+    }
+    remove_ranges(limits->permittedSubtrees);
+    remove_ranges(limits->excludedSubtrees);
+    is_permitted = is_permitted && NAME_CONSTRAINTS_check(certificate, limits) == X509_V_OK;
+    GENERAL_NAMES_free(names);
+    NAME_CONSTRAINTS_free(limits);
+    return is_permitted;
+}
+
+// `check_authority` decides such constraints.
+static int defer_constraints(int is_good, X509_STORE_CTX *context) {
+    return is_good || X509_STORE_CTX_get_error(context) == X509_V_ERR_UNSUPPORTED_CONSTRAINT_TYPE;
+}
+
+// BoringSSL takes a trusted certificate for a CA without limits, whatever its extensions say.
+static TernChain check_authority(STACK_OF(X509) *path, size_t position) {
+    X509 *authority = sk_X509_value(path, position);
+    if (!X509_check_ca(authority)) return TernChainUnknownAuthority;
+    if (X509_get_extension_flags(authority) & EXFLAG_CRITICAL) return TernChainRefused;
+    long below = 0, limit = X509_get_pathlen(authority);
+    for (size_t i = 0; i < position; i++) {
+        if (!permits_names(authority, sk_X509_value(path, i))) return TernChainRefused;
+        if (i > 0 && !(X509_get_extension_flags(sk_X509_value(path, i)) & EXFLAG_SI)) below++;
+    }
+    return limit >= 0 && below > limit ? TernChainTooLong : TernChainValid;
+}
+
 // Go decides the purpose by extended key usages alone, accepts "any", and refuses SHA-1 below the root.
 static TernChainResult apply_rules_of_go(STACK_OF(X509) *path) {
     TernChainResult result = {TernChainValid, "", INT64_MAX};
     for (size_t i = 0; i < sk_X509_num(path); i++) {
         X509 *certificate = sk_X509_value(path, i);
+        TernChain limits = i > 0 ? check_authority(path, i) : TernChainValid;
+        if (limits != TernChainValid) return (TernChainResult){limits, "a CA's extensions do not allow this chain", 0};
         if (!(X509_get_extended_key_usage(certificate) & (XKU_SSL_CLIENT | XKU_ANYEKU))) {
             return (TernChainResult){TernChainWrongUsage, "", 0};
         }
@@ -64,6 +132,7 @@ static TernChainResult check(STACK_OF(X509) *chain, X509 *root, int64_t now) {
         // A trusted certificate need not be self-signed.
         X509_STORE_CTX_set_flags(context, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_TRUSTED_FIRST);
         X509_STORE_CTX_set_time_posix(context, 0, now);
+        X509_STORE_CTX_set_verify_cb(context, defer_constraints);
         if (X509_verify_cert(context) == 1) {
             result = apply_rules_of_go(X509_STORE_CTX_get0_chain(context));
         } else {
