@@ -101,13 +101,7 @@ package final class MasterNode: Sendable {
         watchdog = LoopWatchdog(configuration, replica, logger)
         settings.monitor = watchdog.monitor
         if let encryption { settings.plugins = { encryption.health } }
-        var policies = configuration.serviceAccounts.policies(identity, domain: configuration.clusterDomain)
-        policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
-        policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds
-        policies.network = ServiceNetwork(cidr: configuration.serviceNetwork, nodePorts: configuration.nodePorts)
-        policies.hasDynamicAdmission = !configuration.isInSafeMode
-        policies.podSecurity = configuration.podSecurity
-        policies.podSecurityMetrics = PodSecurityMetrics(metrics)
+        var policies = Self.policies(configuration, identity, metrics)
         openIDTokens = OpenIDTokens(
             configuration.access.authentication.issuers, proxy: configuration.access.outboundProxy, group: group,
             logger: logger)
@@ -247,6 +241,19 @@ package final class MasterNode: Sendable {
     }
 
     // MARK: - Settings of the parts
+
+    private static func policies(
+        _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ metrics: MetricsRegistry
+    ) -> PolicyConfiguration {
+        var policies = configuration.serviceAccounts.policies(identity, domain: configuration.clusterDomain)
+        policies.notReadyTolerationSeconds = configuration.notReadyTolerationSeconds
+        policies.unreachableTolerationSeconds = configuration.unreachableTolerationSeconds
+        policies.network = ServiceNetwork(cidr: configuration.serviceNetwork, nodePorts: configuration.nodePorts)
+        policies.hasDynamicAdmission = !configuration.isInSafeMode
+        policies.podSecurity = configuration.podSecurity
+        policies.podSecurityMetrics = PodSecurityMetrics(metrics)
+        return policies
+    }
 
     private static func replicaConfiguration(
         _ configuration: MasterConfiguration, _ identity: ClusterIdentity, _ logger: Logger
