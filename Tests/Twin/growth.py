@@ -163,7 +163,8 @@ class Run:
         template = {"metadata": {"labels": labels}, "spec": pod}
         spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": template}
         self.create("apps/v1", "deployments", "web", {"spec": spec}, self.neighbour)
-        self.create("v1", "services", "web", {"spec": {"selector": labels, "ports": [{"port": 80}]}}, self.neighbour)
+        ports = [{"port": 80, "targetPort": 8080}]
+        self.create("v1", "services", "web", {"spec": {"selector": labels, "ports": ports}}, self.neighbour)
         path = f"/apis/apps/v1/namespaces/{self.neighbour}/deployments/web"
         self.wait("a pod on each node", lambda: self.client.require("GET", path)["status"].get("readyReplicas") == 2)
         fetch = ("-n", self.neighbour, "exec", "client", "--", "sh", "-c",
