@@ -1,4 +1,4 @@
-// What the monitor takes for a stall, and how long it remembers failures.
+// The monitor tells a stall from a wait, and forgets old failures.
 import API
 import Testing
 
