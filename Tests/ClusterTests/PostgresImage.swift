@@ -34,7 +34,7 @@ enum PostgresImage {
             image.add(file: String(file.dropFirst()), try Files.read(file), mode: mode)
         }
         image.add(file: "bin/busybox", try Files.read("/bin/busybox"), mode: 0o755)
-        for applet in ["sh", "rm", "mv", "sleep", "cat"] { image.add(link: "bin/\(applet)", to: "busybox") }
+        for applet in ["sh", "rm", "mv", "sleep", "cat", "timeout"] { image.add(link: "bin/\(applet)", to: "busybox") }
         image.add(file: "etc/passwd", Array("postgres:x:\(user):\(user)::/tmp:/bin/sh\n".utf8))
         return image.archive()
     }

@@ -5,10 +5,12 @@ import Testing
 import Worker
 
 extension ClusterTests {
+    /// A client that waits for the answer of a machine without power gets no reset, so it needs a time limit.
     private static let writer = """
         sleep 1; n=0
         while :; do
-          n=$((n+1)); psql -q -h db -U postgres -c "insert into rows values ($n)" >/dev/null 2>&1 && echo $n || sleep 0.2
+          n=$((n+1))
+          timeout 10 psql -q -h db -U postgres -c "insert into rows values ($n)" >/dev/null 2>&1 && echo $n || sleep 0.2
         done
         """
 
