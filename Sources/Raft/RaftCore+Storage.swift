@@ -116,7 +116,8 @@ extension RaftCore {
     /// Returns the next committed entries to apply, and marks them as handed out.
     mutating func takeCommitted() -> [Entry] {
         guard installingSnapshot == nil, !isApplyingSuspended else { return [] }
-        let bound = settings.appliesBeforeSave ? commitIndex : min(commitIndex, log.durable)
+        // Requests that are under way on a peer whose disk hangs get their answers: a quorum has saved the entries.
+        let bound = settings.appliesBeforeSave || isOutpaced ? commitIndex : min(commitIndex, log.durable)
         guard handedToApply < bound else { return [] }
         let entries = log.slice(from: handedToApply.next, through: bound, bytesMax: settings.applyBytesMax)
         handedToApply = entries.last?.index ?? handedToApply

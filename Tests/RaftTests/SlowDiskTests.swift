@@ -89,4 +89,15 @@ struct SlowDiskTests {
         cluster.run(120)
         #expect(cluster.trailed == [follower])
     }
+
+    @Test func `a follower whose disk hangs applies what the others have committed`() throws {
+        var cluster = SlowCluster(seed: 1)
+        let follower = (try #require(cluster.leader) + 1) % 3
+        cluster.syncTicks[follower] = 100_000
+        cluster.run(40)
+        let committed = cluster.committed
+        #expect(cluster.cores[follower].appliedIndex.rawValue < committed)
+        cluster.run(40)
+        #expect(cluster.cores[follower].appliedIndex.rawValue >= committed)
+    }
 }
