@@ -61,6 +61,23 @@ struct ExpiredCertificateTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a connection does not keep the handshake's verdict that a certificate has expired`(http1: Bool) async throws {
+        let pki = TestPKI.shared
+        let old = try pki.ca.issue(
+            CertificateSpec(commonName: "old", usages: [.client]), now: wallClockSeconds() - 2 * Self.year)
+        try await withServer(tls: try pki.serverTLS(), service: Self.who) { port in
+            let settings = HTTPClientConfiguration(tls: try pki.clientTLS(identity: old))
+            let client = HTTPClient(configuration: settings, group: testGroup)
+            var places: Set<String> = []
+            for _ in 0..<50 where places.count < 2 {
+                places.insert(try await Self.call(client, port, http1: http1).place)
+            }
+            #expect(places.count == 2)
+            await client.shutdown()
+        }
+    }
+
     @Test func `an answer that began while the certificate was valid goes on`() async throws {
         let clock = TestClock()
         let pki = TestPKI.shared

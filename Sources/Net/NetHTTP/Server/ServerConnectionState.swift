@@ -44,7 +44,7 @@ final class ServerConnectionState {
     var clientCertificateFailure: String?
     /// Whether the connection will close soon, so that the client must send further requests on another one.
     var isDraining = false
-    /// Called when the client's certificate expires while the connection is open. The client must reconnect.
+    /// Called when a request finds the client's certificate expired. The client must reconnect.
     var onCertificateExpiry: () -> Void = {}
 
     init(shared: SharedServerState, remoteAddress: String, isSecure: Bool) {
@@ -55,9 +55,14 @@ final class ServerConnectionState {
 
     /// Checks the certificate's expiry on each request, because a connection can outlive it.
     private func checkCertificate() {
-        guard let clientCertificate, clientCertificate.trustedUntil < shared.configuration.clock() else { return }
-        self.clientCertificate = nil
-        clientCertificateFailure = TrustBundle.expired.description
+        if let clientCertificate, clientCertificate.trustedUntil < shared.configuration.clock() {
+            self.clientCertificate = nil
+            clientCertificateFailure = TrustBundle.expired.description
+        }
+        // The handshake's verdict must not last either: this machine's clock may have been wrong.
+        guard let failure = clientCertificateFailure, failure == TrustBundle.expired.description, !isDraining else {
+            return
+        }
         isDraining = true
         onCertificateExpiry()
     }
