@@ -84,6 +84,7 @@ extension Change {
         case .delete(let resource, let target, _): "delete \(resource.resource) \(target.name)"
         case .event(let event): "event \(event.reason): \(event.message)"
         case .inParallel(let list): "many [\(list.map(\.summary).joined(separator: ", "))]"
+        case .apart(let lists): "apart \(lists.map(\.summaries))"
         case .requeue(let milliseconds): "again \(milliseconds)"
         case .require(.alive(let resource, let target)): "require \(resource.resource) \(target.name)"
         case .require(.missing(let resource, let target)): "require no \(resource.resource) \(target.name)"
@@ -105,6 +106,7 @@ extension [Change] {
             switch change {
             case .create(resource, let object): [object]
             case .inParallel(let list): list.created(resource)
+            case .apart(let lists): lists.flatMap { $0.created(resource) }
             default: []
             }
         }

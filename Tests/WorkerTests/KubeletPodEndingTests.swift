@@ -25,6 +25,23 @@ struct PodEndingTests {
         #expect(stage.takeLog().first == "kill c grace 30 podEnds")
     }
 
+    @Test(arguments: [true, false]) func `an evicted replica runs until it is replaced, or for 30 s`(isReplaced: Bool) {
+        var stage = PodStage(testPod(simple))
+        stage.settle()
+        _ = stage.takeLog()
+        var pod = deleted(testPod(simple), at: stage.now, grace: 30)
+        let disruption: JSON = ["type": "DisruptionTarget", "status": "True"]
+        pod["status", "conditions"] = [disruption, Replacement.awaited.condition]
+        stage.life.update(pod, now: stage.now)
+        stage.settle()
+        #expect(stage.takeLog() == [])
+        if isReplaced { pod["status", "conditions"] = [disruption, Replacement.ready.condition] }
+        stage.now += .seconds(isReplaced ? 5 : 30)
+        stage.life.update(pod, now: stage.now)
+        stage.settle()
+        #expect(stage.takeLog().first == "kill c grace 30 podEnds")
+    }
+
     @Test func `a pod that was deleted by force holds its devices until its containers have ended`() {
         var stage = PodStage(testPod(simple))
         stage.settle()

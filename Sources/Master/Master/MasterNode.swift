@@ -411,6 +411,7 @@ package final class MasterNode: Sendable {
         options.writeDelay = { replica.status.writeDelayMilliseconds }
         options.podRanges = configuration.podRanges
         options.nodeLifecycle = configuration.nodeLifecycle
+        options.nodeLifecycle.bootMilliseconds = configuration.nodeLifecycle.startupGracePeriodMilliseconds
         options.settings = configuration.controllers
         return options
     }

@@ -89,6 +89,19 @@ struct DaemonSetTests {
         #expect(changes.summaries.first == "many [delete pods ds-w1]")
     }
 
+    @Test(arguments: [0, 1]) func `a rollout removes the old pod of a node that takes no new one`(surge: Int64) throws {
+        var set = sampleDaemonSet
+        set["spec", "updateStrategy", "rollingUpdate"] = ["maxUnavailable": .int(1 - surge), "maxSurge": .int(surge)]
+        let revision = try revision(of: set)
+        let hash = revision.labels["controller-revision-hash"] ?? ""
+        let pods = [
+            daemon("new", on: "w1", hash: hash, status: readyStatus("10.0.0.1")),
+            daemon("old", on: "w2", hash: "old", status: readyStatus("10.0.0.2"))
+        ]
+        let nodes = [node("w1"), node("w2", taints: [["key": "only", "effect": "NoSchedule"]])]
+        #expect(plan(set, pods, [revision], nodes).summaries.first == "many [delete pods old]")
+    }
+
     @Test func `an undone template raises the old revision`() throws {
         let first = try revision(of: sampleDaemonSet)
         var other = sampleDaemonSet

@@ -42,6 +42,13 @@ private func job(_ name: String, _ end: String? = nil, at start: Int64 = midnigh
 private let minute = 60 * second
 
 @Suite struct CronJobTests {
+    @Test func `a last run in next year does not stop the schedule`() throws {
+        let ahead = cron(status: ["lastScheduleTime": .string(Timestamp.seconds(midnight + 500_000 * minute))])
+        let healed = try #require(
+            CronPlan.changes(ahead, jobs: [], now: midnight + minute).updated(.cronJobs, "status"))
+        #expect(CronPlan.changes(healed, jobs: [], now: midnight + 5 * minute).created(.jobs).count == 1)
+    }
+
     @Test func `a job is made when it is due, named after its time`() throws {
         #expect(CronPlan.changes(cron(), jobs: [], now: midnight + minute).summaries == ["again 240100"])
         let changes = CronPlan.changes(cron(), jobs: [], now: midnight + 5 * minute)

@@ -58,6 +58,7 @@ private struct SetStage {
     private mutating func apply(_ change: Change) {
         switch change {
         case .event(let event): events.append(event.message)
+        case .apart(let lists): for one in lists.joined() { apply(one) }
         case .create(.controllerRevisions, let revision): revisions[revision.name] = revision
         case .update(.controllerRevisions, let revision, _): revisions[revision.name] = revision
         case .delete(.controllerRevisions, let target, _): revisions[target.name] = nil
@@ -261,5 +262,12 @@ private struct SetStage {
         stage.set["spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"] = "Delete"
         stage.round(ready: false)
         #expect(stage.claims["data-web-0"]?.controllerReference?["uid"] == "set-uid")
+    }
+
+    @Test func `a parallel set handles its pods in groups that double`() {
+        var stage = SetStage(["podManagementPolicy": "Parallel", "replicas": 6, "ordinals": ["start": 2]])
+        stage.round()
+        let groups = stage.plan().map { [$0].created(.pods).map(\.name) }.filter { !$0.isEmpty }
+        #expect(groups == [["web-2"], ["web-3", "web-4"], ["web-5", "web-6", "web-7"]])
     }
 }

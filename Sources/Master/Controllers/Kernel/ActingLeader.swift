@@ -110,6 +110,7 @@ package struct ActingLeader: Sendable {
             return ReconcileResult()
         case .requeue(let milliseconds): return ReconcileResult(requeueAfter: milliseconds)
         case .inParallel(let changes): return await slowStart(changes)
+        case .apart(let lists): return await perform(apart: lists)
         case .require(let requirement): return await confirm(requirement)
         case .measure(let observation):
             measure(observation)
@@ -196,7 +197,7 @@ package struct ActingLeader: Sendable {
             }
             try await client.delete(resource, namespace: target.scope, name: target.name, options)
             return ([.gone(resource, target)], target.name)
-        case .event, .requeue, .inParallel, .require, .measure: return ([], "")
+        case .event, .requeue, .inParallel, .apart, .require, .measure: return ([], "")
         }
     }
 

@@ -14,6 +14,8 @@ package enum Change: Sendable, Hashable {
     case event(NewEvent)
     /// Many similar changes, run in parallel: first one, then batches that double while all changes succeed.
     case inParallel([Change])
+    /// Lists of changes that run at the same time. A failure ends only its own list, and then what follows them all.
+    case apart([[Change]])
     /// Reconciles the same key again after this delay.
     case requeue(milliseconds: Int64)
     /// Checks a condition in the API server, because the plan's cache may be stale. If the condition does not hold, the

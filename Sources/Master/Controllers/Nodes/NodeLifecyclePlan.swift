@@ -47,8 +47,11 @@ package struct NodeMemory: Sendable {
 package struct NodeLifecyclePlan: Sendable {
     let options: NodeLifecycleOptions
     let now: Int64
+    /// The nodes that may have lost power together with this master.
+    let booting: Set<String>
 
-    package init(_ options: NodeLifecycleOptions, now: Int64) {
+    package init(_ options: NodeLifecycleOptions, now: Int64, booting: Set<String> = []) {
+        self.booting = booting
         self.options = options
         self.now = now
     }
@@ -175,6 +178,7 @@ package struct NodeLifecyclePlan: Sendable {
             $0.taint.effect == "NoExecute" && ($0.taint.key == Self.notReady || $0.taint.key == Self.unreachable)
         }
         if isTainted { evictionLimiter.exempt(node.name) }
+        if !isTainted, node.ready != "False", booting.contains(node.name) { return false }
         return evictionLimiter.allowsEviction(node.name, in: node.zoneKey, now: now, options)
     }
 

@@ -74,6 +74,7 @@ struct NodeLoops: ControllerArea {
         let options = setup.options
         let memory = Locked(NodeMemory())
         let settings = options.nodeLifecycle
+        let bootEnd: Int64 = MonotonicClock.milliseconds + settings.bootMilliseconds
         return Loop(
             "node-controller", setup,
             seed: {
@@ -105,8 +106,10 @@ struct NodeLoops: ControllerArea {
                 health.forget(seenBefore: steady - settings.gracePeriodMilliseconds) { silences[$0] == nil }
                 return silences
             }
+            let booting: Set<String> =
+                steady < bootEnd ? Set(silences.keys).subtracting(health.withLock { $0.renewed }) : []
             let round = memory.withLock { memory in
-                NodeLifecyclePlan(settings, now: now).round(
+                NodeLifecyclePlan(settings, now: now, booting: booting).round(
                     nodes, &memory, silence: { max(0, (silences[$0] ?? 0) - allowance) },
                     pods: { caches.pods.values("node:\($0)") })
             }
@@ -163,7 +166,10 @@ struct NodeLoops: ControllerArea {
                 }
             case .changed(.added(let object)), .changed(.modified(let object)):
                 let lease = LeaseView(object)
-                health.withLock { $0.observe(lease, now: now) }
+                health.withLock {
+                    $0.observe(lease, now: now)
+                    $0.renewed.insert(lease.name)
+                }
             case .changed(.deleted), .changed(.bookmark), .failed: break
             }
         }

@@ -21,6 +21,9 @@ package struct NodeHealth: Sendable {
     /// Whether a new leader has yet to read the Leases. No node counts as silent meanwhile.
     private var awaitsLeases = false
 
+    /// The nodes whose Lease this process has seen renewed.
+    var renewed: Set<String> = []
+
     package init() {}
 
     /// Restarts the grace period of all nodes. Here and below, `now` is in milliseconds of the monotonic clock.
@@ -64,7 +67,10 @@ package struct NodeHealth: Sendable {
         return max(0, silence(of: node.name, now: now) - max(0, lease - grace))
     }
 
-    package mutating func forget(_ node: String) { (heartbeats[node], leaseMilliseconds[node]) = (nil, nil) }
+    package mutating func forget(_ node: String) {
+        renewed.remove(node)
+        (heartbeats[node], leaseMilliseconds[node]) = (nil, nil)
+    }
 
     /// Forgets those of the names without a recent heartbeat for which `isGone` returns true.
     package mutating func forget(seenBefore time: Int64, where isGone: (String) -> Bool) {

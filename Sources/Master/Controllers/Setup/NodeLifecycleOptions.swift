@@ -8,6 +8,8 @@ package struct NodeLifecycleOptions: Sendable, Hashable {
     package var gracePeriodMilliseconds: Int64 = 8_000
     /// `--node-startup-grace-period`: for nodes that have never posted a status.
     package var startupGracePeriodMilliseconds: Int64 = 60_000
+    /// For so long after this master's start, a node that it has not heard from may be booting, and keeps its pods.
+    package var bootMilliseconds: Int64 = 0
     /// `--node-eviction-rate`: the number of nodes per second, in each zone, whose pods are evicted.
     package var evictionsPerSecond = 0.1
     /// `--secondary-node-eviction-rate`: the eviction rate in a large zone that is partly disrupted.

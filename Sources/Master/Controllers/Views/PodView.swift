@@ -91,6 +91,7 @@ package final class PodView: Sendable {
     let markedForDisruptionAt: Int64?
     /// Whether the pod is being deleted and says that a taint of its node is the reason.
     let isEvictedByTaint: Bool
+    let awaitsReplacement: Bool
 
     package init(_ json: JSON) {
         let spec = json["spec"] ?? .null
@@ -135,6 +136,7 @@ package final class PodView: Sendable {
         programStart = container?["state", "running", "startedAt"]?.string
         isProgramReady = container?["ready"]?.bool ?? false
         isEvictedByTaint = isBeingDeleted && json.condition("DisruptionTarget")?["reason"] == "DeletionByTaintManager"
+        awaitsReplacement = Replacement(of: json) == .awaited
         isEdited = json.generation > 1
         let isActive: Bool = !isBeingDeleted && phase != "Succeeded" && phase != "Failed"
         markedForDisruptionAt = isActive ? Self.disruptionTime(json) : nil

@@ -24,9 +24,10 @@ extension DaemonPlan {
         var unavailable: Int64 = 0
         var available: [PodView] = []
         var oldUnavailable: [PodView] = []
-        for daemonNode in daemonNodes where daemonNode.shouldRun {
-            let hasAvailablePod = daemonNode.alive.contains(where: isAvailable)
+        for daemonNode in daemonNodes where daemonNode.shouldRun || !daemonNode.pods.isEmpty {
+            let hasAvailablePod = daemonNode.alive.count == 1 && daemonNode.alive.contains(where: isAvailable)
             if !hasAvailablePod { unavailable += 1 }
+            guard daemonNode.shouldContinueRunning else { continue }
             guard daemonNode.alive.count == 1, let pod = daemonNode.alive.first, !history.isCurrent(pod) else {
                 continue
             }
@@ -53,6 +54,15 @@ extension DaemonPlan {
             }
         }
         create(on: urgent + candidates.prefix(Int(clamping: max(0, surge - surging))))
+        deleteIrreplaceable()
+    }
+
+    /// Deletes outdated pods on nodes that take no new pod; available ones only while enough others are available.
+    private mutating func deleteIrreplaceable() {
+        let pods: [PodView] = daemonNodes.filter { !$0.shouldRun && $0.shouldContinueRunning && $0.alive.count == 1 }
+            .flatMap { $0.alive }.filter { !history.isCurrent($0) }
+        let spare: Int = daemonNodes.count { $0.alive.contains(where: isAvailable) } - Int(desired)
+        delete(pods.filter { !isAvailable($0) } + pods.filter(isAvailable).prefix(max(0, spare)))
     }
 
     mutating func syncStatus() {

@@ -49,7 +49,12 @@ package struct ReplicaPlan: Sendable {
         let related: [PodView] = object.controllerReference == nil ? [] : activePods + siblings
         if !object.isBeingDeleted { changes += scale(activePods, related: related) }
         changes += status(activePods, terminating: owned.count - activePods.count, failure: failure)
+        guard activePods.count(where: \.isReady) >= wanted else { return changes }
+        let replaced: JSON = ["status": ["conditions": [Replacement.ready.condition]]]
         return changes
+            + owned.filter(\.awaitsReplacement).map {
+                .patch(.pods, Target($0), subresource: "status", .strategic, replaced)
+            }
     }
 
     private var wanted: Int64 { object.number("spec", "replicas", or: 1) }

@@ -43,6 +43,12 @@ package struct CronPlan: Sendable {
         self.now = now
         active = cron["status", "active"]?.elements ?? []
         lastScheduled = cron["status", "lastScheduleTime"]
+        // A clock that was far ahead must not stop the schedule until that day.
+        if let last = Timestamp.milliseconds(lastScheduled?.string ?? ""), last > now + 86_400_000,
+            cron.createdAt <= now
+        {
+            lastScheduled = .string(Timestamp.seconds(now))
+        }
         lastSuccess = cron["status", "lastSuccessfulTime"]
     }
 

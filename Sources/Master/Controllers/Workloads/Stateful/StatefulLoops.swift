@@ -47,7 +47,10 @@ struct StatefulLoops: ControllerArea {
         let result = await leader.perform(changes)
         guard let failure = result.failures.first else { return result }
         if let next = await RevisionOwnership.resolveCollision(result, of: set, .statefulSets, leader) { return next }
-        let followUps = events(about: failure, set) + changes.filter(\.isStatusUpdate)
+        let pruning: [Change] = changes.filter {
+            if case .delete(.controllerRevisions, _, _) = $0 { true } else { false }
+        }
+        let followUps = events(about: failure, set) + changes.filter(\.isStatusUpdate) + pruning
         return followUps.isEmpty ? result : result.merged(with: await leader.perform(followUps))
     }
 

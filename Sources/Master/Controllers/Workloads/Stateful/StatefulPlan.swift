@@ -70,7 +70,8 @@ package struct StatefulPlan: Sendable {
         var plan = StatefulPlan(set, members.filter(ownership.ownsOrAdopts), history, StatefulClaims(set, claim), now)
         if !set.isBeingDeleted { plan.run(current, update) }
         let status = plan.status(current, update)
-        return status.requeues + plan.changes + status.changes + (set.isBeingDeleted ? [] : history.surplus(pods))
+        return status.requeues + plan.changes + status.changes
+            + (set.isBeingDeleted ? [] : history.surplus(plan.all.map(\.pod)))
     }
 
     private init(_ set: JSON, _ pods: [PodView], _ history: StatefulHistory, _ claims: StatefulClaims, _ now: Int64) {
@@ -112,25 +113,32 @@ package struct StatefulPlan: Sendable {
     /// Creates the missing pods and repairs the existing ones. Returns false if an ordered StatefulSet must wait for a
     /// pod before it does anything else.
     private mutating func syncReplicas(_ current: JSON, _ update: JSON) -> Bool {
+        let earlier: [Change] = exchange(&changes, with: [])
+        var lists: [(index: Int64, changes: [Change])] = []
+        defer { changes = earlier + (isOrdered ? lists.flatMap { $0.changes } : Self.batches(lists)) }
         var next = range.lowerBound
         var created = 0
-        for member in replicas {
-            while next < member.ordinal && created < Self.burstMax {
+        for member in replicas.map(Optional.some) + [nil] {
+            while next < member?.ordinal ?? range.upperBound && created < Self.burstMax {
                 create(next, current, update)
+                lists.append((next - range.lowerBound, exchange(&changes, with: [])))
                 if isOrdered { return false }
                 created += 1
                 next += 1
             }
+            guard let member else { break }
             next = member.ordinal + 1
-            if !syncPod(member) && isOrdered { return false }
-        }
-        while next < range.upperBound && created < Self.burstMax {
-            create(next, current, update)
-            if isOrdered { return false }
-            created += 1
-            next += 1
+            let isSettled: Bool = syncPod(member)
+            lists.append((member.ordinal - range.lowerBound, exchange(&changes, with: [])))
+            if !isSettled && isOrdered { return false }
         }
         return true
+    }
+
+    /// Groups the pods of a parallel set by 1, 2, 4 and so on. A refused pod holds back only the later groups.
+    private static func batches(_ lists: [(index: Int64, changes: [Change])]) -> [Change] {
+        Dictionary(grouping: lists.filter { !$0.changes.isEmpty }) { ($0.index + 1).leadingZeroBitCount }
+            .sorted { $0.key > $1.key }.map { .apart($0.value.map { $0.changes }) }
     }
 
     /// Deletes a finished pod, or repairs the labels and claims of a live one. Returns false if an ordered
@@ -248,7 +256,8 @@ package struct StatefulPlan: Sendable {
             expected = member.ordinal
             if member.revision != revision && !member.pod.isBeingDeleted {
                 delete(member)
-                deletedCurrent += 1
+                // The deletion does not happen if the creation of a missing pod is refused.
+                if replicas.count == range.count { deletedCurrent += 1 }
                 if !isFree { budget -= 1 }
             } else if isOneAtATime && !isAvailable(member.pod) {
                 return
