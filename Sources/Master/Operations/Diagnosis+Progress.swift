@@ -17,20 +17,27 @@ extension Diagnosis {
     static func loops(_ masters: [MasterFacts]) -> [Finding] {
         var seen: Set<JSON> = []
         let troubles: [JSON] = masters.flatMap { $0.loops }.filter { seen.insert($0).inserted }
-        return LoopMonitor.Trouble.Kind.allCases.flatMap { (kind: LoopMonitor.Trouble.Kind) -> [Finding] in
-            let (verb, remedy): (String, String) =
-                switch kind {
-                case .failing: ("keeps failing on", "remove that cause; the loop tries again by itself")
-                case .stalled: ("stands still on", "wait: its master gives way after --stall-timeout")
-                case .setAside:
-                    ("has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
-                }
-            return troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
-                obstacle(
-                    $0["loop"]?.string ?? "", "it \(verb) \($0["object"]?.string ?? ""): \($0["reason"]?.string ?? "")",
-                    remedy: remedy)
+        let unknown: [Finding] = masters.compactMap { (master: MasterFacts) -> Finding? in
+            master.loopsError.map {
+                obstacle("master \(master.name)", "the state of its loops is unknown: \($0)", remedy: "ask again")
             }
         }
+        return unknown
+            + LoopMonitor.Trouble.Kind.allCases.flatMap { (kind: LoopMonitor.Trouble.Kind) -> [Finding] in
+                let (verb, remedy): (String, String) =
+                    switch kind {
+                    case .failing: ("keeps failing on", "remove that cause; the loop tries again by itself")
+                    case .stalled: ("stands still on", "wait: its master gives way after --stall-timeout")
+                    case .setAside:
+                        ("has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
+                    }
+                return troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
+                    obstacle(
+                        $0["loop"]?.string ?? "",
+                        "it \(verb) \($0["object"]?.string ?? ""): \($0["reason"]?.string ?? "")",
+                        remedy: remedy)
+                }
+            }
     }
 
     static func webhooks(_ masters: [MetricsText], now: Double) -> [Finding] {

@@ -30,6 +30,8 @@ package struct MasterFacts: Sendable {
     /// The body of `/readyz` when that is not 200.
     package var unready: String?
     package var version: String?
+    /// Why `loops` is unknown.
+    package var loopsError: String?
     /// The `loops` of `/tern/status`.
     package var loops: [JSON] = []
     /// The difference between this master's clock and the local clock, if it was measured.
@@ -147,7 +149,7 @@ package enum Diagnosis {
         let subject = "master \(master.name)"
         let restartCommand = environment.restartCommand(.master, name: master.name, address: master.host)
         var findings: [Finding] = []
-        if let clock = master.clock?.trouble {
+        if let clock = master.clock?.trouble(beside: "\(master.name)'s") {
             findings.append(Finding(subject, clock, remedy: "on the machine that is wrong: \(ClockDifference.remedy)"))
         }
         guard let metrics = master.metrics else {

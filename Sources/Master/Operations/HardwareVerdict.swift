@@ -12,9 +12,8 @@ package enum HardwareVerdict {
         return "The disk syncs in \(PodTraceTable.time(syncSeconds)): \(meaning)."
     }
 
-    /// `seconds` is the round trip; nil if the master has not answered.
-    package static func link(to master: String, seconds: Double?, from role: ServiceFlags.Role) -> String {
-        guard let seconds else { return "The link to \(master) is not measured: no answer." }
+    /// `seconds` is the round trip.
+    package static func link(to master: String, seconds: Double, from role: ServiceFlags.Role) -> String {
         let meaning: String =
             switch (role, seconds) {
             case (_, ..<0.02): "near"

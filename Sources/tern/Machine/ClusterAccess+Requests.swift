@@ -93,10 +93,14 @@ extension ClusterAccess.Connection {
             if metrics.status == 200 { facts.metrics = MetricsText(String(buffer: metrics.body)) }
             let ready = try await client.raw("GET", "/readyz")
             if ready.status != 200 { facts.unready = String(buffer: ready.body) }
-            facts.loops = try await fetchJSON("/tern/status", "its status")["loops"]?.elements ?? []
+
             let version = try await client.raw("GET", "/version")
             facts.version = try JSON.parse(Array(version.body.readableBytesView))["gitVersion"]?.string
         } catch { facts.metrics = nil }
+        guard facts.metrics != nil else { return facts }
+        do { facts.loops = try await fetchJSON("/tern/status", "its status")["loops"]?.elements ?? [] } catch {
+            facts.loopsError = "\(error)"
+        }
         return facts
     }
 

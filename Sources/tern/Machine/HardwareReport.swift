@@ -27,18 +27,18 @@ enum HardwareReport {
 
     static func links(to masters: [Backend], from role: ServiceFlags.Role) async {
         for master in masters {
-            printLine(HardwareVerdict.link(to: master.host, seconds: await roundTrip(to: master), from: role))
+            do {
+                printLine(HardwareVerdict.link(to: master.host, seconds: try await roundTrip(to: master), from: role))
+            } catch { printLine("The link to \(master.host) is not measured: \(error)") }
         }
     }
 
-    /// The kernel's time for the handshake of a new connection; nil without an answer.
-    private static func roundTrip(to master: Backend) async -> Double? {
-        do {
-            let channel: any Channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .connectTimeout(.seconds(3)).connect(host: master.host, port: master.port).get()
-            defer { channel.close(promise: nil) }
-            return try await (channel as? any SocketOptionProvider)?.getTCPInfo().map { Double($0.tcpi_rtt) / 1e6 }
-                .get()
-        } catch { return nil }
+    /// The kernel's time for the handshake of a new connection.
+    private static func roundTrip(to master: Backend) async throws -> Double {
+        let channel: any Channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connectTimeout(.seconds(3)).connect(host: master.host, port: master.port).get()
+        defer { channel.close(promise: nil) }
+        guard let socket = channel as? any SocketOptionProvider else { throw ChannelError.operationUnsupported }
+        return try await socket.getTCPInfo().map { Double($0.tcpi_rtt) / 1e6 }.get()
     }
 }

@@ -23,11 +23,14 @@ package struct ClockDifference: Hashable, Sendable {
     }
 
     /// A message that describes the difference; nil if it is within `toleranceSeconds`.
-    package var trouble: String? {
+    package var trouble: String? { trouble(beside: "the masters'") }
+
+    /// `clock` says whose clock the server's is.
+    package func trouble(beside clock: String) -> String? {
         guard abs(localTime - serverTime) > Self.toleranceSeconds else { return nil }
         let distance = Timestamp.humanDuration(abs(localTime - serverTime))
         let direction = localTime < serverTime ? "behind" : "ahead of"
-        return "this machine's clock is \(distance) \(direction) the masters': it says "
+        return "this machine's clock is \(distance) \(direction) \(clock): it says "
             + Timestamp.text(localTime)
     }
 }
