@@ -45,8 +45,10 @@ struct MasterService: HTTPService {
     func admit(
         _ head: HTTPRequest, on eventLoop: any EventLoop, _ decide: @escaping @Sendable (HTTPAdmission) -> Void
     ) {
-        // A returning node has no valid credentials.
-        if head.method == "POST", head.path == NodeKeys.returnPath {
+        // A returning node has no valid credentials, so only a small body is taken.
+        if head.method == "POST", head.path == NodeKeys.returnPath,
+            let bytes = head.header("content-length").flatMap({ Int($0) }), bytes <= ReturningNodes.certificateBytesMax
+        {
             return decide(.admitted(party: "system:anonymous", context: nil))
         }
         server.admit(head, on: eventLoop, decide)

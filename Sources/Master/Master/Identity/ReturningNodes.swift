@@ -6,7 +6,7 @@ import NetPKI
 
 struct ReturningNodes: Sendable {
     private static let prefix: String = "system:node:"
-    private static let certificateBytesMax: Int = 16 << 10
+    static let certificateBytesMax: Int = 16 << 10
 
     let authority: CertificateAuthority
     let client: any ObjectClient
@@ -29,7 +29,7 @@ struct ReturningNodes: Sendable {
         do {
             _ = try await client.get(.nodes, namespace: nil, name: name)
             lease = try await client.get(.leases, namespace: "kube-node-lease", name: name)
-        } catch { throw error.isNotFound ? Self.refusal("the node \(name) was deleted") : error }
+        } catch { throw error.isNotFound ? Self.refusal("the Node \(name) or its Lease was deleted") : error }
         guard let heard = lease["spec", "renewTime"]?.string.flatMap(Timestamp.parse), Double(old.notBefore) <= heard,
             heard <= Double(old.notAfter)
         else {

@@ -60,7 +60,9 @@ final class StrikeTask: LeaderTask {
             sighting = first
             if strike.setsAside ? first.version == version : .now < first.time + .seconds(86_400) { return }
         }
-        _ = try await replica.propose(Txn(success: [.delete(strike.key)]), fence: term.number)
+        // A master may have added a strike meanwhile.
+        let isUnchanged: Compare = Compare(range: KeyRange(strike.key), .equal, .value(strike.value))
+        _ = try await replica.propose(Txn(compares: [isUnchanged], success: [.delete(strike.key)]), fence: term.number)
     }
 
     /// The item's object, or the namespace kube-system for the keys of other loops; nil if the object is gone.

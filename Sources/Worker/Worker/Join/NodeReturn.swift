@@ -44,6 +44,7 @@ struct NodeReturn: Sendable {
         guard signer.notAfter < wallClockSeconds() else { return }
         let unverified: ClientTLS = try ClientTLS(trustRootsPEM: nil, skipsVerification: true)
         let offered: String = String(buffer: try await send("GET", NodeJoin.authorityPath, to: master, unverified).body)
+        guard try PrivateFile.read(files.authority) == own else { return }
         guard let extended = try TrustBundle(pem: own).extended(by: try TrustBundle(pem: offered)) else {
             throw WorkerError("the cluster's CA has expired too: run 'tern keys extend' on a master")
         }
