@@ -35,7 +35,7 @@ package enum AtomicWriter {
         if let oldVersion, hasSameContent(files, volume, oldVersion) { return false }
         let version = "..\(stamp)"
         // `.refused` makes a symbolic link in the path an error, and `making` is the mode of missing directories.
-        let target = try volume.directory(version, links: .refused, making: 0o755)
+        let target = try volume.directory(version, links: .refused, making: group == nil ? 0o755 : 0o2755)
         for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeFile(name, file, target, group) }
         // Replacing the link `..data` switches all files to the new version at once.
         try volume.link(version, at: "..data")
@@ -69,14 +69,15 @@ package enum AtomicWriter {
     )
         throws(FileError)
     {
-        let folder = try target.directory(Files.parent(of: name), links: .refused, making: 0o755)
+        let folder = try target.directory(
+            Files.parent(of: name), links: .refused, making: group == nil ? 0o755 : 0o2755)
         try folder.write(
             file.bytes, to: Files.lastComponent(name), mode: mode_t(file.mode), user: file.user, group: group)
     }
 
     /// Links each top-level name to its counterpart under `..data`, and removes names that are no longer projected.
     private static func linkTopLevelNames(_ names: some Sequence<String>, _ volume: TenantDirectory) throws(FileError) {
-        let topLevelNames = Set(names.map { String($0.prefix { $0 != "/" }) })
+        let topLevelNames = Set(names.compactMap { $0.pathSteps.first })
         for topLevelName in topLevelNames.sorted() where volume.readLink(topLevelName) != "..data/" + topLevelName {
             try volume.link("..data/" + topLevelName, at: topLevelName)
         }

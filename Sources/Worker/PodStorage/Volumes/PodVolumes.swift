@@ -107,7 +107,9 @@ package struct PodVolumes: Sendable {
         let path = directory(pod.uid, kind, name)
         try Files.makeDirectory(path)
         // Keep secrets and tokens in memory, so that they are not written to the disk.
-        if (kind == "secret" || kind == "projected") && !Files.isMountPoint(path) {
+        // A downward API volume that has files on the disk stays there: running containers have it mounted.
+        let isNewDownward: Bool = try kind == "downward-api" && Files.list(path).isEmpty
+        if (kind == "secret" || kind == "projected" || isNewDownward) && !Files.isMountPoint(path) {
             try Files.mountTmpfs(at: path, sizeBytes: nil)
         }
         try await project(volume, at: path, pod, facts, group)
