@@ -157,4 +157,49 @@ struct TwinFindingTests {
             #expect(list.body["items"]?.elements.map(\.name) == ["a"])
         }
     }
+
+    @Test func `a claim with a class of attributes only in its status can be released`() async throws {
+        try await withServer { server in
+            let claims = "\(core)/persistentvolumeclaims"
+            let spec: JSON = ["accessModes": ["ReadWriteOnce"], "resources": ["requests": ["storage": "1Gi"]]]
+            var claim = try server.json("POST", claims, body: ["metadata": ["name": "c"], "spec": spec]).body
+            claim["status", "currentVolumeAttributesClassName"] = "fast"
+            claim = try server.json("PUT", "\(claims)/c/status", body: claim).body
+            claim["metadata", "finalizers"] = nil
+            #expect(try server.json("PUT", "\(claims)/c", body: claim).status == 200)
+        }
+    }
+
+    @Test func `OpenAPI tells kubectl that it may send strategic patches`() async throws {
+        try await withServer { server in
+            let item = try server.json("GET", "/openapi/v3/api/v1").body["paths", "/api/v1/nodes/{name}"]
+            #expect(item?["patch", "requestBody", "content"]?["application/strategic-merge-patch+json"] != nil)
+        }
+    }
+
+    @Test func `a second deletion leaves a namespace's finalizers`() async throws {
+        try await withServer { server in
+            #expect(try server.json("POST", "/api/v1/namespaces", body: ["metadata": ["name": "n"]]).status == 201)
+            for policy in ["Foreground", "Background"] {
+                let answer = try server.json("DELETE", "/api/v1/namespaces/n?propagationPolicy=\(policy)")
+                #expect(answer.body.finalizers == ["foregroundDeletion"])
+            }
+        }
+    }
+
+    @Test func `a schema with an unsupported keyword does not escape the structural check`() async throws {
+        try await withServer { server in
+            let version: JSON = [
+                "name": "v1", "served": true, "storage": true, "schema": ["openAPIV3Schema": ["$schema": "a"]]
+            ]
+            let spec: JSON = [
+                "group": "example.com", "scope": "Cluster", "names": ["plural": "as", "kind": "A"],
+                "versions": [version]
+            ]
+            let answer = try server.json(
+                "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+                body: ["metadata": ["name": "as.example.com"], "spec": spec])
+            #expect(answer.body["message"]?.string?.contains("$schema is not supported") == true)
+        }
+    }
 }

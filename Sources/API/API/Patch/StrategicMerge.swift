@@ -121,7 +121,7 @@ struct StrategicMerge {
             let kept = object.members.filter { !$0.key.hasPrefix("$") && !$0.value.isNull }
             return .object(
                 JSONObject(uniqueMembers: kept.map { .init(key: $0.key, value: withoutDirectives($0.value)) }))
-        case .array(let values): return .array(values.map(withoutDirectives))
+        case .array(let values): return .array(values.filter { $0["$patch"] == nil }.map(withoutDirectives))
         default: return value
         }
     }

@@ -69,6 +69,7 @@ struct TypeCheck {
             currentPath.append(.field(member.key))
             let value = try checkValue(member.value, field.type, field, schema)
             currentPath.removeLast()
+            if currentPath.count > 1, member.key == "managedFields", value == [] { continue }
             if !Self.isOmittedAsEmpty(value, field) { members.append(.init(key: member.key, value: value)) }
         }
         return JSONObject(uniqueMembers: members)
@@ -118,6 +119,8 @@ struct TypeCheck {
             var nested = TypeCheck(table: table)
             nested.currentPath = currentPath
             return .object(try nested.checkObject(inner, table.type(id)))
+        case (.either(_, .flag), _) where json.bool == nil:
+            throw DecodeError(message: "boolean or JSON schema expected")
         case (.raw, _), (.either, _), (.string, .string), (.bool, .bool), (.double, .int), (.double, .double):
             return json
         case (.int32, .int(let number)):

@@ -74,6 +74,13 @@ enum OpenAPIPaths {
         if action == "create" || action == "update" {
             json["requestBody"] = ["content": ["*/*": ["schema": OpenAPISchemas.reference(definition)]]]
         }
+        // From these types kubectl learns that it can merge lists by this document, also those that are new to it.
+        if action == "patch" {
+            let types: [String] = ["apply-patch+yaml", "json-patch+json", "merge-patch+json"]
+            for type in types + (resource.custom == nil ? ["strategic-merge-patch+json"] : []) {
+                json["requestBody", "content", "application/\(type)"] = ["schema": ["type": "object"]]
+            }
+        }
         return json
     }
 

@@ -107,7 +107,7 @@ enum OpenAPIv2 {
         converted["parameters"] = .array(parameterList)
         let responseSchema = json["responses", "200", "content", "application/json"]?["schema"] ?? [:]
         converted["responses"] = ["200": ["description": "OK", "schema": convertSchema(responseSchema)]]
-        converted["consumes"] = ["*/*"]
+        converted["consumes"] = .array((json["requestBody", "content"]?.object?.keys ?? ["*/*"]).map { .string($0) })
         converted["produces"] = ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"]
         return converted
     }

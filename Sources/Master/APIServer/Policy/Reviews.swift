@@ -100,7 +100,7 @@ extension Reviews {
         throws(StatusError) -> JSON
     {
         let spec = object["spec"] ?? [:]
-        try validate(spec, needsUser: user == nil, namespace: namespace)
+        try validate(spec, metadata: object["metadata"], needsUser: user == nil, namespace: namespace)
         let selectors = ReviewSelectors(spec["resourceAttributes"] ?? .null)
         let attributes = Self.attributes(spec, selectors, user: user ?? Self.user(spec))
         let decision = access.authorizer.authorize(attributes, reader: reader)
@@ -119,7 +119,7 @@ extension Reviews {
         ]
     }
 
-    private func validate(_ spec: JSON, needsUser: Bool, namespace: String?) throws(StatusError) {
+    private func validate(_ spec: JSON, metadata: JSON?, needsUser: Bool, namespace: String?) throws(StatusError) {
         var issues = Issues()
         let resource = spec["resourceAttributes"].flatMap { $0.isNull ? Optional<JSON>.none : $0 }
         let nonResource = spec["nonResourceAttributes"].flatMap { $0.isNull ? Optional<JSON>.none : $0 }
@@ -137,10 +137,19 @@ extension Reviews {
         if needsUser && (spec["user"]?.string ?? "").isEmpty && (spec["groups"]?.elements ?? []).isEmpty {
             issues.invalid("spec.user", "", "at least one of user or group must be specified")
         }
+        // Kubernetes clears these before it looks.
+        let cleared: Set<String> = [
+            "namespace", "managedFields", "uid", "selfLink", "creationTimestamp", "deletionTimestamp",
+            "deletionGracePeriodSeconds"
+        ]
+        if !cleared.isSuperset(of: metadata?.object?.keys ?? []) {
+            issues.invalid(
+                "metadata", metadata, namespace == nil ? "must be empty" : "must be empty except for namespace")
+        }
         if let resource { ReviewSelectors.validate(resource, &issues) }
         let requestedNamespace = resource?["namespace"]?.string ?? ""
         if let namespace {
-            if requestedNamespace != namespace {
+            if resource != nil, requestedNamespace != namespace {
                 issues.invalid(
                     "spec.resourceAttributes.namespace", .string(requestedNamespace), "must match metadata.namespace")
             }

@@ -104,6 +104,9 @@ extension Removal {
         if Set(wanted) != Set(stored.finalizers) { object["metadata", "finalizers"] = Self.finalizerList(wanted) }
         let hasFinalizers = !Self.hasNoFinalizers(object)
         if stored.isBeingDeleted {
+            if Self.isNamespace(stored), stored["spec", "finalizers"]?.elements.isEmpty == false {
+                return .unchanged(stored)
+            }
             return decideRepeated(stored, object, grace: grace, hasFinalizers: hasFinalizers, now: now)
         }
         if grace == 0 && !hasFinalizers {

@@ -47,8 +47,11 @@ extension ResourceStore {
         guard kind == expectedKind else {
             throw Status.badRequest("\(kind.kind) in version \(Go.quote(kind.version)) does not match the request path")
         }
-        if !(config["metadata", "managedFields"]?.elements ?? []).isEmpty {
+        if config["metadata", "managedFields"]?.array != nil {
             throw Status.badRequest("metadata.managedFields must be nil")
+        }
+        if !config.resourceVersion.isEmpty, UInt64(config.resourceVersion) == nil {
+            throw Status.badRequest("metadata.resourceVersion must be a number: \(Go.quote(config.resourceVersion))")
         }
         try checkName(config, call)
         config["metadata", "name"] = .string(call.name)

@@ -31,7 +31,8 @@ extension ResourceStore {
                 parent = reader.get(call.gvr, namespace: call.namespace, name: call.name)
                 if parent == nil { throw Status.notFound(call.gvr, call.name) }
             }
-            let (posted, notes) = try admitPosted(call, .create, object, view)
+            let (unique, duplicates) = OwnerReferences.unique(object, verb: "create")
+            let (posted, notes) = try admitPosted(call, .create, unique, view)
             guard
                 let answer = try policy.reviews.create(
                     call.attributes, posted, parent: parent, reader: reader, now: call.consultation.now(now))
@@ -39,7 +40,7 @@ extension ResourceStore {
                 throw Status.methodNotAllowed()
             }
             return .answer(
-                WriteOutcome(object: answer, warnings: call.warnings + notes.warnings, isCreated: true),
+                WriteOutcome(object: answer, warnings: call.warnings + duplicates + notes.warnings, isCreated: true),
                 notes.annotations)
         }
     }

@@ -76,7 +76,7 @@ extension ResourceStore {
         var object = original
         // The path is `spec.replicas`, or a custom resource's `specReplicasPath`.
         object.setValue(.int(replicas), at: Scale.replicas(call.resource))
-        return object
+        return call.resource.custom?.converted(object) ?? object
     }
 }
 

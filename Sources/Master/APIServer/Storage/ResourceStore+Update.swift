@@ -54,7 +54,11 @@ extension ResourceStore {
         let kind: GroupVersionKind = originalCall.resource.kind
         let old: JSON = schema.withZeroFields(stored, as: kind)
         let isWholeObject: Bool = originalCall.subresource.isEmpty && originalCall.fieldSubresource == nil
-        let (call, requested) = try adaptedToDefinition(originalCall, newObject, view)
+        // An autoscaler of v1 repeats a part of its status in an annotation.
+        let written: JSON =
+            originalCall.subresource == "status"
+            ? StoredForm.fromStorageVersion(StoredForm.toStorageVersion(newObject), as: kind) : newObject
+        let (call, requested) = try adaptedToDefinition(originalCall, written, view)
         let behavior = behavior(call)
         try checkPreconditions(call, old: old, requested, behavior)
         let (object, duplicateWarnings) = OwnerReferences.unique(requested, verb: call.attributes.verb)
@@ -86,7 +90,8 @@ extension ResourceStore {
         // Allocates, for example, a Service's addresses. It adds conditions to `write.guards` and further writes to
         // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
-        write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
+        if call.subresource.isEmpty { write.warnings += behavior.warnings(write) }
+        write.warnings += policy.admission.warnings(write, reader: reader)
         // A binding or an eviction leaves `managedFields` unchanged.
         let owners = owners(after: call, from: old, to: isServerBuilt ? old : object)
         let charge = try quotaCharge(write, view)
@@ -156,6 +161,10 @@ extension ResourceStore {
     ) throws(StatusError) {
         let uid = new.uid
         if !uid.isEmpty && uid != old.uid {
+            // Tern's controllers and kubelets take a conflict for "the object was replaced".
+            if call.attributes.verb == "patch", call.subresource.isEmpty, !call.isInProcess {
+                try Self.checkIdentity(new, old, call)
+            }
             let key = "/registry/\(call.gvr.resource)/\(call.namespace.map { $0 + "/" } ?? "")\(call.name)"
             throw Status.conflict(
                 call.gvr, call.name,

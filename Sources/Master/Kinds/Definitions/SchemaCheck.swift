@@ -65,7 +65,7 @@ struct SchemaCheck {
 extension SchemaCheck {
     private static let types = ["array", "boolean", "integer", "number", "object", "string"]
     private static let unsupportedFields = [
-        "id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"
+        "id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref", "$schema"
     ]
 
     private mutating func validateNode(_ node: JSON?, _ path: FieldPath, _ context: Context) {

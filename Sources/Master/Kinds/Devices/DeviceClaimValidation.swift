@@ -128,6 +128,7 @@ struct DeviceClaimValidation {
             DriverNames.check(result[text: "driver"], at: place["driver"], &issues)
             DeviceNames.validatePoolName(result[text: "pool"], at: place["pool"], &issues)
             issues.invalid(place["device"], .string(device), Names.label(device))
+            ResourceSliceKind.validateBindingConditions(result, at: place, &issues)
         }
         for (index, configuration) in devices[list: "config"].enumerated() {
             let place: FieldPath = path["devices"]["config"][index]

@@ -77,7 +77,7 @@ struct ResourceSliceKind: StoredKind {
         }
     }
 
-    private func validateBindingConditions(_ device: JSON, at path: FieldPath, _ issues: inout Issues) {
+    static func validateBindingConditions(_ device: JSON, at path: FieldPath, _ issues: inout Issues) {
         let fields: [String] = ["bindingConditions", "bindingFailureConditions"]
         var seen: Set<JSON> = []
         for (field, other) in zip(fields, fields.reversed()) {
@@ -144,7 +144,7 @@ struct ResourceSliceKind: StoredKind {
         for entry in capacity where entry.value.has("requestPolicy") && device["allowMultipleAllocations"] != true {
             issues.forbidden(path["capacity"].key(entry.key)["requestPolicy"], "allowMultipleAllocations must be true")
         }
-        validateBindingConditions(device, at: path, &issues)
+        Self.validateBindingConditions(device, at: path, &issues)
         let uses: [JSON] = device[list: "consumesCounters"]
         for (index, use) in uses.enumerated() {
             validateCounters(use, named: "counterSet", at: path["consumesCounters"][index], &issues)

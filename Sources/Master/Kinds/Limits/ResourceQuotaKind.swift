@@ -8,6 +8,17 @@ struct ResourceQuotaKind: StoredKind {
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
 
+    func warnings(_ write: WriteRequest) -> [String] {
+        guard write.old == nil, let hard = write.object["spec", "hard"] else { return [] }
+        return ["cpu", "memory", "storage", "ephemeral-storage"].compactMap { (resource: String) -> String? in
+            let isShort: Bool = !hard.has("requests.\(resource)") && !resource.hasSuffix("storage")
+            let name: String = isShort ? resource : "requests.\(resource)"
+            guard let request = Quantity(hard[name]), let limit = Quantity(hard["limits.\(resource)"]), request > limit
+            else { return nil }
+            return "ResourceQuota \(name) (\(request.text)) should be less than limits.\(resource) (\(limit.text))"
+        }
+    }
+
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         Self.validateAmounts(spec["hard"], at: "spec.hard", &issues)

@@ -130,7 +130,7 @@ enum AutoscalerValidation {
         if !metric.has(expectedField) {
             issues.required(path[expectedField], "must populate information for the given metric source")
         }
-        if setSources.count == 1 && setSources.first?.field == expectedField { return }
+        if setSources.count == 1 { return }
         for (name, _) in setSources where name != expectedField {
             issues.forbidden(path[name], "must populate the given metric source only")
         }

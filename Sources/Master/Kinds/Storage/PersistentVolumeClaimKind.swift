@@ -21,6 +21,10 @@ struct PersistentVolumeClaimKind: StoredKind {
     /// Reconciles `dataSource` and `dataSourceRef`, which have the same meaning. The old field supports only claims and
     /// snapshots; upstream silently drops anything else from it.
     private static func syncDataSources(_ spec: inout JSON, old: JSON?) {
+        // Sources in other namespaces are off by default in Kubernetes.
+        if spec["dataSourceRef"]?[text: "namespace"].isEmpty == false, old?.has("dataSourceRef") != true {
+            spec["dataSourceRef"] = nil
+        }
         let wasSet = old?.has("dataSource") == true || old?.has("dataSourceRef") == true
         if !wasSet, !spec.has("dataSourceRef"), let source = spec["dataSource"] {
             let kind = source[text: "kind"]
@@ -67,7 +71,9 @@ struct PersistentVolumeClaimKind: StoredKind {
         validateSizeReduction(spec, oldSpec, old, &issues)
         issues.immutable("volumeMode", spec["volumeMode"], oldSpec["volumeMode"])
         let attributes = spec["volumeAttributesClassName"]?.string
-        if (attributes ?? "").isEmpty, old["status"]?.has("currentVolumeAttributesClassName") == true {
+        if (attributes ?? "").isEmpty, attributes != oldSpec["volumeAttributesClassName"]?.string,
+            old["status"]?.has("currentVolumeAttributesClassName") == true
+        {
             let newValue = attributes == nil ? "nil" : "empty string"
             issues.forbidden(
                 "spec.volumeAttributesClassName",

@@ -5,6 +5,7 @@ import Objects
 struct PodTemplateKind: StoredKind {
     init() {}
     var hasGeneration: Bool { true }
+    var deleteReturnsObject: Bool { true }
 
     func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write, at: "template") }
 

@@ -142,11 +142,11 @@ struct StatefulSetKind: StoredKind {
     /// the controller sets.
     private func effectiveTemplate(_ spec: JSON) -> JSON {
         var template = spec["template"] ?? [:]
-        let names = spec[list: "volumeClaimTemplates"].map(\.name)
+        let names: Set<String> = Set(spec[list: "volumeClaimTemplates"].map(\.name))
         guard template["spec"] != nil else { return template }
         for field in ["subdomain", "hostname"] { template["spec", field] = nil }
         guard !names.isEmpty else { return template }
-        let claims = names.map { name -> JSON in
+        let claims = names.sorted().map { name -> JSON in
             ["name": .string(name), "persistentVolumeClaim": ["claimName": .string(name)]]
         }
         let otherVolumes = (template["spec"]?[list: "volumes"] ?? []).filter { !names.contains($0[text: "name"]) }

@@ -96,6 +96,10 @@ enum AutoscalerConversion {
         for (v2, v1) in valueFieldNames(side, of: name) { source[v1] = values[v2] }
         // Version 1 cannot leave this field out.
         if name == "object" && source["\(side)Value"] == nil { source["\(side)Value"] = "0" }
+        if side == "current", name != "object" {
+            let required: String = name == "external" ? "currentValue" : "currentAverageValue"
+            source[required] = source[required] ?? "0"
+        }
         source["metricName"] = source["metric", "name"]
         source[name == "external" ? "metricSelector" : "selector"] = source["metric", "selector"]
         source["metric"] = nil
