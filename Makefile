@@ -93,10 +93,10 @@ else
 	.build/release/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
 endif
 
-twin: ## send the same random actions to Tern and Kubernetes, and print what differs: SEED=n STEPS=n OPTIONS=--help
+twin: ## send the same random actions to Tern and Kubernetes, and print what differs: WHAT=node SEED=n STEPS=n OPTIONS=--help
 	$(call program,tern)
 	@sh Tests/Twin/run.sh --program '$(PROGRAM)' $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
-		$(addprefix --steps ,$(STEPS)) $(OPTIONS)
+		$(addprefix --steps ,$(STEPS)) $(addprefix --mode ,$(WHAT)) $(OPTIONS)
 
 chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || { echo "installing faketime, for clocks that are wrong"; \

@@ -5,12 +5,12 @@ import Testing
 import Worker
 
 extension ClusterTests {
-    /// A client that waits for the answer of a machine without power gets no reset, so it needs a time limit.
+    /// A client that waits for the answer of a machine without power may get no reset, so it needs a time limit.
     private static let writer = """
         sleep 1; n=0
         while :; do
           n=$((n+1))
-          timeout 10 psql -q -h db -U postgres -c "insert into rows values ($n)" >/dev/null 2>&1 && echo $n || sleep 0.2
+          timeout 10 psql -q -h db -U postgres -c "insert into rows values ($n)" && echo $n || sleep 0.2
         done
         """
 
@@ -43,10 +43,11 @@ extension ClusterTests {
         try await moreRows("after both came back")
 
         let acknowledged = try rows()
+        let lastLines = try postgres("logs", "writer", "--timestamps", "--tail=5")
         try postgres("delete", "pod", "writer", "--now")
         let stored = Set(
             try query("select n from rows").split(separator: "\n").compactMap { Int($0.filter { $0 != " " }) })
-        #expect(acknowledged.count > 40)
+        #expect(acknowledged.count > 40, "\(lastLines)")
         #expect(acknowledged.subtracting(stored) == [])
         try cluster.kubectl("delete", "namespace", "postgres", "--timeout=110s")
     }

@@ -50,5 +50,8 @@ struct SetAsideTests {
         #expect(run("kubectl get --raw /metrics").contains(#"tern_loop_troubles{state="set-aside"} 3"#))
         #expect(run("kubectl delete pod/stall deployment/overflow").contains("deleted"))
         try await expect("kubectl get --raw /metrics", shows: #"tern_loop_troubles{state="set-aside"} 1"#)
+        try await expect("kubectl delete --raw /tern/set-aside && echo cleared", shows: "cleared")
+        try await expect(
+            "[ $(cat m?.log | grep 'gives way' | grep -c default/crash) -gt 2 ] && echo again", shows: "again")
     }
 }

@@ -14,7 +14,12 @@ struct TwinTests {
     }
 
     @Test(.serialized, arguments: ["--mode answers --steps 400", "--mode states --steps 80"])
-    func `Tern and Kubernetes agree`(options: String) {
+    func `Tern and Kubernetes agree`(options: String) { compare(options) }
+
+    @Test(.enabled(if: TestCluster.isPossible, "needs root and kubectl"))
+    func `a worker and a stock kubelet agree`() { compare("--mode node --steps 6") }
+
+    private func compare(_ options: String) {
         let output = Shell.run(
             "sh \(Self.folder)/run.sh --program \(TernProgram.command) --seed 1 \(options) && echo agreed")
         #expect(output.hasSuffix("\n0 distinct differences\nagreed\n"), "\(output)")

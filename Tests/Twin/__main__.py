@@ -10,7 +10,7 @@ import signal
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, chdir
 from pathlib import Path
 
 import accepted
@@ -20,9 +20,11 @@ import manifests
 from answers import Answers
 from charts import Charts
 from compare import Aspect
+from node import Nodes
 from search import Limits, Search, Tally
 from servers import ControlPlane, Kubernetes, Tern
 from settled import Settled
+from stock import Cluster
 from walks import Source
 
 
@@ -30,8 +32,8 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="sh Tests/Twin/run.sh", description=__doc__)
     parser.add_argument("--reference", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--program", type=Path, default=Path(".build/release/tern"), help="the program of Tern")
-    parser.add_argument("--mode", choices=["answers", "states", "charts"], default="answers",
-                        help="compare the API's answers, the states that the controllers reach, or Helm's releases")
+    parser.add_argument("--mode", choices=["answers", "states", "charts", "node"], default="answers",
+                        help="compare the API's answers, the controllers' states, Helm's releases, or running pods")
     parser.add_argument("--charts", type=Path, help="for the mode charts: a folder with NAME/old and NAME/new")
     parser.add_argument("--itself", action="store_true", help="compare Kubernetes with a second Kubernetes")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="of the first walk; default: random")
@@ -81,9 +83,19 @@ def _mode(options: argparse.Namespace, planes: list[ControlPlane]) -> Tally:
     return Search(answers, listed, set(options.ignore), limits)
 
 
-def _search(options: argparse.Namespace, planes: list[ControlPlane]) -> bool:
+def _nodes(options: argparse.Namespace, stack: ExitStack) -> Tally:
+    program = options.program.absolute()
+    stack.enter_context(chdir(stack.enter_context(tempfile.TemporaryDirectory(prefix="twin-"))))
+    cluster = Cluster(program, options.reference)
+    stack.callback(cluster.end)
+    cluster.start()
+    return Nodes(cluster, accepted.read(), Limits(options.steps, options.seconds, 0, options.keep_going))
+
+
+def _search(options: argparse.Namespace, stack: ExitStack) -> bool:
     """Whether the servers agreed."""
-    search = _mode(options, planes)
+    planes = [] if options.mode == "node" else _start(options, stack)
+    search = _mode(options, planes) if planes else _nodes(options, stack)
     print(f"from seed {options.seed}", flush=True)
     try:
         search.run(options.seed)
@@ -101,7 +113,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with ExitStack() as stack:
-            return 0 if _search(options, _start(options, stack)) else 1
+            return 0 if _search(options, stack) else 1
     except (OSError, http.client.HTTPException, RuntimeError, KeyboardInterrupt) as error:
         print(f"twin: {str(error) or 'interrupted'}", file=sys.stderr)
         return 2

@@ -107,8 +107,10 @@ class Client:
             [*self.command, *arguments], input=text(manifest), capture_output=True, text=True,
             timeout=REQUEST_SECONDS_MAX, env={"HOME": str(self.folder)})
         lines = (result.stdout + result.stderr).splitlines()
-        warnings = tuple(line.removeprefix("Warning: ") for line in lines if line.startswith("Warning: "))
-        message = "\n".join(line for line in lines if not line.startswith("Warning: "))
+        # kubectl prints the refusal of its second request as a warning.
+        warned = [line for line in lines if re.match("Warning: (?!failed to re-apply)", line)]
+        warnings = tuple(line.removeprefix("Warning: ") for line in warned)
+        message = "\n".join(line for line in lines if line not in warned)
         return Answer(result.returncode, {"kind": "Status", "message": message}, warnings)
 
 

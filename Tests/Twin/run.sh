@@ -19,7 +19,7 @@ fi
 if [ "$(id -u)" = 0 ]; then isolate=--net; else isolate="--net --map-root-user"; fi
 # shellcheck disable=SC2086 # a list of words
 unshare $isolate true || fail "it needs root or user namespaces, for a network namespace of its own"
-PATH=$PATH:/usr/sbin:/sbin
+PATH=$PATH:/usr/sbin:/sbin:$reference/bin
 # shellcheck disable=SC2086
 exec unshare $isolate sh -c 'ip link set lo up && exec "$@"' sh \
   python3 -B "$root/Tests/Twin" --reference "$reference/bin" "$@"
