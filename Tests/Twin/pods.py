@@ -9,14 +9,14 @@ LAST_LINE = "end of report"
 # The objects of the pods' namespace. Their names are those that `values` makes up.
 DATA = {"a": "1", "b": "two\nlines", "c.d": "$(A)"}
 # Without `$(`, which a kubelet would try to expand.
-REPORT = f"""
+REPORT = """
 tr '\\0\\n' '\\n~' </proc/self/environ | sed 's/^/environment /; s/=/\t/'; echo "arguments $*"; echo "folder `pwd`"
 grep -E '^(Umask|Uid|Gid|Groups|Cap...|NoNewPrivs|Seccomp):' /proc/self/status; echo "name `hostname`"
 for f in /etc/hosts /etc/resolv.conf /proc/self/oom_score_adj /proc/self/limits /proc/sys/kernel/shm_rmid_forced
 do echo "$f\t`tr '\\n' '~' <$f`"; done
-awk '{{ print "mount", $5 "\t" $6, $(NF - 2) }}' /proc/self/mountinfo
-find /v /var/run/secrets /etc/hosts /dev/termination-log -exec stat -c '%F %N\t%a %u:%g' {{}} +
-find /v -type f ! -name token -exec grep -H . {{}} +
+awk '{ print "mount", $5 "\t" $6, $(NF - 2) }' /proc/self/mountinfo
+find /v /var/run/secrets /etc/hosts /dev/termination-log -exec stat -c '%F %N\t%a %u:%g' {} +
+find /v -type f ! -name token -exec grep -H . {} +
 cd /sys/fs/cgroup
 grep -sH . cpu/cpu.shares cpu/cpu.cfs_quota_us memory/memory.limit_in_bytes cpu.weight cpu.max memory.max
 """
