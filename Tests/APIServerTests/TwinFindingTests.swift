@@ -187,19 +187,33 @@ struct TwinFindingTests {
         }
     }
 
+    private func define(_ schema: JSON, on server: TestServer) throws -> (status: Int, body: JSON) {
+        let version: JSON = ["name": "v1", "served": true, "storage": true, "schema": ["openAPIV3Schema": schema]]
+        let spec: JSON = [
+            "group": "example.com", "scope": "Cluster", "names": ["plural": "as", "kind": "A"], "versions": [version]
+        ]
+        return try server.json(
+            "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions?dryRun=All",
+            body: ["metadata": ["name": "as.example.com"], "spec": spec])
+    }
+
     @Test func `a schema with an unsupported keyword does not escape the structural check`() async throws {
         try await withServer { server in
-            let version: JSON = [
-                "name": "v1", "served": true, "storage": true, "schema": ["openAPIV3Schema": ["$schema": "a"]]
-            ]
-            let spec: JSON = [
-                "group": "example.com", "scope": "Cluster", "names": ["plural": "as", "kind": "A"],
-                "versions": [version]
-            ]
-            let answer = try server.json(
-                "POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
-                body: ["metadata": ["name": "as.example.com"], "spec": spec])
+            let answer = try define(["$schema": "a"], on: server)
             #expect(answer.body["message"]?.string?.contains("$schema is not supported") == true)
+        }
+    }
+
+    @Test func `a rule's fieldPath must name a field`() async throws {
+        try await withServer { server in
+            let map: JSON = ["type": "object", "additionalProperties": ["type": "string"]]
+            let valid = [".a", ".a.b", "['a']['b.c']", #".a['\'']"#]
+            for path in valid + ["a", ".b", ".a.", ".a.b.c", ".a[0]", "['a", "['a'"] {
+                let rules: JSON = [["rule": "true", "fieldPath": .string(path)]]
+                let schema: JSON = ["type": "object", "properties": ["a": map], "x-kubernetes-validations": rules]
+                let status = try define(schema, on: server).status
+                #expect(status == (valid.contains(path) ? 201 : 422), "\(path)")
+            }
         }
     }
 }

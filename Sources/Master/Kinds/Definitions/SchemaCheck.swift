@@ -248,7 +248,33 @@ extension SchemaCheck {
             if !fieldPath.isEmpty && isBlank("fieldPath") {
                 issues.invalid(path["fieldPath"], .string(fieldPath), "must be non-empty if specified")
             }
+            if !Self.leadsToField(fieldPath, in: node) {
+                issues.invalid(path["fieldPath"], .string(fieldPath), "must be a valid path")
+            }
         }
+    }
+
+    /// Whether a path such as `.a['b.c']` names a field of the schema.
+    private static func leadsToField(_ path: String, in schema: JSON) -> Bool {
+        var (rest, node): (ArraySlice<UInt8>, JSON) = (ArraySlice(path.utf8), schema)
+        while !rest.isEmpty {
+            var name: [UInt8] = []
+            if rest.starts(with: "['".utf8) {
+                rest.removeFirst(2)
+                while let byte = rest.popFirst(), byte != UInt8(ascii: "'") {
+                    name.append(byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
+                }
+                guard rest.popFirst() == UInt8(ascii: "]") else { return false }
+            } else {
+                guard rest.popFirst() == UInt8(ascii: "."), !rest.isEmpty else { return false }
+                name = Array(rest.prefix { !".[]".utf8.contains($0) })
+                rest.removeFirst(name.count)
+            }
+            guard let next = node["properties"]?[String(decoding: name, as: UTF8.self)] ?? node["additionalProperties"]
+            else { return false }
+            node = next
+        }
+        return true
     }
 }
 

@@ -13,6 +13,14 @@ struct AutoscalerKind: StoredKind {
             isV1 ? ["currentReplicas": 0, "desiredReplicas": 0] : ["currentMetrics": .null, "desiredReplicas": 0]
     }
 
+    /// In v1, annotations hold a part of the status, which an update of the object must keep.
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        guard subresource.isEmpty, write.object.apiVersion == "autoscaling/v1" else { return }
+        for key in ["current-metrics", "conditions"].map({ "autoscaling.alpha.kubernetes.io/" + $0 }) {
+            if let value = old["metadata", "annotations", key] { write.object["metadata", "annotations", key] = value }
+        }
+    }
+
     /// `StoredForm.toStorageVersion` converts the object to the version in which it is stored, `autoscaling/v2`.
     func check(_ object: JSON, _ issues: inout Issues) {
         AutoscalerValidation.validateSpec(StoredForm.toStorageVersion(object)["spec"] ?? [:], &issues)
