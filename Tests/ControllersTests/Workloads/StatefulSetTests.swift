@@ -270,4 +270,12 @@ private struct SetStage {
         let groups = stage.plan().map { [$0].created(.pods).map(\.name) }.filter { !$0.isEmpty }
         #expect(groups == [["web-2"], ["web-3", "web-4"], ["web-5", "web-6", "web-7"]])
     }
+
+    @Test func `a terminating pod that loses its label is released`() {
+        var stage = SetStage()
+        stage.settle()
+        stage.pods["web-2"]?["metadata", "deletionTimestamp"] = .string(Timestamp.seconds(epoch))
+        stage.pods["web-2"]?["metadata", "labels", "app"] = "other"
+        #expect(stage.plan().summaries == ["patch pods web-2"])
+    }
 }

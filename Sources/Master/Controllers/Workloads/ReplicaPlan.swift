@@ -142,8 +142,9 @@ struct ControllerRefManager {
         let adoptions = pods.filter(adopts).map { pod -> Change in
             .patch(.pods, Target(pod), .strategic, Self.adoption(owner, kind, uid: pod.uid))
         }
+        let keepsTerminating: Bool = resource == .replicaSets || resource == .replicationControllers
         let releases = pods.filter {
-            $0.owner?.uid == owner.uid && !selector.matches($0.labels) && !$0.isBeingDeleted
+            $0.owner?.uid == owner.uid && !selector.matches($0.labels) && !($0.isBeingDeleted && keepsTerminating)
         }.map { pod -> Change in .patch(.pods, Target(pod), .strategic, Self.release(owner, uid: pod.uid)) }
         return (adoptions.isEmpty ? [] : [Self.confirmation(of: owner, resource)]) + adoptions + releases
     }
