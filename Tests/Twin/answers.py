@@ -12,6 +12,7 @@ from random import Random
 from actions import NAMESPACE, Action, Verb, Walk
 from client import Answer
 from compare import Outcome, content, differences
+from kinds import NAMES
 from normalise import Normaliser
 from perform import perform, read, remove
 from search import Step
@@ -28,6 +29,7 @@ POLICY = {
         "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"], "operations": ["CREATE", "UPDATE", "DELETE"]}]},
     "validations": [{"expression": f"request.userInfo.username == '{USER}' || !("
                                    f"request.?namespace.orValue('').startsWith('{NAMESPACE}') || "
+                                   f"request.?name.orValue('') == '{NAMES['IPAddress']}' || "
                                    f"request.?name.orValue('').startsWith('{NAMESPACE}'))"}],
 }
 
