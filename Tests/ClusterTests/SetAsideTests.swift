@@ -47,8 +47,8 @@ struct SetAsideTests {
         try await expect(
             "\(TernProgram.command) doctor --pki-dir pki --server \(network).1:6443",
             shows: "scheduler: it has set aside default/stall")
-        #expect(run("kubectl get --raw /metrics").contains(#"tern_loop_troubles{state="set-aside"} 3"#))
-        #expect(run("kubectl delete pod/stall deployment/overflow").contains("deleted"))
+        try await expect("kubectl get --raw /metrics", shows: #"tern_loop_troubles{state="set-aside"} 3"#)
+        try await expect("kubectl delete --ignore-not-found pod/stall deployment/overflow && echo gone", shows: "gone")
         try await expect("kubectl get --raw /metrics", shows: #"tern_loop_troubles{state="set-aside"} 1"#)
         try await expect("kubectl delete --raw /tern/set-aside && echo cleared", shows: "cleared")
         try await expect(
