@@ -22,7 +22,7 @@ from search import Finding, Limits, Tally, report
 from tree import JSON, get, text
 
 PODS_AT_ONCE = 8
-# The stock kubelet looks at its containers once a second, and at a failed pod's volumes less often.
+# The time between two looks at a pod.
 QUIET_SECONDS = 4
 PATIENCE_SECONDS = 60
 ALIASES = [(CHOSEN["token volume"], "<token>"), (TIME, "<time>"), *(
@@ -65,8 +65,8 @@ class Side:
         for name, (kind, field) in itertools.product("ab", [("configmaps", "data"), ("secrets", "stringData")]):
             self.client.require("POST", f"{self.root}/{kind}", {"metadata": {"name": name}, field: pods.DATA})
         cluster.on(host, f"mkdir -m 777 {pods.JOURNALS}")
-        while self.client.send("GET", f"{self.root}/serviceaccounts/default").code == 404:
-            time.sleep(0.1)
+        account = f"{self.root}/serviceaccounts/default"
+        cluster.wait("the namespace has its account", lambda: self.client.send("GET", account).code == 200)
 
     def create(self, pod: JSON) -> JSON:
         return self.client.require("POST", f"{self.root}/pods", {**pod, "spec": {**pod["spec"], "nodeName": self.node}})

@@ -54,7 +54,7 @@ class Cluster:
         self.on(HOST, f"ip address add {ADDRESS}/24 dev eth0")
         self._start_runtime()
         self._start_kubelet()
-        self._wait("the node has a range for pods", lambda: self._node("spec", "podCIDR"))
+        self.wait("the node has a range for pods", lambda: self._node("spec", "podCIDR"))
         bridge = {"type": "bridge", "isDefaultGateway": True,
                   "ipam": {"type": "host-local", "subnet": self._node("spec", "podCIDR")}}
         network = {"cniVersion": "0.4.0", "name": NODE, "plugins": [bridge]}
@@ -62,9 +62,9 @@ class Cluster:
         self._spawn("kube-proxy", f"{self.reference}/kube-proxy", f"--kubeconfig={self.folder}/kubeconfig",
                     "--master=https://10.89.0.11:6443", "--proxy-mode=nftables", "--conntrack-max-per-core=0",
                     "--oom-score-adj=0", f"--hostname-override={NODE}")
-        self._wait("the node is ready", lambda: not self._node("spec", "taints"))
+        self.wait("the node is ready", lambda: not self._node("spec", "taints"))
         health = f"/api/v1/nodes/{NODE}/proxy/healthz"
-        self._wait("masters reach the kubelet", lambda: self.client.send("GET", health).code == 200)
+        self.wait("masters reach the kubelet", lambda: self.client.send("GET", health).code == 200)
 
     def _start_runtime(self) -> None:
         own = "ctr -n k8s.io -a /run/tern/containerd.sock images"
@@ -72,7 +72,7 @@ class Cluster:
         self.on("w1", f"{own} export {self.folder}/images.tar {' '.join(images)}")
         Path("containerd.toml").write_text(RUNTIME.format(folder=self.folder, pause=images[0]))
         self._spawn("containerd", "containerd", f"--config={self.folder}/containerd.toml")
-        self._wait("containerd listens", lambda: self.on(HOST, "find /run -name containerd.sock"))
+        self.wait("containerd listens", lambda: self.on(HOST, "find /run -name containerd.sock"))
         self.on(HOST, f"ctr -n k8s.io images import {self.folder}/images.tar")
 
     def _start_kubelet(self) -> None:
@@ -97,7 +97,7 @@ class Cluster:
         with Path(f"{name}.log").open("wb") as log:
             self.processes[name] = subprocess.Popen([self.program, "host", HOST, "--", *words], stdout=log, stderr=log)
 
-    def _wait(self, condition: str, holds: Callable[[], object]) -> None:
+    def wait(self, condition: str, holds: Callable[[], object]) -> None:
         deadline = time.monotonic() + START_SECONDS_MAX
         while not holds():
             if time.monotonic() > deadline or any(each.poll() is not None for each in self.processes.values()):
