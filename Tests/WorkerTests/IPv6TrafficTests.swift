@@ -246,7 +246,7 @@ struct IPv6TrafficTests {
     @Test func `the node finds its address of the other family, forwards, and keeps its way to a router`() throws {
         let given = [TestNode.address, TestNode.addressV6].compactMap { IPAddress($0) }
         try node.inside {
-            for wrong in ["fd89:78::1/64 dev veth0", "fd89:77::0/64 dev eth0 preferred_lft 0"] {
+            for wrong in ["fd89:78::1/64 dev veth0 nodad", "fd89:77::0/64 dev eth0 preferred_lft 0 nodad"] {
                 try Subprocess.run(["ip", "addr", "add"] + wrong.split(separator: " ").map(String.init))
             }
             #expect(try LocalAddresses.complete([given[0]], families: [.v4, .v6]) == given)

@@ -33,7 +33,8 @@ struct OriginTests {
         let receiver = try node.inside(place) { try bound(SOCK_DGRAM, target, port) }
         defer { close(receiver) }
         try node.inside(.pod(one)) {
-            try Subprocess.run(["ip", "addr", "replace", "\(address)/\(isV6 ? 128 : 32)", "dev", "eth0"])
+            // Without `nodad`, nothing can bind an IPv6 address until a thread of the kernel has looked at it.
+            try Subprocess.run(["ip", "addr", "replace", address, "dev", "eth0"] + (isV6 ? ["nodad"] : []))
             for (source, text) in [(address, "?"), (own, ".")] {
                 let sender = try bound(SOCK_DGRAM, source, 0)
                 defer { close(sender) }

@@ -174,7 +174,9 @@ struct OverlayKernelTests {
         let other = try overlayPeer("w2", "10.244.2.0/24", "fd00:10:244:2::/64", at: others[0], others[1])
         let pods = ["10.244.2.5", "fd00:10:244:2::5"]
         try node.inside(.outside) {
-            for pod in pods { try Subprocess.run(["ip", "addr", "add", pod, "dev", "lo"]) }
+            for pod in pods {
+                try Subprocess.run(["ip", "addr", "add", pod, "dev", "lo"] + (pod.contains(":") ? ["nodad"] : []))
+            }
             try Overlay(me: other, backend: backend).reconcile([me, other])
         }
         let mtu = try node.inside {

@@ -56,14 +56,14 @@ final class TestNode: Sendable {
         func ip(_ space: String, _ words: String) throws {
             try Subprocess.run(["ip", "-6", "-n", space] + words.split(separator: " ").map(String.init))
         }
-        try ip(name, "addr add \(Self.addressV6)/64 dev eth0")
-        try ip("\(name)-out", "addr add \(Self.outsideV6)/64 dev eth0")
+        try ip(name, "addr add \(Self.addressV6)/64 dev eth0 nodad")
+        try ip("\(name)-out", "addr add \(Self.outsideV6)/64 dev eth0 nodad")
         try ip("\(name)-out", "route add default via \(Self.addressV6)")
         try ip(name, "route add default via \(Self.outsideV6)")
         for (i, pod) in pods.enumerated() {
             let (space, own) = (namespace(of: pod), "fd00:10:244:1::\(pod.split(separator: ".").last ?? "")")
-            try ip(name, "addr add \(gateway)/128 dev veth\(i)")
-            try ip(space, "addr add \(own)/128 dev eth0")
+            try ip(name, "addr add \(gateway)/128 dev veth\(i) nodad")
+            try ip(space, "addr add \(own)/128 dev eth0 nodad")
             try ip(name, "route add \(own) dev veth\(i)")
             try ip(space, "route add \(gateway) dev eth0")
             try ip(space, "route add default via \(gateway)")
