@@ -1,6 +1,7 @@
 // swift-tools-version: 6.2
 // The module graph of Tern. A target imports only what its `dependencies` lead to: `make test` has the compiler
 // check that, and Tests/ArchitectureTests checks the layers.
+import Foundation
 import PackageDescription
 
 let strict: [SwiftSetting] = [
@@ -49,21 +50,14 @@ let virtualized = [
     "clock_gettime", "swift_stdlib_random", "swift_dispatchEnqueueGlobal", "swift_dispatchEnqueueWithDeadline"
 ]
 
-let nio: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
-let embedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
-let tls: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
-let posix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
-let http1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
-let http2: Target.Dependency = .product(name: "NIOHTTP2", package: "swift-nio-http2")
-let hpack: Target.Dependency = .product(name: "NIOHPACK", package: "swift-nio-http2")
-let ssl: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
-let x509: Target.Dependency = .product(name: "X509", package: "swift-certificates")
-let asn1: Target.Dependency = .product(name: "SwiftASN1", package: "swift-asn1")
-let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
-let cryptoExtras: Target.Dependency = .product(name: "_CryptoExtras", package: "swift-crypto")
-let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
-let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
-let yams: Target.Dependency = .product(name: "Yams", package: "Yams")
+/// The package of each library that a row of the table may use.
+let libraries: [String: String] = [
+    "ArgumentParser": "swift-argument-parser", "Crypto": "swift-crypto", "_CryptoExtras": "swift-crypto",
+    "Logging": "swift-log", "NIOCore": "swift-nio", "NIOEmbedded": "swift-nio", "NIOHTTP1": "swift-nio",
+    "NIOPosix": "swift-nio", "NIOTLS": "swift-nio", "NIOHPACK": "swift-nio-http2", "NIOHTTP2": "swift-nio-http2",
+    "NIOSSL": "swift-nio-ssl", "SwiftASN1": "swift-asn1", "X509": "swift-certificates", "Yams": "Yams"
+]
+
 /// SwiftPM warns about a pinned package that no target names. On Linux these dependencies have no effect.
 let pinnedOnly: [Target.Dependency] = [
     .product(name: "Atomics", package: "swift-atomics", condition: .when(platforms: [.windows])),
@@ -71,35 +65,47 @@ let pinnedOnly: [Target.Dependency] = [
     .product(name: "SystemPackage", package: "swift-system", condition: .when(platforms: [.windows]))
 ]
 
-/// Folders of targets that have a README of their own (SwiftPM wants it named).
-let described: Set<String> = [
-    "System", "Raft", "Net/NetGRPC", "Net/NetPKI", "Net/NetBalancer", "Net/NetHTTP", "Net/NetHTTP2", "Worker/CRI",
-    "Worker/Pods", "Worker/NodeHost", "Worker/PodStorage", "Worker/Kubelet", "Master/Controllers",
-    "Master/Objects", "Master/Kinds", "Master/Access", "Master/Admission", "Master/APIServer", "Master/Scheduler",
-    "API/CEL"
-]
+func words(_ text: String) -> [String] { text.split(whereSeparator: \.isWhitespace).map(String.init) }
 
-/// A library target of ours at `Sources/<folder>`.
-func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency]) -> Target {
-    .target(
-        name: name, dependencies: dependencies, path: "Sources/\(folder)",
-        exclude: described.contains(folder) ? ["README.md"] : [], swiftSettings: settings(name))
+func dependencies(_ names: String) -> [Target.Dependency] {
+    words(names).map { name in libraries[name].map { .product(name: name, package: $0) } ?? .target(name: name) }
 }
 
-/// A test target at `Tests/<name>`. Tests compute little themselves, so they are never optimized.
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+func name(of path: String) -> String { URL(fileURLWithPath: path).lastPathComponent }
+
+/// SwiftPM wants a target's README named.
+func readme(in path: String) -> [String] {
+    FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(path)/README.md") ? ["README.md"] : []
+}
+
+/// A library that has the name of its folder.
+func module(_ path: String, uses: String = "", without folders: String = "") -> Target {
+    .target(
+        name: name(of: path), dependencies: dependencies(uses), path: path, exclude: readme(in: path) + words(folders),
+        swiftSettings: settings(name(of: path)))
+}
+
+/// The linker sends calls of the `functions` to their replacements, whose names begin with `__wrap_`.
+func program(_ path: String, uses: String, replacing functions: [String] = []) -> Target {
+    .executableTarget(
+        name: name(of: path), dependencies: dependencies(uses), path: path, exclude: readme(in: path),
+        swiftSettings: settings(name(of: path)),
+        linkerSettings: [staticRuntime] + functions.map { .unsafeFlags(["-Xlinker", "--wrap=\($0)"]) })
+}
+
+/// Tests compute little themselves, so they are never optimized.
+func tests(_ name: String, uses: String = "", without folders: String = "") -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, path: "Tests/\(name)",
-        exclude: ["KVEtcdTests": ["Clients", "Transcripts"], "ClusterTests": ["Clients"]][name] ?? [],
+        name: name, dependencies: dependencies(uses), path: "Tests/\(name)", exclude: words(folders),
         swiftSettings: strict + [.unsafeFlags(noOptimizer, .when(configuration: .release))])
 }
 
 let package = Package(
     name: "tern",
     products: [
-        .executable(name: "tern", targets: ["tern", "CBuildStamp"]),
+        .executable(name: "tern", targets: ["tern", "CBuildStamp", "COldLibraries"]),
         .executable(name: "chaos", targets: ["chaos"]),
-        .executable(name: "tern-store-sim", targets: ["StoreSimulation"]),
+        .executable(name: "tern-store-sim", targets: ["StoreSimulation", "COldLibraries"]),
         .executable(name: "tern-sim", targets: ["ClusterSimulation"]),
         .executable(name: "bench", targets: ["bench"])
     ],
@@ -123,7 +129,8 @@ let package = Package(
         .systemLibrary(
             name: "CSQLite", path: "Sources/KVStore/CSQLite", pkgConfig: "sqlite3",
             providers: [.apt(["libsqlite3-dev"])]),
-        .target(name: "CLinux", path: "Sources/Worker/CLinux"),
+        .target(name: "CLinux", path: "Sources/System/CLinux"),
+        .target(name: "COldLibraries", path: "Sources/CBuild/old-libraries", publicHeadersPath: "."),
         .target(name: "CSchema", path: "Sources/API/CSchema", cSettings: [.unsafeFlags(["-std=c23"])]),
         .target(
             name: "CDashboard", path: "Sources/Master/CDashboard", exclude: ["page"],
@@ -132,7 +139,7 @@ let package = Package(
             name: "CDescriptions", path: "Sources/Master/CDescriptions", exclude: ["descriptions.txt"],
             cSettings: [.unsafeFlags(["-std=c23"])]),
         .systemLibrary(name: "CSodium", path: "Sources/Master/CSodium", providers: [.apt(["libsodium-dev"])]),
-        .target(name: "CChain", dependencies: [ssl], path: "Sources/Net/CChain"),
+        .target(name: "CChain", dependencies: dependencies("NIOSSL"), path: "Sources/Net/CChain"),
         .target(name: "CDeflate", path: "Sources/Net/CDeflate", linkerSettings: [.linkedLibrary("z")]),
         .systemLibrary(name: "CBuild", path: "Sources/CBuild/include"),
         // Only the product names this target: a Swift target that depended on it would be rebuilt for each commit.
@@ -140,214 +147,177 @@ let package = Package(
             name: "CBuildStamp", path: "Sources/CBuild/stamp", publicHeadersPath: ".",
             cSettings: [.define("TERN_BUILD", to: "\"\(stamp)\"")]),
         // System
-        module("System", in: "System", ["CLinux"]),
+        module("Sources/System", uses: "CLinux", without: "CLinux"),
         // Raft
-        module("Raft", in: "Raft", []),
+        module("Sources/Raft"),
         // API
-        module("API", in: "API/API", [yams, "CSchema", "Protobuf", "System"]),
-        module("CEL", in: "API/CEL", ["API"]),
-        module("APIClient", in: "API/APIClient", ["API", "NetHTTP", "NetPKI", nio, http1, logging]),
-        module("ProcessLog", in: "API/ProcessLog", ["API", "NetHTTP", nio, logging]),
-        module("PodStreams", in: "API/PodStreams", ["API", "NetHTTP", nio]),
+        module("Sources/API/API", uses: "CSchema Protobuf System Yams"),
+        module("Sources/API/CEL", uses: "API System"),
+        module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
+        module("Sources/API/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
+        module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Net
         module(
-            "NetHTTP", in: "Net/NetHTTP",
-            [
-                nio, posix, tls, http1, http2, hpack, ssl, logging, "CDeflate", "NetHTTP2", "NetPKI", "NetPlaces",
-                "System"
-            ]),
-        module("NetHTTP2", in: "Net/NetHTTP2", [nio, hpack]),
-        module("NetGRPC", in: "Net/NetGRPC", [nio, posix, tls, http2, hpack, ssl, "NetHTTP2", "NetPKI", "NetPlaces"]),
-        module("NetDNS", in: "Net/NetDNS", []),
-        module("Protobuf", in: "Net/Protobuf", []),
-        module("Tracing", in: "Net/Tracing", ["NetHTTP", "NetPKI", "Protobuf", nio, logging]),
-        module("NetBalancer", in: "Net/NetBalancer", [nio, posix, logging, "NetPlaces"]),
-        module("NetPlaces", in: "Net/NetPlaces", [nio]),
-        module("NetPKI", in: "Net/NetPKI", ["System", "CChain", nio, x509, asn1, crypto, cryptoExtras, ssl]),
+            "Sources/Net/NetHTTP",
+            uses: """
+                CDeflate NetHTTP2 NetPKI NetPlaces System Logging NIOCore NIOHPACK NIOHTTP1 NIOHTTP2 NIOPosix NIOSSL
+                NIOTLS
+                """),
+        module("Sources/Net/NetHTTP2", uses: "NIOCore NIOHPACK"),
+        module(
+            "Sources/Net/NetGRPC",
+            uses: "NetHTTP2 NetPKI NetPlaces Protobuf NIOCore NIOHPACK NIOHTTP2 NIOPosix NIOSSL NIOTLS"),
+        module("Sources/Net/NetDNS"),
+        module("Sources/Net/Protobuf"),
+        module("Sources/Net/Tracing", uses: "NetHTTP NetPKI Protobuf Logging NIOCore"),
+        module("Sources/Net/NetBalancer", uses: "NetPlaces Logging NIOCore NIOPosix"),
+        module("Sources/Net/NetPlaces", uses: "NIOCore"),
+        module("Sources/Net/NetPKI", uses: "CChain System Crypto NIOCore NIOSSL SwiftASN1 X509 _CryptoExtras"),
         // KVStore
-        module("KVCore", in: "KVStore/KVCore", ["Raft"]),
-        module("KVDisk", in: "KVStore/KVDisk", ["KVCore", "Raft", "CSQLite"]),
+        module("Sources/KVStore/KVCore", uses: "Raft"),
+        module("Sources/KVStore/KVDisk", uses: "CSQLite KVCore Raft"),
         module(
-            "KVReplica", in: "KVStore/KVReplica",
-            ["KVCore", "KVDisk", "Raft", "NetPKI", "NetPlaces", "System", nio, posix, ssl, logging]),
+            "Sources/KVStore/KVReplica",
+            uses: "KVCore KVDisk NetPKI NetPlaces Raft System Logging NIOCore NIOPosix NIOSSL"),
         module(
-            "KVEtcd", in: "KVStore/KVEtcd",
-            [
-                "KVReplica", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf", nio, posix, crypto,
-                cryptoExtras, logging
-            ]),
-        module(
-            "KVGateway", in: "KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf", nio]),
+            "Sources/KVStore/KVEtcd",
+            uses: """
+                KVCore KVReplica NetGRPC NetHTTP NetPKI Protobuf Raft System Crypto Logging NIOCore NIOPosix
+                _CryptoExtras
+                """),
+        module("Sources/KVStore/KVGateway", uses: "API KVEtcd NetGRPC Protobuf NIOCore"),
         // Master
         module(
-            "Objects", in: "Master/Objects",
-            [
-                "API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium", nio, crypto,
-                cryptoExtras
-            ]),
-        module("Kinds", in: "Master/Kinds", ["Objects", "API", "CEL", "KVCore", "NetPKI"]),
+            "Sources/Master/Objects",
+            uses: "API CDeflate CEL CSodium KVCore KVReplica Raft System Tracing Crypto NIOCore _CryptoExtras"),
+        module("Sources/Master/Kinds", uses: "API CEL KVCore NetPKI Objects System"),
+        module("Sources/Master/Access", uses: "API CEL Kinds NetHTTP NetPKI Objects System Logging NIOCore"),
         module(
-            "Access", in: "Master/Access",
-            ["Kinds", "Objects", "API", "CEL", "NetHTTP", "NetPKI", nio, logging]),
+            "Sources/Master/Admission",
+            uses: "API Access CEL KVCore KVReplica Kinds NetHTTP NetPKI Objects Raft Logging NIOCore NIOHTTP1"),
         module(
-            "Admission", in: "Master/Admission",
-            [
-                "Access", "Kinds", "Objects", "API", "CEL", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI", nio,
-                http1, logging
-            ]),
+            "Sources/Master/APIServer",
+            uses: """
+                API Access Admission CDescriptions KVCore KVReplica Kinds NetHTTP NetPKI Objects PodStreams Raft System
+                Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
+                """),
+        module("Sources/Master/Scheduler", uses: "API CEL Logging"),
+        module("Sources/Master/Controllers", uses: "API System Logging"),
+        module("Sources/Master/Operations", uses: "API System Crypto"),
         module(
-            "APIServer", in: "Master/APIServer",
-            [
-                "Admission", "Access", "Kinds", "Objects", "API", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI",
-                "CDescriptions", "PodStreams", "Tracing", nio, posix, http1, crypto, logging
-            ]),
-        module("Scheduler", in: "Master/Scheduler", ["API", "CEL", logging]),
-        module("Controllers", in: "Master/Controllers", ["API", logging]),
-        module("Operations", in: "Master/Operations", ["API", "System", crypto]),
-        module(
-            "Master", in: "Master/Master",
-            [
-                "Access", "Admission", "Kinds", "Objects", "API", "APIClient", "ProcessLog", "APIServer", "Scheduler",
-                "Controllers", "Operations",
-                "KVReplica",
-                "KVCore", "KVEtcd", "Protobuf",
-                "Raft", "NetHTTP", "NetGRPC", "NetPKI", "System", "Tracing", "CDashboard", nio, posix, crypto, logging
-            ]),
+            "Sources/Master/Master",
+            uses: """
+                API APIClient APIServer Access Admission CDashboard Controllers KVCore KVEtcd KVReplica Kinds NetGRPC
+                NetHTTP NetPKI Objects Operations ProcessLog Protobuf Raft Scheduler System Tracing Crypto Logging
+                NIOCore NIOPosix
+                """),
         // Worker
-        module("CRI", in: "Worker/CRI", ["API", "NetGRPC", "Protobuf", nio, logging]),
-        module("Pods", in: "Worker/Pods", ["CRI", "API", crypto]),
+        module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
+        module("Sources/Worker/Pods", uses: "API CRI System Crypto"),
         module(
-            "NodeHost", in: "Worker/NodeHost",
-            ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux", nio, logging]),
+            "Sources/Worker/NodeHost",
+            uses: "API CLinux CRI NetHTTP NetPKI Pods ProcessLog System Tracing Logging NIOCore"),
         module(
-            "PodStorage", in: "Worker/PodStorage",
-            ["NodeHost", "Pods", "CRI", "API", "NetGRPC", "NetPKI", "Protobuf", "System", "CLinux", nio, logging]),
+            "Sources/Worker/PodStorage",
+            uses: "API CLinux CRI NetGRPC NetPKI NodeHost Pods Protobuf System Logging NIOCore"),
         module(
-            "Kubelet", in: "Worker/Kubelet",
-            [
-                "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
-                "PodStreams", "Protobuf", "Tracing", "System", nio, http1, logging
-            ]),
-        module("Proxy", in: "Worker/Proxy", ["API", "CLinux", "Network", logging]),
-        module("Network", in: "Worker/Network", ["API", "CLinux", logging]),
-        module("DNSServer", in: "Worker/DNSServer", ["API", "NetDNS", "NetPlaces", nio, posix, logging]),
+            "Sources/Worker/Kubelet",
+            uses: """
+                API CRI NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods ProcessLog Protobuf System Tracing
+                Logging NIOCore NIOHTTP1
+                """),
+        module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
+        module("Sources/Worker/Network", uses: "API CLinux Logging"),
+        module("Sources/Worker/DNSServer", uses: "API NetDNS NetPlaces Logging NIOCore NIOPosix"),
         module(
-            "Worker", in: "Worker/Worker",
-            [
-                "API", "APIClient", "ProcessLog", "Kubelet", "NodeHost", "Pods", "CRI", "Proxy", "Network",
-                "DNSServer", "NetHTTP", "NetBalancer", "NetPKI", "Tracing", "System", "CLinux", nio, posix,
-                http1, crypto, logging
-            ]),
+            "Sources/Worker/Worker",
+            uses: """
+                API APIClient CLinux CRI DNSServer Kubelet NetBalancer NetHTTP NetPKI Network NodeHost Pods ProcessLog
+                Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
+                """),
         // The executable
-        .executableTarget(
-            name: "tern",
-            dependencies: [
-                "Access", "Admission", "Objects", "API", "APIClient", "ProcessLog", "Master", "Operations", "Worker",
-                "KVReplica", "KVEtcd", "KVGateway", "KVCore",
-                "Raft", "NetHTTP", "NetGRPC", "NetPKI", "NetBalancer", "Protobuf", "Tracing", "CLinux",
-                "System", "APIServer", "Controllers", "Scheduler", "DNSServer", "NetDNS", "Network", "CBuild",
-                arguments, crypto,
-                logging, nio, posix
-            ],
-            path: "Sources/tern", exclude: ["README.md"], swiftSettings: settings("tern"),
-            linkerSettings: [staticRuntime]),
+        program(
+            "Sources/tern",
+            uses: """
+                API APIClient APIServer Access Admission CBuild CLinux Controllers DNSServer KVCore KVEtcd KVGateway
+                KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects Operations ProcessLog
+                Protobuf Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging NIOCore NIOPosix
+                """),
         // Chaos
-        .target(name: "ChaosCore", path: "chaos/ChaosCore", swiftSettings: strict),
-        .target(
-            name: "Simulation", dependencies: ["Raft", "KVCore", "KVDisk", "CSQLite"], path: "chaos/Simulation",
-            exclude: ["README.md"], swiftSettings: settings("Simulation")),
-        .executableTarget(
-            name: "StoreSimulation", dependencies: ["Simulation"], path: "chaos/StoreSimulation", swiftSettings: strict,
-            linkerSettings: [staticRuntime]),
+        module("chaos/ChaosCore"),
+        module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft"),
+        program("chaos/StoreSimulation", uses: "Simulation"),
         .target(name: "CVirtual", path: "chaos/CVirtual"),
-        .executableTarget(
-            name: "ClusterSimulation",
-            dependencies: [
-                "API", "APIServer", "Access", "Objects", "Controllers", "Scheduler", "Kubelet", "NodeHost", "Pods",
-                "CRI", "KVCore", "KVReplica", "Raft", "NetHTTP", "NetPKI", "System", "CVirtual", arguments, logging, nio
-            ],
-            path: "chaos/ClusterSimulation", exclude: ["README.md"], swiftSettings: strict,
-            linkerSettings: [staticRuntime, .unsafeFlags(virtualized.flatMap { ["-Xlinker", "--wrap=\($0)"] })]),
-        .executableTarget(
-            name: "chaos",
-            dependencies: [
-                "ChaosCore", "API", "APIClient", "NetHTTP", "NetPKI", "Worker", arguments, crypto, logging, nio, posix
-            ],
-            path: "chaos/chaos", swiftSettings: settings("chaos"),
-            linkerSettings: [staticRuntime]),
+        program(
+            "chaos/ClusterSimulation",
+            uses: """
+                API APIServer Access CRI CVirtual Controllers KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost Objects
+                Pods Raft Scheduler System ArgumentParser Logging NIOCore
+                """, replacing: virtualized),
+        program(
+            "chaos/chaos",
+            uses: "API APIClient ChaosCore NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore NIOPosix"),
         // Bench
-        .executableTarget(
-            name: "bench", dependencies: ["NetGRPC", "Protobuf", "System", arguments, hpack, nio, posix, ssl],
-            path: "bench/bench",
-            swiftSettings: strict,
-            linkerSettings: [staticRuntime]),
+        program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),
         // Tests
         .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
-        .target(name: "TestDisk", dependencies: ["Worker"], path: "Tests/TestDisk", swiftSettings: strict),
-        tests("ArchitectureTests", []),
-        tests("SystemTests", ["System"]),
-        tests("RaftTests", ["TestSupport", "Raft"]),
-        tests("APITests", ["TestSupport", "API"]),
-        tests("CELTests", ["CEL", "API"]),
-        tests("KVCoreTests", ["KVCore", "Raft"]),
-        tests("KVDiskTests", ["KVDisk", "KVCore", "Raft", "CSQLite"]),
+        module("Tests/TestDisk", uses: "Worker"),
+        tests("ArchitectureTests"),
+        tests("SystemTests", uses: "System"),
+        tests("RaftTests", uses: "Raft TestSupport"),
+        tests("APITests", uses: "API TestSupport"),
+        tests("CELTests", uses: "API CEL"),
+        tests("KVCoreTests", uses: "KVCore Raft"),
+        tests("KVDiskTests", uses: "CSQLite KVCore KVDisk Raft"),
         tests(
             "KVReplicaTests",
-            [
-                "TestSupport", "KVReplica", "KVDisk", "CSQLite", "KVCore", "Raft", "NetPKI", nio, posix, embedded,
-                logging
-            ]),
+            uses: "CSQLite KVCore KVDisk KVReplica NetPKI Raft TestSupport Logging NIOCore NIOEmbedded NIOPosix"),
         tests(
             "KVEtcdTests",
-            [
-                "TestSupport", "KVEtcd", "KVGateway", "API", "KVReplica", "KVCore", "KVDisk", "Raft", "NetGRPC",
-                "NetHTTP", "NetPKI", "Protobuf", "CSQLite", nio, posix, crypto, logging
-            ]),
+            uses: """
+                API CSQLite KVCore KVDisk KVEtcd KVGateway KVReplica NetGRPC NetHTTP NetPKI Protobuf Raft TestSupport
+                Crypto Logging NIOCore NIOPosix
+                """, without: "Clients Transcripts"),
         tests(
             "NetTests",
-            [
-                "TestSupport", "NetHTTP", "NetGRPC", "NetDNS", "NetBalancer", "NetPKI", "NetPlaces", "Protobuf", nio,
-                "NetHTTP2", embedded, posix, http1, hpack, ssl, logging
-            ]),
+            uses: """
+                NetBalancer NetDNS NetGRPC NetHTTP NetHTTP2 NetPKI NetPlaces Protobuf TestSupport Logging NIOCore
+                NIOEmbedded NIOHPACK NIOHTTP1 NIOPosix NIOSSL
+                """),
         tests(
             "APIServerTests",
-            [
-                "Access", "Admission", "Kinds", "Objects", "TestSupport", "APIServer", "Controllers", "API",
-                "APIClient", "KVReplica", "KVCore", "Raft", "NetHTTP",
-                "NetPKI", "Protobuf", "Tracing", nio, embedded, posix, logging
-            ]),
+            uses: """
+                API APIClient APIServer Access Admission Controllers KVCore KVReplica Kinds NetHTTP NetPKI Objects
+                Protobuf Raft TestSupport Tracing Logging NIOCore NIOEmbedded NIOPosix
+                """),
         tests(
             "ControllersTests",
-            [
-                "Access", "Admission", "Objects", "TestSupport", "Controllers", "Scheduler", "API", "APIServer",
-                "KVReplica", "NetHTTP",
-                "NetPKI", nio, posix,
-                logging
-            ]),
+            uses: """
+                API APIServer Access Admission Controllers KVReplica NetHTTP NetPKI Objects Scheduler TestSupport
+                Logging NIOCore NIOPosix
+                """),
         tests(
             "WorkerTests",
-            [
-                "TestDisk", "TestSupport", "Kubelet", "PodStorage", "NodeHost", "Pods", "CRI", "Proxy", "Network",
-                "DNSServer", "Worker", "API", "NetDNS", "NetGRPC", "NetHTTP", "Scheduler", "System",
-                "NetPKI", "NetBalancer", "NetPlaces", "Protobuf", "Tracing", "CLinux", nio, posix, logging
-            ]),
-        tests("ChaosTests", ["ChaosCore"]),
-        tests("SimulationTests", ["TestSupport", "Simulation", "KVCore", "KVDisk", "Raft"]),
+            uses: """
+                API CLinux CRI DNSServer Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces Network NodeHost
+                PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging NIOCore
+                NIOPosix
+                """),
+        tests("ChaosTests", uses: "ChaosCore"),
+        tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),
         tests(
             "ClusterTests",
-            [
-                "TestSupport", "Worker", "Master", "Controllers", "Operations", "NetPKI", "API", "APIClient", "Raft",
-                "ProcessLog", "NetHTTP", "NetGRPC", "Protobuf", nio, posix, logging
-            ]),
+            uses: """
+                API APIClient Controllers Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf Raft TestSupport
+                Worker Logging NIOCore NIOPosix
+                """, without: "Clients"),
         tests(
             "FuzzTests",
-            [
-                "Kinds", "Objects", "KVCore", "KVDisk", "KVReplica", "KVEtcd", "Raft", "API", "APIServer", "NetDNS",
-                "NetGRPC", "NetPKI",
-                "Protobuf",
-                nio, embedded, posix, logging
-            ]),
-        tests("DurabilityTests", ["TestDisk", "TestSupport", "Worker", "NetGRPC", "Protobuf", nio, posix])
+            uses: """
+                API APIServer KVCore KVDisk KVEtcd KVReplica Kinds NetDNS NetGRPC NetPKI Objects Protobuf Raft Logging
+                NIOCore NIOEmbedded NIOPosix
+                """),
+        tests("DurabilityTests", uses: "NetGRPC Protobuf TestDisk TestSupport Worker NIOCore NIOPosix")
     ],
     swiftLanguageModes: [.v6]
 )

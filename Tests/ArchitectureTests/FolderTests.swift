@@ -142,9 +142,7 @@ struct ModuleFolders {
     /// The modules that Package.swift names.
     private static func modules() throws -> [ModuleFolders] {
         let package = try String(contentsOf: root.appendingPathComponent("Package.swift"), encoding: .utf8)
-        let paths =
-            package.matches(of: /in: "([^"]+)"/).map { "Sources/\($0.output.1)" }
-            + package.matches(of: /path: "((?:Sources|chaos|bench)\/[^"]+)"/).map { String($0.output.1) }
+        let paths = package.matches(of: /"((?:Sources|chaos|bench)\/[^"]+)"/).map { String($0.output.1) }
         return try paths.map { path in
             var files: [String: SourceTypes] = [:]
             for (file, text) in try swiftFiles([path]) {

@@ -33,7 +33,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/System", ["CLinux"]),
         ("Sources/Raft", []),
         ("Sources/API/API", ["CSchema", "Protobuf", "System"]),
-        ("Sources/API/CEL", ["API"]),
+        ("Sources/API/CEL", ["API", "System"]),
         ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
         ("Sources/API/ProcessLog", ["API", "NetHTTP"]),
         ("Sources/API/PodStreams", ["API", "NetHTTP"]),
@@ -43,23 +43,26 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/Net/NetPlaces", []),
         ("Sources/Net/NetBalancer", ["NetPlaces"]),
         ("Sources/Net/NetHTTP2", []),
-        ("Sources/Net/NetGRPC", ["NetHTTP2", "NetPKI", "NetPlaces"]),
+        ("Sources/Net/NetGRPC", ["NetHTTP2", "Protobuf", "NetPKI", "NetPlaces"]),
         ("Sources/Net/NetHTTP", ["NetHTTP2", "NetPKI", "NetPlaces", "CDeflate", "System"]),
         ("Sources/Net/Tracing", ["NetHTTP", "NetPKI", "Protobuf"]),
         ("Sources/KVStore/KVCore", ["Raft"]),
         ("Sources/KVStore/KVDisk", ["KVCore", "Raft", "CSQLite"]),
         ("Sources/KVStore/KVReplica", ["KVCore", "KVDisk", "Raft", "NetPKI", "NetPlaces", "System"]),
-        ("Sources/KVStore/KVEtcd", ["KVReplica", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf"]),
+        (
+            "Sources/KVStore/KVEtcd",
+            ["KVReplica", "System", "KVCore", "Raft", "NetGRPC", "NetHTTP", "NetPKI", "Protobuf"]
+        ),
         ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
         ("Sources/Master/Scheduler", ["API", "CEL"]),
-        ("Sources/Master/Controllers", ["API"]),
+        ("Sources/Master/Controllers", ["API", "System"]),
         ("Sources/Master/Operations", ["API", "System"]),
         (
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
         ),
-        ("Sources/Master/Kinds", ["Objects", "API", "CEL", "KVCore", "NetPKI"]),
-        ("Sources/Master/Access", ["Kinds", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
+        ("Sources/Master/Kinds", ["Objects", "System", "API", "CEL", "KVCore", "NetPKI"]),
+        ("Sources/Master/Access", ["Kinds", "System", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
         (
             "Sources/Master/Admission",
             ["Access", "Kinds", "Objects", "API", "CEL", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI"]
@@ -68,14 +71,14 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Master/APIServer",
             [
                 "Admission", "Access", "Kinds", "Objects", "API", "KVReplica", "KVCore", "Raft", "NetHTTP", "NetPKI",
-                "CDescriptions", "PodStreams", "Tracing"
+                "CDescriptions", "PodStreams", "Tracing", "System"
             ]
         ),
         ("Sources/Worker/Proxy", ["API", "CLinux", "Network"]),
         ("Sources/Worker/Network", ["API", "CLinux"]),
         ("Sources/Worker/DNSServer", ["API", "NetDNS", "NetPlaces"]),
         ("Sources/Worker/CRI", ["API", "NetGRPC", "Protobuf"]),
-        ("Sources/Worker/Pods", ["CRI", "API"]),
+        ("Sources/Worker/Pods", ["CRI", "API", "System"]),
         (
             "Sources/Worker/NodeHost",
             ["Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetPKI", "Tracing", "System", "CLinux"]

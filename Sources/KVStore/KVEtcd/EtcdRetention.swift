@@ -1,4 +1,5 @@
 // Parses `--auto-compaction-mode` and `--auto-compaction-retention` into a compaction policy. No I/O.
+import System
 import KVCore
 
 extension CompactionPolicy {
@@ -23,20 +24,7 @@ extension CompactionPolicy {
 
     /// Parses a duration in Go's syntax, and rounds it up to milliseconds. Returns nil if it is invalid.
     private static func milliseconds(_ text: String) -> Int64? {
-        let millisecondsPerUnit = ["ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000]
-        var rest = Substring(text)
-        var sum = 0.0
-        guard !rest.isEmpty else { return nil }
-        while !rest.isEmpty {
-            let number = rest.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
-            rest = rest.dropFirst(number.count)
-            let unit = rest.prefix { !($0.isASCII && ($0.isNumber || $0 == ".")) }
-            rest = rest.dropFirst(unit.count)
-            guard let value = Double(number), let factor = millisecondsPerUnit[String(unit)] else { return nil }
-            sum += value * factor
-        }
-        // The limit of about 30,000 years keeps the conversion to `Int64` from trapping.
-        guard sum < 1e15 else { return nil }
-        return Int64(sum.rounded(.up))
+        guard let nanoseconds = GoDuration.nanoseconds(text), nanoseconds >= 0 else { return nil }
+        return nanoseconds == 0 ? 0 : (nanoseconds - 1) / 1_000_000 + 1
     }
 }

@@ -1,6 +1,7 @@
 // Derives the IDs of a new cluster and its members from the flags: the token, all names and addresses, and the
 // witness's name. Each member computes the same IDs without communicating. Members with different flags get different
 // cluster IDs, and never count each other's votes. Existing data directories keep their IDs.
+import System
 import KVCore
 import Raft
 
@@ -87,5 +88,5 @@ package struct ClusterIDs: Hashable, Sendable {
 package func fnv64(_ text: String) -> UInt64 { fnv64(text.utf8) }
 
 package func fnv64(_ bytes: some Sequence<UInt8>) -> UInt64 {
-    bytes.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+    FNV.hash(bytes)
 }

@@ -1,5 +1,6 @@
 // The server side of one gRPC call, as a service sees it. It is thread-safe, and callbacks run on the stream's event
 // loop. Reading begins with `onMessage`. Nothing is sent after the status.
+import Protobuf
 import NIOCore
 import NIOHPACK
 import NetPKI
@@ -43,7 +44,7 @@ package struct GRPCServerMessage: Sendable {
         self.value = value
     }
 
-    var count: Int { value == 0 ? bytes.count : bytes.count + Self.varintLength(tag) + Self.varintLength(value) }
+    var count: Int { value == 0 ? bytes.count : bytes.count + Varint.size(tag) + Varint.size(value) }
 
     /// The bytes of the message, with this call's own field.
     var serialized: [UInt8] {
@@ -53,9 +54,6 @@ package struct GRPCServerMessage: Sendable {
         return bytes + buffer.readableBytesView
     }
 
-    /// The encoded size of a varint: its significant bits divided by 7, rounded up.
-    private static func varintLength(_ varint: UInt64) -> Int { max(1, (64 - varint.leadingZeroBitCount + 6) / 7) }
-
     func write(_ buffer: inout ByteBuffer) {
         buffer.writeBytes(bytes)
         writeCallField(&buffer)
@@ -64,17 +62,8 @@ package struct GRPCServerMessage: Sendable {
     /// Writes this call's own field.
     func writeCallField(_ buffer: inout ByteBuffer) {
         guard value != 0 else { return }
-        Self.write(tag, &buffer)
-        Self.write(value, &buffer)
-    }
-
-    private static func write(_ varint: UInt64, _ buffer: inout ByteBuffer) {
-        var rest = varint
-        while rest >= 0x80 {
-            buffer.writeInteger(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        buffer.writeInteger(UInt8(truncatingIfNeeded: rest))
+        Varint.write(tag) { buffer.writeInteger($0) }
+        Varint.write(value) { buffer.writeInteger($0) }
     }
 }
 

@@ -37,15 +37,7 @@ package struct ProtobufWriter: Sendable {
         varint((UInt64(number) << 3) | UInt64(type.rawValue))
     }
 
-    /// Writes seven bits per byte, lowest first. The top bit marks that another byte follows.
-    private mutating func varint(_ value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        bytes.append(UInt8(truncatingIfNeeded: rest))
-    }
+    private mutating func varint(_ value: UInt64) { Varint.write(value) { bytes.append($0) } }
 }
 
 // Methods that omit default values, as proto3 does.

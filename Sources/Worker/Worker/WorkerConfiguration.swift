@@ -1,5 +1,6 @@
 // The validated configuration of a worker, which the executable builds from its flags and passes to `WorkerNode`.
 // Settings that need parsing or validation have a `set...` method, which takes the text of the flag.
+import System
 import API
 import CRI
 import Glibc
@@ -157,9 +158,8 @@ package struct WorkerConfiguration: Sendable {
     /// Enables graceful node shutdown. Both arguments are Go durations such as `1m30s`, and `critical` is the final
     /// part of `period`. Returns false if they are invalid.
     package mutating func setShutdown(period: String, forCriticalPods critical: String) -> Bool {
-        // `CredentialPluginSettings.duration` is a general parser of Go durations, and returns nanoseconds.
-        guard let total = CredentialPluginSettings.duration(period), total > 0,
-            let criticalPart = CredentialPluginSettings.duration(critical),
+        guard let total = GoDuration.nanoseconds(period), total > 0,
+            let criticalPart = GoDuration.nanoseconds(critical), criticalPart >= 0,
             let plan = ShutdownPlan(seconds: total / .second, criticalSeconds: criticalPart / .second)
         else { return false }
         shutdown = plan

@@ -1,4 +1,5 @@
 // The flags of `tern master` for the audit log. Names, meaning and defaults are kube-apiserver's.
+import System
 import API
 import APIServer
 import ArgumentParser

@@ -1,4 +1,5 @@
 // Parses a duration flag, in Kubernetes' notation (`40s`, `1m30s`, `500ms`) or as whole seconds.
+import System
 import API
 import ArgumentParser
 

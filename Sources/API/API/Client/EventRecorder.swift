@@ -1,6 +1,7 @@
 // Records Events for control loops and the kubelet. A repeated event increments the count of the existing object. A
 // failure never reaches the caller: an event that cannot be written is dropped, and the queue is bounded.
 
+import System
 import Synchronization
 
 /// Names an object in an Event or elsewhere.

@@ -2,6 +2,7 @@
 // `close` moves the content if the length needs more. It must never write beyond its capacity: every write reserves its
 // space first. A field's tag is its number shifted left by 3, plus the wire type: 0 for a varint, 1 for 64 bits and 2
 // for a length-delimited value.
+import Protobuf
 
 struct WireBuffer: ~Copyable {
     private(set) var base: UnsafeMutablePointer<UInt8>
@@ -123,13 +124,11 @@ struct WireBuffer: ~Copyable {
     /// Writes a varint and returns its number of bytes.
     @inline(__always)
     private static func writeVarint(_ value: UInt64, at target: UnsafeMutablePointer<UInt8>) -> Int {
-        var (rest, written) = (value, 0)
-        while rest >= 0x80 {
-            target[written] = UInt8(truncatingIfNeeded: rest) | 0x80
-            rest >>= 7
+        var written: Int = 0
+        Varint.write(value) {
+            target[written] = $0
             written &+= 1
         }
-        target[written] = UInt8(truncatingIfNeeded: rest)
-        return written &+ 1
+        return written
     }
 }

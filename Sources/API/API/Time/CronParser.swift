@@ -1,5 +1,6 @@
 // Parses a cron schedule. Errors have upstream's messages. Pure; a time zone that the schedule names is looked up
 // through a function that the caller passes.
+import System
 
 /// Why a schedule cannot be read.
 package struct CronError: Error, Sendable, Hashable {
@@ -47,8 +48,8 @@ extension CronSchedule {
             let every = "@every "
             guard text.hasPrefix(every) else { throw CronError("unrecognized descriptor: \(text)") }
             let duration = String(text.dropFirst(every.count))
-            do { return .every(max(1, Int64(try GoDuration.seconds(duration)))) } catch {
-                throw CronError("failed to parse duration \(text): \(error.message)")
+            do { return .every(max(1, try GoDuration.parse(duration) / 1_000_000_000)) } catch {
+                throw CronError("failed to parse duration \(text): \(error.message(about: duration))")
             }
         }
         return .times(times)
@@ -143,49 +144,5 @@ private struct CronBounds {
         }
         if value < 0 { throw CronError("negative number (\(value)) not allowed: \(text)") }
         return UInt64(value)
-    }
-}
-
-/// Durations in Go's notation: `1h30m`, `1.5h`, `300ms`.
-package enum GoDuration {
-    private static let units: [String: Double] = [
-        "ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600
-    ]
-    /// The longest duration, because Go counts nanoseconds in 64 bits.
-    private static let secondsMax = 9_223_372_036.0
-
-    /// Parses a duration; nil if it is invalid.
-    package static func milliseconds(_ text: String) -> Int64? {
-        do throws(CronError) { return Int64(try seconds(text) * 1000) } catch { return nil }
-    }
-
-    /// Go's error message for an invalid duration; nil if it is valid.
-    package static func problem(_ text: String) -> String? {
-        do throws(CronError) { _ = try seconds(text) } catch { return error.message }
-        return nil
-    }
-
-    static func seconds(_ text: String) throws(CronError) -> Double {
-        let invalid = CronError("time: invalid duration \(Go.quote(text))")
-        let isNegative = text.first == "-"
-        var rest = isNegative || text.first == "+" ? text.dropFirst() : text[...]
-        if rest == "0" { return 0 }
-        if rest.isEmpty { throw invalid }
-        var total = 0.0
-        while !rest.isEmpty {
-            let digits = rest.prefix { $0.isASCII && $0.isNumber || $0 == "." }
-            guard digits.contains(where: \.isNumber), let value = Double(digits.hasPrefix(".") ? "0\(digits)" : digits)
-            else { throw invalid }
-            rest = rest.dropFirst(digits.count)
-            let unit = String(rest.prefix { !$0.isNumber && $0 != "." })
-            if unit.isEmpty { throw CronError("time: missing unit in duration \(Go.quote(text))") }
-            guard let seconds = units[unit] else {
-                throw CronError("time: unknown unit \(Go.quote(unit)) in duration \(Go.quote(text))")
-            }
-            rest = rest.dropFirst(unit.count)
-            total += value * seconds
-        }
-        guard total <= secondsMax else { throw invalid }
-        return isNegative ? -total : total
     }
 }

@@ -1,6 +1,7 @@
 // Finds the paths and positions of keys in a JSON text, to report duplicate and unknown fields in their order.
 // It reads the text a second time, and only if there is such a field. The text must have passed `JSONParser`, which
 // checks its syntax and limits its depth.
+import System
 
 package enum JSONOutline {
     /// Longer paths are truncated, because they appear in messages.

@@ -1,5 +1,6 @@
 // Reusable buffers for building bbolt pages and records. Millions of records pass through them, so bounds are checked
 // per write, not per byte.
+import Protobuf
 
 /// A growing byte buffer whose memory is reused for the next page.
 final class PageBuffer {
@@ -113,16 +114,8 @@ struct RecordWriter {
         position += bytes.count
     }
 
-    /// Writes seven bits per byte, lowest first. The top bit marks that another byte follows.
     @inline(__always)
-    private mutating func put(varint value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            put(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        put(UInt8(truncatingIfNeeded: rest))
-    }
+    private mutating func put(varint value: UInt64) { Varint.write(value) { put($0) } }
 }
 
 // MARK: Protobuf
@@ -148,18 +141,12 @@ extension RecordWriter {
 
     /// The encoded size of an integer field, including its tag.
     @inline(__always)
-    static func fieldSize(_ value: Int64) -> Int { value == 0 ? 0 : 1 + varintSize(UInt64(bitPattern: value)) }
+    static func fieldSize(_ value: Int64) -> Int { value == 0 ? 0 : 1 + Varint.size(UInt64(bitPattern: value)) }
 
     /// The encoded size of a bytes field, including its tag and length.
     @inline(__always)
     static func fieldSize(_ value: UnsafeRawBufferPointer) -> Int {
-        value.isEmpty ? 0 : 1 + varintSize(UInt64(value.count)) + value.count
+        value.isEmpty ? 0 : 1 + Varint.size(UInt64(value.count)) + value.count
     }
 
-    /// The encoded size of a varint: one byte per seven significant bits, rounded up.
-    @inline(__always)
-    private static func varintSize(_ varint: UInt64) -> Int {
-        let significantBits = UInt64.bitWidth - varint.leadingZeroBitCount
-        return max(1, (significantBits + 6) / 7)
-    }
 }

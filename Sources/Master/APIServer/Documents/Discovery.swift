@@ -1,6 +1,7 @@
 // API discovery in its three forms: aggregated discovery (`/api`, `/apis`), the legacy group and resource lists, and
 // the path list at `/`. The responses are encoded once per catalogue of served kinds. Routing reads the same table, so
 // the two always agree.
+import System
 import API
 import Crypto
 import NIOCore
@@ -202,11 +203,11 @@ extension Discovery {
 enum Fingerprint {
     static func text(_ buffers: [ByteBuffer]) -> String {
         // Two independent 64-bit hashes: FNV-1a, and one that multiplies by the golden ratio. Neither is cryptographic.
-        var fnvHash: UInt64 = 0xcbf2_9ce4_8422_2325
+        var fnvHash: UInt64 = FNV.empty
         var multiplicativeHash: UInt64 = 0x8422_2325_cbf2_9ce4
         for buffer in buffers {
+            fnvHash = FNV.hash(buffer.readableBytesView, after: fnvHash)
             for byte in buffer.readableBytesView {
-                fnvHash = (fnvHash ^ UInt64(byte)) &* 0x100_0000_01b3
                 multiplicativeHash = (multiplicativeHash &+ UInt64(byte)) &* 0x9e37_79b9_7f4a_7c15
             }
         }

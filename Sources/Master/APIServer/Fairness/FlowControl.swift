@@ -1,6 +1,7 @@
 // API Priority and Fairness: FlowSchemas and PriorityLevelConfigurations decide which request gets the next seat
 // (concurrency slot). Each master has one `FlowControl`. When the objects change, it replaces its `FlowPlan` as a
 // whole; levels that still exist keep their requests.
+import System
 import API
 import Kinds
 import NIOCore
@@ -33,12 +34,8 @@ final class FlowRoute: Sendable {
     /// A hash of the request's flow.
     func flowHash(of request: RequestAttributes) -> UInt64 {
         // FNV-1a over the schema name, a separator byte and the distinguisher.
-        let fnvPrime: UInt64 = 0x100_0000_01b3
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325 ^ Self.seed
-        for byte in rules.name.utf8 { hash = (hash ^ UInt64(byte)) &* fnvPrime }
-        hash = (hash ^ 0xff) &* fnvPrime
-        for byte in rules.flow(of: request).utf8 { hash = (hash ^ UInt64(byte)) &* fnvPrime }
-        return hash
+        let name: UInt64 = FNV.hash(rules.name.utf8, after: FNV.empty ^ Self.seed)
+        return FNV.hash(rules.flow(of: request).utf8, after: FNV.hash(CollectionOfOne(0xff), after: name))
     }
 }
 

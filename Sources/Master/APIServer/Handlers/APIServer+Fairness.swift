@@ -1,6 +1,7 @@
 // Concurrency limits of requests. Before a request runs, it needs a slot in its account's share and a seat in
 // its priority level. It keeps the slot until the client has read the response, and the seat until the response is
 // built. A watch keeps its seat until the initial objects are sent. Logs, exec and similar streams need neither.
+import System
 import API
 import KVCore
 import NIOCore

@@ -1,5 +1,6 @@
 // The settings of one authorization webhook: which requests it is asked about, how long its answers are kept, and what
 // a failure means. No I/O.
+import System
 import API
 import CEL
 import Objects
@@ -32,7 +33,7 @@ package struct WebhookAuthorizerRules: Sendable {
 
     /// A duration in Go's notation, `1m30s`; nil for anything else.
     package static func time(_ text: String) -> Duration? {
-        CELDuration(text).map { .nanoseconds($0.nanoseconds) }
+        GoDuration.nanoseconds(text).map { .nanoseconds($0) }
     }
 }
 

@@ -1,6 +1,7 @@
 // Two small controllers for pod certificates. One publishes the API server's CA as a ClusterTrustBundle, and the other
 // deletes old PodCertificateRequests. Tern has no built-in signer for these requests.
 
+import System
 import API
 
 enum ServingBundlePlan {

@@ -2,6 +2,7 @@
 // the Service requires that key to be absent. So two masters never allocate the same address, and there is no bitmap to
 // repair. The same transaction writes the IPAddress object. The search for a free address starts at an offset derived
 // from the Service, so it needs no randomness or counter.
+import System
 import API
 import KVCore
 import Objects

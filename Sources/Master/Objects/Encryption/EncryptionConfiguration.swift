@@ -1,6 +1,7 @@
 // Parses the `EncryptionConfiguration` file, in kube-apiserver's format: which resources are encrypted, with which
 // providers and keys. Error messages are copied from kube-apiserver, including its typos, except that none shows a
 // secret key. No I/O.
+import System
 import API
 import KVCore
 

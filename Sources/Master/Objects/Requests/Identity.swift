@@ -1,5 +1,6 @@
 // Generates UIDs, and names for objects with `generateName`.
 
+import System
 import API
 
 package enum Identity {

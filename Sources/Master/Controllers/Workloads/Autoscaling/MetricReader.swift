@@ -1,6 +1,7 @@
 // Fetches an autoscaler's metrics from `metrics.k8s.io` and from the adapters' APIs (`custom.metrics.k8s.io`,
 // `external.metrics.k8s.io`). If one API is unavailable, only the metrics that need it fail.
 
+import System
 import API
 
 struct MetricReader: Sendable {

@@ -1,6 +1,8 @@
 // Helpers over Linux system calls that Swift cannot reach.
 #define _GNU_SOURCE
+#include <linux/watchdog.h>
 #include <malloc.h>
+#include <sys/ioctl.h>
 #include "CLinux.h"
 
 #include <arpa/inet.h>
@@ -181,3 +183,7 @@ int tern_take_descriptor(int process, int descriptor) {
   errno = saved;
   return taken;
 }
+
+int tern_set_watchdog(int device, int seconds) { return ioctl(device, WDIOC_SETTIMEOUT, &seconds) == 0 ? seconds : -1; }
+
+int tern_sync_file_system(int file) { return syncfs(file); }

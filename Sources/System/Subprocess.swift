@@ -2,7 +2,6 @@
 // exceeds its timeout is killed. No shell is involved, so arguments are passed unchanged.
 import CLinux
 import Glibc
-import System
 
 /// The reason why a subprocess failed.
 package enum SubprocessError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -135,7 +134,7 @@ package enum Subprocess {
     }
 
     /// The first descriptor number after stdin, stdout and stderr.
-    static let firstInheritedDescriptor: Int32 = 3
+    package static let firstInheritedDescriptor: Int32 = 3
 
     /// Waits for a child to exit. Returns its exit status, or 128 plus the signal that killed it.
     package static func wait(for child: pid_t) -> Int32 {

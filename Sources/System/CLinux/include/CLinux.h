@@ -84,3 +84,9 @@ int tern_open_discovery_socket(unsigned int device);
 /// Opens a copy of another process's descriptor in this one. Linux 5.6 or later; the caller must be allowed to trace the
 /// process.
 int tern_take_descriptor(int process, int descriptor);
+
+/// Asks an open watchdog device for a timeout, and returns the seconds that it has chosen.
+int tern_set_watchdog(int device, int seconds);
+
+/// Writes all changed data of the file system that holds an open file (syncfs).
+int tern_sync_file_system(int file);
