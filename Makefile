@@ -79,7 +79,7 @@ lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff a
 format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
 
-flags: ## write docs/flags.md from the help texts
+flags: ## write docs/reference/flags.md from the help texts
 	$(call quietly,--build-tests)
 	UPDATE=1 $(run_tests) --filter 'HelpTests/.*the page of flags'
 

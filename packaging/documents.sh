@@ -1,11 +1,11 @@
 #!/bin/sh
-# Copies the documents into the folder $1. A link to a file that stays in the source tree becomes plain text.
+# Copies the operators' pages into the folder $1. A link to a file that stays in the source tree becomes plain text.
 set -eu
 mkdir -p "$1"
 target=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
-pages=$(find ./*.md docs -name '*.md')
-for file in ./*.md $(find docs -type f); do install -D -m 644 "$file" "$target/$file"; done
+pages=$(find README.md CHANGELOG.md docs/README.md docs/start docs/operate docs/reference -name '*.md')
+for file in $pages; do install -D -m 644 "$file" "$target/$file"; done
 cd "$target"
 for page in $pages; do
   for link in $(grep -oE '\]\([A-Za-z0-9._/+-]+[#)]' "$page" | sed 's/^](//; s/.$//' | sort -u); do

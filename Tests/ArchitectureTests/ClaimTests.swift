@@ -11,8 +11,8 @@ import Testing
     private func lines(_ path: String) throws -> [String] { try text(path).split(separator: "\n").map(String.init) }
 
     private func pages() throws -> [String] {
-        let names = try FileManager.default.contentsOfDirectory(atPath: root.appendingPathComponent("docs").path)
-        return names.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }
+        let names = try FileManager.default.subpathsOfDirectory(atPath: root.appendingPathComponent("docs").path)
+        return names.filter { $0.hasSuffix(".md") && !$0.hasPrefix("decisions/") }.sorted().map { "docs/\($0)" }
     }
 
     /// The lines below the heading with this anchor, up to the next heading.
@@ -44,12 +44,12 @@ import Testing
         var compared = 0
         for path in try ["README.md"] + pages() {
             for line in try lines(path) {
-                for link in line.matches(of: /\[([^\]]+)\]\((?:docs\/)?performance\.md#([\w-]+)\)/) {
+                for link in line.matches(of: /\[([^\]]+)\]\([\w.\/]*performance\.md#([\w-]+)\)/) {
                     let after = cells(line).drop { !$0.contains(link.output.0) }.dropFirst().joined(separator: " ")
                     let figures = numbers(after.isEmpty ? String(link.output.1) : after)
                     guard !figures.isEmpty else { continue }
                     compared += 1
-                    let rows = try section(link.output.2, of: "docs/performance.md")
+                    let rows = try section(link.output.2, of: "docs/reference/performance.md")
                     let isThere = rows.contains { figures.isSubset(of: numbers($0)) }
                     #expect(isThere, "\(path): no row of performance.md#\(link.output.2) has \(figures.sorted())")
                 }
@@ -61,28 +61,29 @@ import Testing
     @Test func `each figure of the README links to its method`() throws {
         let rows = try section("figures", of: "README.md").filter { !numbers(cells($0).dropFirst().joined()).isEmpty }
         #expect(rows.count >= 3)
-        for row in rows { #expect(row.contains("](docs/performance.md#"), "\(row)") }
+        for row in rows { #expect(row.contains("](docs/reference/performance.md#"), "\(row)") }
     }
 
     @Test func `the README and the page about conformance give the same result`() throws {
-        let claim = try #require(try text("README.md").firstMatch(of: /\[(\d+ of \d+)\]\(docs\/conformance\.md\)/))
-        #expect(try text("docs/conformance.md").contains("| \(claim.output.1) |"))
+        let link = /\[(\d+ of \d+)\]\(docs\/reference\/tested\.md#the-conformance-suite\)/
+        let claim = try #require(try text("README.md").firstMatch(of: link))
+        #expect(try text("docs/reference/tested.md").contains("| \(claim.output.1) |"))
     }
 
     @Test func `the page about features counts the recorded exchanges`() throws {
         let count = try lines("Tests/Golden/api/answers.jsonl").count
-        #expect(try text("docs/kubernetes.md").contains("| \(count) exchanges recorded"))
+        #expect(try text("docs/reference/kubernetes.md").contains("| \(count) exchanges recorded"))
     }
 
     @Test func `the list of changes begins with the version of the program`() throws {
         let newest = try #require(try text("CHANGELOG.md").firstMatch(of: /\n## (\S+)/)).output.1
         #expect(try swiftFiles(["Sources"]).contains { $0.text.contains("\"v\(newest)\"") })
-        #expect(try text("docs/kubernetes.md").contains("`v\(newest)`"))
+        #expect(try text("docs/reference/kubernetes.md").contains("`v\(newest)`"))
     }
 
     @Test func `the list of kinds has exactly those that are served`() throws {
         var listed: Set<String> = []
-        let rows = try section("kinds", of: "docs/kubernetes.md").map(cells).filter { $0.count == 2 }
+        let rows = try section("kinds", of: "docs/reference/kubernetes.md").map(cells).filter { $0.count == 2 }
         for row in rows {
             let kinds = row[1].matches(of: /\b[A-Z]\w+/).map(\.output)
             for version in row[0].matches(of: /`([^`]+)`/) {
@@ -95,7 +96,7 @@ import Testing
     }
 
     @Test func `kinds and flags that are called missing are not in the program`() throws {
-        let rows = try section("missing", of: "docs/kubernetes.md").compactMap { cells($0).first }
+        let rows = try section("missing", of: "docs/reference/kubernetes.md").compactMap { cells($0).first }
         let names = rows.flatMap { $0.matches(of: /`([^`]+)`/).map { String($0.output.1) } }
         #expect(names.count > 5)
         let served = try servedKinds().map(\.kind)
@@ -113,9 +114,20 @@ import Testing
         }
     }
 
-    @Test func `every page is in the table of the README`() throws {
-        let table = try section("documents", of: "README.md").joined()
-        for page in try pages() { #expect(table.contains("](\(page))"), "\(page) is not listed") }
+    @Test func `every page is in the index of the manual`() throws {
+        let table = try section("pages", of: "docs/README.md").joined()
+        for page in try pages() where page != "docs/README.md" {
+            #expect(table.contains("](\(page.trimmingPrefix("docs/")))"), "\(page) is not listed")
+        }
+        #expect(try text("README.md").contains("](docs/README.md)"))
+    }
+
+    /// `CallListTests` compares that list with the code.
+    @Test func `each error on the page about the store is in the list of calls`() throws {
+        let list = try text("Tests/Golden/store-calls.md")
+        let rows = try section("errors", of: "docs/reference/store.md").filter { $0.hasPrefix("| ") }
+        #expect(rows.count > 5)
+        for row in rows { #expect(list.contains(row), "\(row)") }
     }
 
     @Test func `every page that a source file names exists`() throws {

@@ -85,7 +85,7 @@ struct Document {
 
     @Test func `every function that the page about the internals names exists`() throws {
         let declared = try declaredMembers()
-        let names = try Document("docs/internals.md").code.flatMap { code in
+        let names = try Document("docs/internals/design.md").code.flatMap { code in
             code.matches(of: /\b([A-Z]\w*)\.([a-z]\w*)/).map { "\($0.output.1).\($0.output.2)" }
         }.filter { !$0.hasSuffix(".swift") && !$0.hasSuffix(".md") }
         #expect(names.count > 40)

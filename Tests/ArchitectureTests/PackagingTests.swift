@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func `every alert stands on the page about monitoring`() throws {
-        let page = try text("docs/monitoring.md")
+        let page = try text("docs/operate/monitoring.md")
         let alerts = try text("packaging/monitoring/tern-rules.yml").matches(of: /- alert: (\w+)/).map(\.output.1)
         #expect(alerts.count > 15)
         for alert in alerts { #expect(page.contains("`\(alert)`"), "\(alert) is not documented") }

@@ -1,4 +1,5 @@
-// The commands of the built program with their flags and help texts, and the page docs/flags.md that lists them.
+// The commands of the built program with their flags and help texts, and the page docs/reference/flags.md that lists
+// them.
 import API
 import TestSupport
 

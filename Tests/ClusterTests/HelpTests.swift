@@ -10,7 +10,7 @@ struct HelpTests {
     private func tern(_ words: String) -> String { Shell.run("\(TernProgram.command) \(words)") }
 
     @Test func `the page of flags matches the help texts`() throws {
-        let path = "\(Self.checkout)/docs/flags.md"
+        let path = "\(Self.checkout)/docs/reference/flags.md"
         let page = try CommandHelp().page
         if ProcessInfo.processInfo.environment["UPDATE"] == "1" {
             try page.write(toFile: path, atomically: true, encoding: .utf8)
@@ -18,13 +18,14 @@ struct HelpTests {
         guard try String(contentsOfFile: path, encoding: .utf8) != page else { return }
         let current = "\(Shell.temporaryDirectory())/flags.md"
         try page.write(toFile: current, atomically: true, encoding: .utf8)
-        Issue.record("docs/flags.md is out of date: run 'make flags', or replace it with \(current)")
+        Issue.record("docs/reference/flags.md is out of date: run 'make flags', or replace it with \(current)")
     }
 
     @Test func `every flag on a command line in the documents exists for its command`() throws {
         let help = try CommandHelp()
-        let pages = try FileManager.default.contentsOfDirectory(atPath: "\(Self.checkout)/docs")
-        for page in ["README.md"] + pages.filter({ $0.hasSuffix(".md") }).sorted().map({ "docs/\($0)" }) {
+        let pages = try FileManager.default.subpathsOfDirectory(atPath: "\(Self.checkout)/docs")
+            .filter { $0.hasSuffix(".md") && !$0.hasPrefix("decisions/") }
+        for page in ["README.md"] + pages.sorted().map({ "docs/\($0)" }) {
             let text = try String(contentsOfFile: "\(Self.checkout)/\(page)", encoding: .utf8)
             for flag in help.unknownFlags(in: text) { Issue.record("\(page): there is no '\(flag)'") }
         }

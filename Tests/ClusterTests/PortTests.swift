@@ -1,6 +1,6 @@
 // Every port of a master and of a worker: the answers to a client without credentials, to a service account without
-// rights, and to another worker. The tables are what `docs/security.md` promises; a port that they do not name fails
-// the test.
+// rights, and to another worker. The tables are what `docs/operate/network.md` promises; a port that they do not name
+// fails the test.
 import API
 import Testing
 import Worker

@@ -56,7 +56,8 @@ import Testing
     @Test func `every relative link in the installed documents leads to a file`() {
         let dead = run(
             #"""
-            sh "$tree/packaging/documents.sh" .; test -e docs/decisions/README.md
+            sh "$tree/packaging/documents.sh" .; test -e docs/operate/backup.md || echo "no manual"
+            find . -name internals -o -name decisions -o -name CONTRIBUTING.md
             grep -rHoE '\]\([^):# ]+[#)]' . | sed -E 's|[^/]*:\]\(||; s|.$||' | while read -r path; do
               test -e "$path" || echo "$path"
             done

@@ -1,4 +1,5 @@
-// The procedure of docs/troubleshooting.md for an object that nothing else removes, with a master in its own process.
+// The procedure of docs/operate/troubleshooting.md for an object that nothing else removes, with a master in its own
+// process.
 import TestSupport
 import Testing
 

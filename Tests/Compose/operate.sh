@@ -2,7 +2,7 @@
 compose() { (cd "$work/tern" && docker compose "$@"); }
 kubectl() { nsenter --net="/run/netns/$tag" kubectl --kubeconfig "$work/kubeconfig" "$@"; }
 start() { compose up -d --build >"$work/up.log" 2>&1 || fail "docker compose up failed: $(tail -n 20 "$work/up.log")"; }
-administrator() { # the command of docs/dev-cluster.md; it fails until a master has made the identity
+administrator() { # the command of docs/start/dev-cluster.md; it fails until a master has made the identity
   compose exec -T m1 tern kubeconfig --pki-dir /identity --server https://127.0.0.1:6443 >"$work/kubeconfig"
 }
 ready() { kubectl wait node w1 w2 --for=condition=Ready --timeout=1s; }

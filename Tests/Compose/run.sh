@@ -1,5 +1,5 @@
 #!/bin/sh
-# `make test-compose`: starts the cluster of docker-compose.yml, as docs/dev-cluster.md says, with an engine of Debian's docker.io.
+# `make test-compose`: starts the cluster of docker-compose.yml, as docs/start/dev-cluster.md says, with an engine of Debian's docker.io.
 # That engine has a network namespace, a folder and cgroups of its own: the machine's Docker, firewall and images stay as they are,
 # and nothing reaches another machine. PROGRAM=FILE names the program to put into the image.
 set -eu

@@ -1,6 +1,6 @@
 #!/bin/sh
 # `make test-install`: installs the package on three bare Debian machines and makes a cluster of them, with the commands of
-# docs/install.md. systemd-nspawn boots the machines; they reach each other only. PACKAGE=FILE names a package that is there.
+# docs/start/install.md. systemd-nspawn boots the machines; they reach each other only. PACKAGE=FILE names a package that is there.
 set -eu
 cd "$(dirname "$0")/../.."
 PATH=$PATH:/usr/sbin:/sbin

@@ -1,5 +1,5 @@
-// docs/store-calls.md lists every call and every error of the etcd interface with the test that shows it. These tests
-// compare its tables with the code and with the tests.
+// Tests/Golden/store-calls.md lists every call and every error of the etcd interface with the test that shows it. These
+// tests compare its tables with the code and with the tests.
 import Glibc
 import NIOCore
 import NetGRPC
@@ -40,7 +40,8 @@ private struct CallList {
 
     init() throws {
         var head = ""
-        for line in try Tree.text("docs/store-calls.md").split(separator: "\n", omittingEmptySubsequences: false) {
+        let list = try Tree.text("Tests/Golden/store-calls.md")
+        for line in list.split(separator: "\n", omittingEmptySubsequences: false) {
             guard line.hasPrefix("| ") else { continue }
             let cells = line.split(separator: "|", omittingEmptySubsequences: false).dropFirst().dropLast().map {
                 String($0.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())

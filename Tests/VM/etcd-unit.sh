@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs on a test machine with Tern's package, as root: Debian's own unit for etcd, which `rows.sh` puts into /opt, starts
-# `tern kv` with the drop-in of docs/software.md. Its ports differ from those of the machine's master.
+# `tern kv` with the drop-in of docs/operate/store.md. Its ports differ from those of the machine's master.
 set -eu
 fail() { echo "$*" >&2; journalctl --no-pager -n 20 -u etcd >&2; exit 1; }
 call() { # PATH BODY

@@ -1,6 +1,6 @@
 #!/bin/sh
 # The row `five` of rows.sh: three masters and two workers on bare machines whose firewalls refuse what
-# they do not know, by the commands of docs/install.md. Then machines restart: a worker, a master, and all at once.
+# they do not know, by the commands of docs/start/install.md. Then machines restart: a worker, a master, and all at once.
 #   sh Tests/VM/five.sh SYSTEM PACKAGE KUBECTL
 set -eu
 cd "$(dirname "$0")/../.."

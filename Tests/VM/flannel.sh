@@ -1,6 +1,6 @@
 #!/bin/sh
 # The row `flannel` of rows.sh: a master and two workers with `--overlay none`, whose pods Flannel connects, as
-# docs/other-networks.md says. The folder $FLANNEL has Flannel's kube-flannel.yml and its images as *.tar.
+# docs/operate/network.md says. The folder $FLANNEL has Flannel's kube-flannel.yml and its images as *.tar.
 #   sh Tests/VM/flannel.sh SYSTEM PACKAGE KUBECTL
 set -eu
 cd "$(dirname "$0")/../.."

@@ -19,7 +19,7 @@ eventually() { # SECONDS COMMAND...
 
 memory() { cat "/sys/fs/cgroup/memory/memory.$1" 2>/dev/null || cat "/sys/fs/cgroup/memory.$2"; } # NAME_V1 NAME_V2
 
-# What the machine had before Tern. Firewalls let in what the table of ports in docs/network.md names, and ssh.
+# What the machine had before Tern. Firewalls let in what the table of ports in docs/operate/network.md names, and ssh.
 options=
 prepare() { # FEATURE
   case $1 in

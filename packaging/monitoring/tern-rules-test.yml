@@ -167,7 +167,7 @@ tests:
     - exp_labels: {severity: warning}
       exp_annotations:
         summary: A CA of the cluster expires within 180 days
-        mend: "tern keys replace: docs/keys.md"
+        mend: "tern keys replace: docs/operate/security.md"
   - eval_time: 8m
     alertname: TernNodeCertificateExpires
     exp_alerts:

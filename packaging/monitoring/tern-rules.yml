@@ -1,4 +1,4 @@
-# Alerts for a Tern cluster. Each names the command that mends it; docs/monitoring.md has them all in a table.
+# Alerts for a Tern cluster. Each names the command that mends it; docs/operate/monitoring.md has them all in a table.
 groups:
 - name: tern-masters
   rules:
@@ -193,7 +193,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "A CA of the cluster expires within 180 days"
-      mend: "tern keys replace: docs/keys.md"
+      mend: "tern keys replace: docs/operate/security.md"
   - alert: TernNodeCertificateExpires
     expr: kubelet_certificate_manager_client_ttl_seconds{job="tern-node"} < 14 * 86400 or kubelet_certificate_manager_server_ttl_seconds{job="tern-node"} < 14 * 86400
     for: 5m

@@ -1,5 +1,5 @@
-// Finds the problems of docs/troubleshooting.md in the reports of masters, nodes and pods, and names the fix for each.
-// `tern doctor` gathers the reports; these rules only read them. No I/O.
+// Finds the problems of docs/operate/troubleshooting.md in the reports of masters, nodes and pods, and names the fix
+// for each. `tern doctor` gathers the reports; these rules only read them. No I/O.
 import API
 
 /// The result of one check.
@@ -250,7 +250,8 @@ package enum Diagnosis {
                 return Finding(
                     subject, "it expired \(-days) days ago", remedy: "if this clock is right: tern keys extend")
             }
-            return Finding(subject, "it expires in \(days) days", remedy: "replace it with 'tern keys': docs/keys.md")
+            return Finding(
+                subject, "it expires in \(days) days", remedy: "replace it with 'tern keys': docs/operate/security.md")
         }
         guard end < now else { return Finding(subject) }
         return Finding(

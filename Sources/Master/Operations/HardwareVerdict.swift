@@ -1,4 +1,4 @@
-// Says what a measured disk or link means for a cluster. The limits are those of docs/requirements.md. No I/O.
+// Says what a measured disk or link means for a cluster. The limits are those of docs/reference/performance.md. No I/O.
 
 package enum HardwareVerdict {
     package static func disk(syncSeconds: Double) -> String {

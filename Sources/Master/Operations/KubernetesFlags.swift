@@ -53,7 +53,7 @@ package enum KubernetesFlags {
             ]
         ),
         (
-            "Leave it out: the features and API versions are fixed. See docs/kubernetes.md.",
+            "Leave it out: the features and API versions are fixed. See docs/reference/kubernetes.md.",
             [
                 "feature-gates", "runtime-config*", "emulated-version", "emulation-forward-compatible",
                 "min-compatibility-version"
@@ -67,7 +67,7 @@ package enum KubernetesFlags {
             ]
         ),
         (
-            "Leave it out: privileged pods are allowed. Pod Security forbids them: see docs/admission.md.",
+            "Leave it out: privileged pods are allowed. Pod Security forbids them: see docs/reference/extensions.md.",
             ["allow-privileged"]
         ),
         (
@@ -75,7 +75,7 @@ package enum KubernetesFlags {
             ["kubelet-preferred-address-types"]
         ),
         (
-            "Leave it out: the limits of requests and connections are fixed. See docs/limits.md.",
+            "Leave it out: the limits of requests and connections are fixed. See docs/reference/limits.md.",
             [
                 "request-timeout", "min-request-timeout", "kubelet-timeout", "goaway-chance",
                 "http2-max-streams-per-connection", "disable-http2-serving", "max-connection-bytes-per-sec", "permit-*",
@@ -95,10 +95,10 @@ package enum KubernetesFlags {
             ["allow-metric-labels*", "disabled-metrics", "show-hidden-metrics-for-version"]
         ),
         (
-            "Use service accounts, client certificates, OpenID Connect or a front proxy: see docs/access.md.",
+            "Use service accounts, client certificates, OpenID Connect or a front proxy: see docs/operate/access.md.",
             ["token-auth-file", "authentication-token-webhook-*"]
         ),
-        ("Use RBAC or an authorization webhook: see docs/access.md.", ["authorization-policy-file"]),
+        ("Use RBAC or an authorization webhook: see docs/operate/access.md.", ["authorization-policy-file"]),
         ("Use --enable-admission-plugins.", ["admission-control"]),
         ("Use --tracing-endpoint and --tracing-sampling-ratio.", ["tracing-config-file"]),
         (
@@ -110,7 +110,7 @@ package enum KubernetesFlags {
             ["cloud-config", "cluster-name", "configure-cloud-routes", "route-reconciliation-period"]
         ),
         (
-            "Use the default StorageClass or a CSI driver: see docs/storage.md.",
+            "Use the default StorageClass or a CSI driver: see docs/operate/storage.md.",
             ["pv-recycler-*", "flex-volume-plugin-dir", "external-cloud-volume-plugin", "enable-hostpath-provisioner"]
         ),
         ("Leave it out: masters reach pods through the kubelets.", ["egress-selector-config-file"]),

@@ -151,7 +151,7 @@ struct UpgradeCommand: ParsableCommand {
             let expiresAt = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
             guard expiresAt < Timestamp.nowSeconds() else { return }
             throw CommandFailure(
-                "the cluster's certificate authority ended on \(Timestamp.text(expiresAt)): docs/keys.md")
+                "the cluster's certificate authority ended on \(Timestamp.text(expiresAt)): docs/operate/security.md")
         }
     }
 }
