@@ -55,11 +55,16 @@ func `a collection's verb follows the method`(_ method: String, _ watch: Bool, _
     }
 }
 
-@Test func `JSON is taken where protobuf and JSON are offered`() throws {
+@Test func `JSON is taken where protobuf and JSON are offered, but not for lists`() throws {
     let both = try Representation.negotiate(accept: "application/vnd.kubernetes.protobuf,application/json")
     #expect(both.encoding == .json && both.form == .object)
     #expect(try Representation.negotiate(accept: "application/vnd.kubernetes.protobuf").encoding == .protobuf)
     #expect(try Representation.negotiate(accept: nil).encoding == .json)
+    for rest in [",application/json", ", */*", ", application/json;q=0.9"] {
+        let accept = Encoding.protobuf.contentType + rest
+        #expect(try Representation.negotiate(accept: accept, followsOrder: true).encoding == .protobuf)
+        #expect(try Representation.negotiate(accept: "application/json," + accept, followsOrder: true) == .json)
+    }
     let form = "as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
     let metadata = "application/vnd.kubernetes.protobuf;\(form),application/json;\(form)"
     #expect(try Representation.negotiate(accept: metadata).encoding == .protobuf)

@@ -38,15 +38,18 @@ extension APIServer {
         }
         var exchange = original
         exchange.warnings = Exchange.deprecationWarnings(target.resource)
+        let isCollection: Bool = exchange.path.verb == "list" || exchange.path.verb == "watch"
         do {
             // Keeps `?pretty=true`, which the negotiation would overwrite. Other forms, such as Tables, are allowed
             // only for resources that can be read.
             let isPretty = exchange.representation.isPretty
             exchange.representation = try Representation.negotiate(
-                accept: exchange.request.header("accept"), allowsForms: target.resource.verbs.contains("get"))
+                accept: exchange.request.header("accept"), allowsForms: target.resource.verbs.contains("get"),
+                followsOrder: isCollection && target.resource.custom == nil
+                    && exchange.schema.hasProtobuf(target.resource.kind))
             if isPretty { exchange.representation.isPretty = true }
         } catch {
-            return exchange.fail(Refusals.notAcceptable(error, streams: ["list", "watch"].contains(exchange.path.verb)))
+            return exchange.fail(Refusals.notAcceptable(error, streams: isCollection))
         }
         if let refusal = Refusals.invalidIncludeObject(exchange) { return exchange.fail(refusal) }
         // A custom resource has no protobuf encoding, but its Scale and its metadata have.

@@ -9,6 +9,9 @@ import Objects
 import Synchronization
 
 final class HTTPWatchSink: WatchSink {
+    /// Existing objects are sent in pieces of this size, because each frame wakes the client.
+    private static let chunkBytes: Int = 28 << 10
+
     private let exchange: Exchange
     private let resource: ResourceSchema
     private let backlogBytesMax: Int
@@ -19,6 +22,7 @@ final class HTTPWatchSink: WatchSink {
     private let events: SeriesCounter
     private let onEnd: @Sendable () -> Void
     private let isProtobuf: Bool
+    private let transcoder: StoredProtobuf?
     /// The cache key for this watch's encoding of an event. `deliver` fills in `type` and `includesColumns`.
     private let encodingKey: FeedEvent.EncodingKey
     private let sentColumns = Atomic<Bool>(false)
@@ -33,6 +37,7 @@ final class HTTPWatchSink: WatchSink {
         self.backlogBytesMax = backlogBytesMax
         backlog = BacklogCharge(exchange.responseBudget, exchange.attributes.user)
         isProtobuf = WatchFrame.isUsed(exchange.representation, resource, exchange.schema)
+        transcoder = isProtobuf ? StoredProtobuf(resource, in: exchange.schema) : nil
         encodingKey = FeedEvent.EncodingKey(
             type: .added, apiVersion: resource.resource.apiVersion, representation: exchange.representation,
             rows: exchange.rows, includesColumns: false)
@@ -52,9 +57,14 @@ final class HTTPWatchSink: WatchSink {
     func sendInitial(_ objects: ArraySlice<FeedObject>, then done: @escaping @Sendable () -> Void) {
         let response = exchange.response
         var rest = objects
-        while response.isWritable, let object = rest.popFirst() {
-            response.write(encode(.added, object, includesColumns: claimColumnDefinitions(), revision: nil))
-            object.dropCaches()
+        while response.isWritable, !rest.isEmpty {
+            var chunk: ByteBuffer = ByteBuffer()
+            while chunk.readableBytes < Self.chunkBytes, let object = rest.popFirst() {
+                chunk.writeImmutableBuffer(
+                    encode(.added, object, includesColumns: claimColumnDefinitions(), revision: nil))
+                object.dropCaches()
+            }
+            response.write(chunk)
         }
         if rest.isEmpty { return done() }
         let unsent = NIOLoopBound(rest, eventLoop: response.eventLoop)
@@ -108,7 +118,7 @@ final class HTTPWatchSink: WatchSink {
         -> ByteBuffer
     {
         if isProtobuf {
-            if let body = StoredProtobuf(resource, in: exchange.schema)?.object(object.stored, revision: revision) {
+            if let body = transcoder?.object(object.stored, revision: revision) {
                 return WatchFrame.bytes(type.rawValue, envelope: body)
             }
             var json = object.tree(resource)

@@ -1,6 +1,6 @@
 // Content negotiation: determines the encoding of a request body, and the encoding and form (object, Table or metadata
-// only) of the response. No I/O. JSON is preferred whenever the client accepts it, because objects are stored as JSON
-// and need no conversion.
+// only) of the response. No I/O. Lists and watches are in the client's first choice, because decoding them is its main
+// cost. Single objects are JSON whenever the client accepts it, as they are stored.
 
 /// One media type with its parameters, as in `Accept` and `Content-Type`.
 package struct MediaType: Sendable, Hashable {
@@ -121,7 +121,7 @@ package struct Representation: Sendable, Hashable {
         case noForm
     }
 
-    /// The Accept headers that most clients send. All of them select whole objects as JSON, so they need no parsing.
+    /// The Accept headers that most clients send. All of them accept whole objects as JSON, so they need no parsing.
     private static let jsonHeaders = [
         "application/json, */*", "application/json", "application/vnd.kubernetes.protobuf, */*",
         "application/vnd.kubernetes.protobuf,application/json", "*/*"
@@ -129,9 +129,15 @@ package struct Representation: Sendable, Hashable {
 
     /// Chooses the first clause of the Accept header that can be served. For whole objects and Tables, a later JSON or
     /// YAML clause of the same form is preferred to protobuf. Without `allowsForms`, clauses with `as=` are skipped.
-    package static func negotiate(accept: String?, allowsForms: Bool = true) throws(Refusal) -> Representation {
+    /// With `followsOrder`, whole objects are protobuf if that comes first.
+    package static func negotiate(
+        accept: String?, allowsForms: Bool = true, followsOrder: Bool = false
+    ) throws(Refusal) -> Representation {
         guard let accept, !accept.isEmpty else { return Representation() }
-        if jsonHeaders.contains(accept) { return Representation() }
+        if jsonHeaders.contains(accept) {
+            return followsOrder && accept.hasPrefix(Encoding.protobuf.contentType)
+                ? Representation(encoding: .protobuf) : .json
+        }
         if accept == Encoding.protobuf.contentType { return Representation(encoding: .protobuf) }
         var protobufChoice: Representation?
         var sawMediaType = false
@@ -141,7 +147,7 @@ package struct Representation: Sendable, Hashable {
             guard let form = form(clause, allowsForms: allowsForms) else { continue }
             let candidate = Representation(encoding: encoding, form: form, isPretty: clause.parameters["pretty"] == "1")
             if let protobufChoice, protobufChoice.form != form { return protobufChoice }
-            if encoding != .protobuf || form.isMetadata { return candidate }
+            if encoding != .protobuf || form.isMetadata || (followsOrder && form == .object) { return candidate }
             protobufChoice = protobufChoice ?? candidate
         }
         if let protobufChoice { return protobufChoice }

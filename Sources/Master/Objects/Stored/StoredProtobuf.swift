@@ -6,7 +6,7 @@ import KVCore
 import NIOCore
 
 /// The protobuf form of the objects of one resource.
-package struct StoredProtobuf {
+package struct StoredProtobuf: Sendable {
     private let table: SchemaTable
     private let resource: ResourceSchema
     /// The version of `PartialObjectMetadata`; nil for whole objects.
