@@ -14,7 +14,8 @@ let strict: [SwiftSetting] = [
 
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
-    "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos"
+    "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
+    "Drill", "Fencing"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -154,6 +155,7 @@ let package = Package(
         module("Sources/API/API", uses: "CSchema Protobuf System Yams"),
         module("Sources/API/CEL", uses: "API System"),
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
+        module("Sources/API/Fencing", uses: "API System Logging"),
         module("Sources/API/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Net
@@ -202,8 +204,8 @@ let package = Package(
                 Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
         module("Sources/Master/Scheduler", uses: "API CEL Logging"),
-        module("Sources/Master/Controllers", uses: "API System Logging"),
-        module("Sources/Master/Operations", uses: "API System Crypto"),
+        module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
+        module("Sources/Master/Operations", uses: "API Fencing System Crypto"),
         module(
             "Sources/Master/Master",
             uses: """
@@ -223,8 +225,8 @@ let package = Package(
         module(
             "Sources/Worker/Kubelet",
             uses: """
-                API CRI NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods ProcessLog Protobuf System Tracing
-                Logging NIOCore NIOHTTP1
+                API CRI Fencing NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods ProcessLog Protobuf System
+                Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
         module("Sources/Worker/Network", uses: "API CLinux Logging"),
@@ -232,31 +234,33 @@ let package = Package(
         module(
             "Sources/Worker/Worker",
             uses: """
-                API APIClient CLinux CRI DNSServer Kubelet NetBalancer NetHTTP NetPKI Network NodeHost Pods ProcessLog
-                Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
+                API APIClient CLinux CRI DNSServer Fencing Kubelet NetBalancer NetHTTP NetPKI Network NodeHost Pods
+                ProcessLog Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
         // The executable
         program(
             "Sources/tern",
             uses: """
-                API APIClient APIServer Access Admission CBuild CLinux Controllers DNSServer KVCore KVEtcd KVGateway
-                KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects Operations ProcessLog
-                Protobuf Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging NIOCore NIOPosix
+                API APIClient APIServer Access Admission CBuild CLinux ChaosCore Controllers DNSServer Drill KVCore
+                KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects Operations
+                ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging NIOCore
+                NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
+        module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NIOCore"),
         module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft"),
         program("chaos/StoreSimulation", uses: "Simulation"),
         .target(name: "CVirtual", path: "chaos/CVirtual"),
         program(
             "chaos/ClusterSimulation",
             uses: """
-                API APIServer Access CRI CVirtual Controllers KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost Objects
-                Pods Raft Scheduler System ArgumentParser Logging NIOCore
+                API APIServer Access CRI CVirtual Controllers Fencing KVCore KVReplica Kubelet NetHTTP NetPKI NodeHost
+                Objects Pods Raft Scheduler System ArgumentParser Logging NIOCore
                 """, replacing: virtualized),
         program(
             "chaos/chaos",
-            uses: "API APIClient ChaosCore NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore NIOPosix"),
+            uses: "API APIClient ChaosCore Drill NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore NIOPosix"),
         // Bench
         program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),
         // Tests
@@ -299,17 +303,17 @@ let package = Package(
         tests(
             "WorkerTests",
             uses: """
-                API CLinux CRI DNSServer Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces Network NodeHost
-                PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging NIOCore
-                NIOPosix
+                API CLinux CRI DNSServer Fencing Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces Network
+                NodeHost PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging
+                NIOCore NIOPosix
                 """),
         tests("ChaosTests", uses: "ChaosCore"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),
         tests(
             "ClusterTests",
             uses: """
-                API APIClient Controllers Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf Raft TestSupport
-                Worker Logging NIOCore NIOPosix
+                API APIClient ChaosCore Controllers Drill Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf
+                Raft TestSupport Worker Logging NIOCore NIOPosix
                 """, without: "Clients"),
         tests(
             "FuzzTests",

@@ -19,12 +19,13 @@ struct Tern: AsyncParsableCommand {
                     InitCommand.self, JoinCommand.self, StatusCommand.self, LeaderCommand.self, TokenCommand.self,
                     KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
                     KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
-                    VersionCommand.self
+                    VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self
                 ]),
             CommandGroup(
                 name: "Backup and repair",
                 subcommands: [
-                    DoctorCommand.self, TraceCommand.self, BackupCommand.self, RestoreCommand.self, UndeleteCommand.self
+                    DoctorCommand.self, DrillCommand.self, TraceCommand.self, BackupCommand.self, OffsiteCommand.self,
+                    RestoreCommand.self, UndeleteCommand.self
                 ]),
             CommandGroup(name: "Store", subcommands: [KVCommand.self, MemberCommand.self, SnapshotCommand.self]),
             CommandGroup(

@@ -35,6 +35,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/API/API", ["CSchema", "Protobuf", "System"]),
         ("Sources/API/CEL", ["API", "System"]),
         ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
+        ("Sources/API/Fencing", ["API", "System"]),
         ("Sources/API/ProcessLog", ["API", "NetHTTP"]),
         ("Sources/API/PodStreams", ["API", "NetHTTP"]),
         ("Sources/Net/NetPKI", ["System", "CChain"]),
@@ -55,8 +56,8 @@ func imports(_ text: String) -> Set<String> {
         ),
         ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
         ("Sources/Master/Scheduler", ["API", "CEL"]),
-        ("Sources/Master/Controllers", ["API", "System"]),
-        ("Sources/Master/Operations", ["API", "System"]),
+        ("Sources/Master/Controllers", ["API", "Fencing", "System"]),
+        ("Sources/Master/Operations", ["API", "Fencing", "System"]),
         (
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
@@ -90,12 +91,13 @@ func imports(_ text: String) -> Set<String> {
         (
             "Sources/Worker/Kubelet",
             [
-                "PodStorage", "NodeHost", "Pods", "CRI", "API", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
+                "PodStorage", "NodeHost", "Pods", "CRI", "API", "Fencing", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
                 "PodStreams", "Protobuf", "Tracing", "System"
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
-        ("chaos/ChaosCore", [])
+        ("chaos/ChaosCore", []),
+        ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP"])
     ]
     static let ours: Set<String> = [
         "Raft", "API", "APIClient", "CEL", "NetPKI", "NetDNS", "NetBalancer", "NetGRPC", "NetHTTP", "Protobuf",
@@ -104,7 +106,7 @@ func imports(_ text: String) -> Set<String> {
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage"
+        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

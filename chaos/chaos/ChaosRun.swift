@@ -1,5 +1,6 @@
 // One run: prepares hosts and workloads, strikes and heals faults in rounds while clients work, and collects the
 // verdicts. A fault that cannot be made, or after which the cluster does not become whole, is a failure like any other.
+import Drill
 import API
 import APIClient
 import ChaosCore

@@ -1,5 +1,6 @@
 // The rounds of a run: finds the hosts of the next faults, strikes, measures the effect on clients, heals, and waits
 // until the cluster is whole again.
+import Drill
 import APIClient
 import API
 import ChaosCore

@@ -121,6 +121,8 @@ tests:
   - {series: 'tern_clock_seconds{job="tern-master",instance="m2"}', values: '1+30x20'}
   - {series: 'tern_loop_troubles{job="tern-master",instance="m1"}', values: '1x20'}
   - {series: 'tern_loop_troubles{job="tern-master",instance="m2"}', values: '0x20'}
+  - {series: 'tern_offsite_backup{job="tern-master",instance="m1",state="missing"}', values: '1x20'}
+  - {series: 'tern_offsite_backup{job="tern-master",instance="m1",state="failed"}', values: '0x20'}
   - {series: 'tern_nodes_not_ready{job="tern-master",instance="m1"}', values: '1x20'}
   - {series: 'tern_authority_expiry_seconds{job="tern-master",instance="m1"}', values: '86400x20'}
   - {series: 'kubelet_certificate_manager_server_ttl_seconds{job="tern-node",instance="m1"}', values: '86400x20'}
@@ -175,3 +177,10 @@ tests:
       exp_annotations:
         summary: A certificate of node m1 is not renewed
         mend: "kubectl get events --field-selector reason=CertificateNotRenewed"
+  - eval_time: 8m
+    alertname: TernOffsiteBackup
+    exp_alerts:
+    - exp_labels: {severity: warning, state: missing}
+      exp_annotations:
+        summary: Offsite backups are missing
+        mend: "tern doctor says why"

@@ -187,6 +187,13 @@ groups:
     annotations:
       summary: "A node is not Ready"
       mend: "tern doctor names the node"
+  - alert: TernOffsiteBackup
+    expr: max by (state) (tern_offsite_backup{job="tern-master", state!="current"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "Offsite backups are {{ $labels.state }}"
+      mend: "tern doctor says why"
   - alert: TernAuthorityExpires
     expr: min(tern_authority_expiry_seconds{job="tern-master"}) - time() < 180 * 86400
     for: 5m

@@ -106,7 +106,9 @@ final class PeerTransport: @unchecked Sendable {
 
     /// Queues a message until the next `flush`, or reports it as dropped.
     func send(_ envelope: Envelope) {
-        guard let link = links[envelope.to], link.write(envelope.message) else { return events.dropped(envelope.to) }
+        guard !configuration.cut.isActive, let link = links[envelope.to], link.write(envelope.message) else {
+            return events.dropped(envelope.to)
+        }
     }
 
     /// The round trip to the nearest member; nil if none is connected.
@@ -238,6 +240,7 @@ final class PeerTransport: @unchecked Sendable {
     /// Handles one inbound frame. The first one is a hello or a one-off request; later ones are peer messages.
     private func received(_ bytes: [UInt8], _ session: InboundPeer, _ channel: any Channel) throws {
         if let sender = session.sender {
+            if configuration.cut.isActive { return }
             // Traffic is counted only once the sender is known as a member.
             if session.peerMetrics == nil, links[sender] != nil { session.peerMetrics = metrics.peerMetrics(sender) }
             session.peerMetrics?.receivedBytes.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)

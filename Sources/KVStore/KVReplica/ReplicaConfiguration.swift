@@ -49,6 +49,7 @@ package struct ReplicaConfiguration: Sendable {
     /// The cluster's ID; only members with the same ID connect. For a restored or joined member, the ID stored in the
     /// data directory overrides this value.
     package var clusterID: UInt64
+    package var cut: PeerCut = PeerCut()
     /// The IDs of the clusters that this one replaces. Their members are asked to stop.
     var supersedes: [UInt64] = []
     /// The cluster ID derived from the flags. A joining member presents it when it asks a peer for the actual ID.

@@ -11,7 +11,7 @@ final class Controllers: Sendable {
         FlowSchemaLoop.self, PolicyLoop.self, DeviceLoops.self, PodCertificateLoops.self,
         PolicyStatusLoop.self, NamespaceLoops.self, AccountTokenLoop.self, DefinitionLoops.self, CloudLoop.self,
         StaleDisruptionLoop.self, NodeCacheTimeLoop.self, DeviceEvictionLoop.self, UnusedTokenLoop.self,
-        BootstrapSignerLoop.self
+        BootstrapSignerLoop.self, FenceLoop.self
     ]
 
     private let areas: [any ControllerArea]

@@ -54,6 +54,7 @@ struct LeaderTaskFactory {
         case .encryption: encryption
         case .handover: makeHandover(scheduler)
         case .strikes: StrikeTask(replica, logger)
+        case .offsite: configuration.machine.offsiteCommand.map { OffsiteTask(command: $0, replica, logger) }
         }
     }
 }

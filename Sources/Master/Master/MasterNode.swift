@@ -1,5 +1,6 @@
 // Assembles one master: the store's replica, the API server on top of it, and the loops that run only on the leader.
 // The replica starts first and stops last. A leader transfers leadership before it closes its listeners.
+import Operations
 import API
 import APIClient
 import APIServer
@@ -31,6 +32,7 @@ package final class MasterNode: Sendable {
     private let authorizers: AuthorizerChain?
     private let http: HTTPServer
     private let serving: ServingCertificate
+    private let offerer: AddressOfferer
     /// The store's etcd v3 interface; nil if it is disabled.
     private let etcd: EtcdServer?
     private let metrics: MetricsRegistry
@@ -81,8 +83,8 @@ package final class MasterNode: Sendable {
 
     /// Reads the identity and opens the data; nothing listens yet.
     private init(_ configuration: MasterConfiguration, group: any EventLoopGroup, logger: Logger) throws {
-        self.configuration = configuration
-        self.logger = logger
+        (self.configuration, self.logger) = (configuration, logger)
+        offerer = AddressOfferer(directory: configuration.machine.runtimeDirectory, logger)
         identity = try ClusterIdentity(directory: configuration.identityDirectory)
         let keys = try KeyService(directory: configuration.identityDirectory, restart: configuration.restart)
         replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.forComponent("etcd")))
@@ -121,7 +123,7 @@ package final class MasterNode: Sendable {
             MasterService(
                 server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
                 configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor,
+                monitor: watchdog.monitor, serving: serving,
                 returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger)),
             group, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
@@ -161,6 +163,7 @@ package final class MasterNode: Sendable {
         await encryption?.start()
         try keyCheck.start(
             replica, encryption, acceptsUnreadable: configuration.encryption.acceptsUnreadable, logger)
+        OffsiteStanding.follow(replica, in: metrics)
         server.start()
         serving.follow(server)
         let port = try await http.start()
@@ -169,6 +172,7 @@ package final class MasterNode: Sendable {
         logger.info("master started", metadata: ["name": "\(configuration.name)", "port": "\(port)"])
         if configuration.isInSafeMode { logger.warning("safe mode: no controllers, scheduler, webhooks or policies") }
         watchdog.start()
+        offerer.start(replica, serving, keyCheck, on: group.next())
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
@@ -194,7 +198,10 @@ package final class MasterNode: Sendable {
 
     /// Transfers leadership, waits for the requests in flight, and closes the store.
     package func stop() async {
+        // Connections through the shared address must end while this machine still has it.
         server.drain()
+        if serving.names.sharedAddress != nil { http.dismissClients() }
+        await offerer.withdraw()
         watchdog.stop()
         clientDisconnector.stop()
         leaderTasks.end()
@@ -269,6 +276,7 @@ package final class MasterNode: Sendable {
         try result.useTimings(
             heartbeatMilliseconds: configuration.heartbeatMilliseconds,
             electionMilliseconds: configuration.electionMilliseconds)
+        result.cut = configuration.machine.cut
         let isEncrypted = ValueEncryption.file(configuration) != nil
         // The format of log entries to which the cluster moves once all members support it.
         result.versionWanted = isEncrypted ? EntryFormat.encryptedValues : EntryFormat.compressedValues

@@ -26,6 +26,7 @@ struct MasterService: HTTPService {
     let keyCheck: KeyCheck
     let cacheStatus: CacheStatus
     let monitor: LoopMonitor
+    let serving: ServingCertificate
     let returning: ReturningNodes
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
@@ -98,6 +99,9 @@ struct MasterService: HTTPService {
             Task { await logs.serve(component, request, response) }
             return
         }
+        if request.path.hasPrefix("/tern/machine"), let control = configuration.machine.control {
+            return control.respond(to: request, response)
+        }
         switch (request.method, request.path) {
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
         case ("GET", Dashboard.writesPath):
@@ -117,6 +121,11 @@ struct MasterService: HTTPService {
     private func status() -> JSON {
         var status = MasterStatus.json(replica.status)
         status["startedAt"] = .string(startedAt)
+        status["offsite"] = OffsiteStanding(in: replica)?.tree
+        if let address = serving.names.sharedAddress {
+            status["apiAddress", "address"] = .string(address.description)
+            status["apiAddress", "isHeld"] = configuration.machine.hasAddress(address).map { .bool($0) }
+        }
         status[CacheStatus.field] = .bool(cacheStatus.isFilled)
         status["loops"] = .array(
             monitor.troubles.map {

@@ -63,7 +63,15 @@ package struct AddressChoice: Sendable {
     }
 
     private func usable(_ family: IPFamily) -> [Candidate] {
-        candidates.filter { $0.address.family == family && !$0.address.isLoopback && !$0.address.isLinkLocal }
+        candidates.filter {
+            $0.address.family == family && !$0.address.isLoopback && !$0.address.isLinkLocal && !isShared($0)
+        }
+    }
+
+    /// An address that moves between machines is on the loopback device, and in the network of another device.
+    private func isShared(_ candidate: Candidate) -> Bool {
+        candidate.interface == "lo"
+            && candidates.contains { $0.interface != "lo" && $0.network.contains(candidate.address) }
     }
 
     private func defaultInterface(_ family: IPFamily) -> String? {

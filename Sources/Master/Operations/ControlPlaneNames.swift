@@ -13,6 +13,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     package static let object = "tern-control-plane"
     private static let endpointKey = "controlPlaneEndpoint"
     private static let extraNamesKey = "certSANs"
+    private static let sharedAddressKey: String = "apiAddress"
     private static let defaultPort = 6443
     /// The maximum number of extra names. Clients reject an oversized certificate, which would lock everyone out of the
     /// API.
@@ -23,6 +24,8 @@ package struct ControlPlaneNames: Hashable, Sendable {
     /// Additional names and addresses for the certificates.
     package private(set) var extraNames: [String] = []
     private var endpointHost: String?
+    /// The address that one of the masters holds at a time.
+    package private(set) var sharedAddress: IPAddress?
 
     package init() {}
 
@@ -30,6 +33,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     package init(_ configMap: JSON) {
         let data = configMap["data"]?.stringMap ?? [:]
         do throws(ControlPlaneNameError) { try use(endpoint: data[Self.endpointKey] ?? "") } catch { endpoint = nil }
+        sharedAddress = data[Self.sharedAddressKey].flatMap { IPAddress($0) }
         extraNames = Array(
             Self.splitList([data[Self.extraNamesKey] ?? ""]).lazy.filter { Self.isValidName($0, mayBeWildcard: true) }
                 .prefix(Self.extraNamesMax))
@@ -38,6 +42,7 @@ package struct ControlPlaneNames: Hashable, Sendable {
     package var configMap: JSON {
         var data = [Self.extraNamesKey: extraNames.joined(separator: ",")]
         if let endpoint { data[Self.endpointKey] = endpoint }
+        data[Self.sharedAddressKey] = sharedAddress?.description
         return [
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": ["name": .string(Self.object), "namespace": "kube-system"], "data": JSON(data)
@@ -59,6 +64,21 @@ package struct ControlPlaneNames: Hashable, Sendable {
         (endpoint, endpointHost) = ("\(host.bracketed):\(number)", host)
     }
 
+    /// Whether clients are sent to the shared address itself, and not to a name or a load balancer.
+    package var endpointIsShared: Bool { sharedAddress != nil && endpointHost == sharedAddress?.description }
+
+    /// Sets the shared address, and makes it the endpoint unless there is another one. An empty string removes it.
+    package mutating func use(sharedAddress text: String, port: String) throws(ControlPlaneNameError) {
+        let address: IPAddress? = IPAddress(text)
+        guard text.isEmpty || address.map({ $0.isUnspecified || $0.isLoopback || $0.isMulticast }) == false else {
+            throw ControlPlaneNameError(description: "'\(text)' is no IP address that machines can share")
+        }
+        if endpoint == nil || endpointIsShared {
+            try use(endpoint: address.map { "\($0.description.bracketed):\(port)" } ?? "")
+        }
+        sharedAddress = address
+    }
+
     /// Replaces the additional names. Each text may contain several names, separated by commas.
     package mutating func use(extraNames texts: [String]) throws(ControlPlaneNameError) {
         let names = Self.splitList(texts)
@@ -74,7 +94,9 @@ package struct ControlPlaneNames: Hashable, Sendable {
         extraNames = names
     }
 
-    private var all: [String] { (endpointHost.map { [$0] } ?? []) + extraNames }
+    private var all: [String] {
+        [endpointHost, endpointIsShared ? nil : sharedAddress?.description].compactMap(\.self) + extraNames
+    }
     /// The names that are not IP addresses, for a certificate's DNS names.
     package var dnsNames: [String] { all.filter { IPAddress($0) == nil } }
     package var addresses: [String] { all.compactMap { IPAddress($0)?.description } }

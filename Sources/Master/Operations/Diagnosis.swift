@@ -34,6 +34,8 @@ package struct MasterFacts: Sendable {
     package var loopsError: String?
     /// The `loops` of `/tern/status`.
     package var loops: [JSON] = []
+    /// All of `/tern/status`; empty if it is unknown.
+    package var status: JSON = [:]
     /// The difference between this master's clock and the local clock, if it was measured.
     package var clock: ClockDifference?
 

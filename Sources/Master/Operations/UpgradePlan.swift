@@ -135,7 +135,7 @@ package struct UpgradePlan: Sendable {
 
     // MARK: - Text
 
-    private static func name(_ version: ProgramVersion, _ build: ProgramBuild?) -> String {
+    package static func name(_ version: ProgramVersion, _ build: ProgramBuild?) -> String {
         version.description + (build.map { " (\($0.summary))" } ?? "")
     }
 
@@ -172,7 +172,8 @@ package struct UpgradePlan: Sendable {
         lines += [
             "",
             (problems.isEmpty ? "The upgrade can go on" : "Then go on")
-                + ", one step after the other. 'tern upgrade plan' shows at any time what is left."
+                + ", one step after the other. 'tern upgrade plan' shows at any time what is left.",
+            "With the package on every machine, 'tern upgrade apply' does the restarts."
         ]
         for (number, step) in steps.enumerated() { lines += describe(step, number + 1) }
         return (lines + ["", "What changes for good:"] + irreversibleChanges.map { "  - \($0)" }).joined(
@@ -208,7 +209,7 @@ package struct UpgradePlan: Sendable {
     }
 
     /// The commands of one step. The last one returns when the member is ready.
-    private func commands(_ step: MemberVersion) -> [String] {
+    package func commands(_ step: MemberVersion) -> [String] {
         guard home == .services else { return ["tern restart \(step.name)"] }
         let package = target.package + (targetBuild?.packageSuffix ?? "")
         let install = "apt-get install ./tern_\(package)_$(dpkg --print-architecture).deb"

@@ -43,6 +43,7 @@ package final class Kubelet: Sendable {
         group: any EventLoopGroup,
         logger: Logger, metrics: MetricsRegistry = MetricsRegistry(), events: RuntimeEvents? = nil,
         urgent: UrgentLoop = UrgentLoop(), leaseClient: (any ObjectClient)? = nil,
+        fence: FenceGate = FenceGate(),
         onPodCIDRs: @escaping @Sendable ([String]) -> Void = { _ in },
         onHostPorts: @escaping @Sendable ([HostPort]) -> Void = { _ in },
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
@@ -64,7 +65,7 @@ package final class Kubelet: Sendable {
         prober = try ProbeExecutor(runtime: runtime, group: group, logger: logger)
         let executor = PodExecutor(
             configuration: configuration, machine: facts, runtime: runtime, client: client, prober: prober,
-            logger: logger, admitPod: admitPod)
+            logger: logger, fence: fence, admitPod: admitPod)
         let loop = KubeletLoop(
             executor: executor, relistEvery: configuration.relistEvery, logger: logger, onHostPorts: onHostPorts,
             onNetworkedPods: onNetworkedPods)
@@ -143,7 +144,8 @@ package final class Kubelet: Sendable {
     }
 
     private func renewLease() async {
-        var lease = NodeLease(configuration, client: leaseClient, logger: logger) { [urgent] in
+        var lease = NodeLease(configuration, client: leaseClient, logger: logger, fence: executor.fence.agent) {
+            [urgent] in
             try await urgent.pause(for: .nanoseconds($0))
         }
         await lease.run { [agent] in agent.nodeUID }

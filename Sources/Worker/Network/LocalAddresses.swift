@@ -7,7 +7,8 @@ import Glibc
 /// Adds the Service addresses that the node answers itself (API and DNS) to the loopback device. They get host scope,
 /// so that the kernel never picks one as the source address when it masquerades.
 package enum LocalAddresses {
-    package static func add(_ addresses: [String]) throws(NetlinkError) {
+    /// With `seconds`, the kernel removes them unless they are added again in time.
+    package static func add(_ addresses: [String], seconds: UInt32 = .max) throws(NetlinkError) {
         let links = try Links()
         guard let loopback = links.index(of: "lo") else { throw NetlinkError(request: "find lo", errno: ENODEV) }
         // The loopback device's addresses that are valid beyond this host, that is, without host scope.
@@ -16,7 +17,7 @@ package enum LocalAddresses {
         for address in addresses.compactMap({ IPAddress($0) }) {
             // Remove an address with a wider scope first, because the kernel cannot change an address's scope.
             if widelyScoped.contains(address) { try links.removeAddress(address, from: loopback) }
-            try links.addAddress(address, to: loopback, isLocal: true)
+            try links.addAddress(address, to: loopback, isLocal: true, seconds: seconds)
         }
     }
 
@@ -50,6 +51,11 @@ package enum LocalAddresses {
                         && !$0.address.isSpecial
                 }.map(\.address).min()
             }
+    }
+
+    /// The name of the device that has an address.
+    package static func device(with address: IPAddress) throws(NetlinkError) -> String? {
+        try Links().interfaceAddresses().first { $0.address == address }.map(\.device).flatMap(name)
     }
 
     /// The name of the device through which a pod of this node is reached.

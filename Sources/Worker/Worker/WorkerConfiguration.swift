@@ -112,6 +112,10 @@ package struct WorkerConfiguration: Sendable {
     package private(set) var credentialPluginDirectory = ""
     /// Whether the worker opens the machine's firewall for pods' packets. Otherwise it only logs the commands for that.
     package var opensFirewall = false
+    /// The command that starts the fencing guard; nil if this worker does not fence.
+    package var guardCommand: [String]?
+    /// See `KubeletConfiguration.control`.
+    package var control: (any HTTPService)?
     /// The last lines of this process's log.
     package var log = LogBuffer()
 

@@ -43,6 +43,9 @@ package final class WorkerNode: Sendable {
     private let hostPorts: HostPortAgent
     /// Enforces NetworkPolicies; nil if another program does.
     private let policies: PolicyAgent?
+    private let fence: NodeFence
+    /// Asks other machines on `urgentLoop`, with the node's certificate.
+    private let probeClient: HTTPClient
 
     /// Reads the certificates; nothing is started yet.
     package init(_ configuration: WorkerConfiguration, group: any EventLoopGroup, logger: Logger) throws {
@@ -54,7 +57,8 @@ package final class WorkerNode: Sendable {
         clientTLS = tls
         servingTLS = try ServerTLS(
             identity: try configuration.files.servingIdentity(), clientCAPEM: authority, rules: configuration.tlsRules)
-        let probeClient = HTTPClient(
+        fence = try NodeFence(node: configuration.name, guard: configuration.guardCommand, logger: logger)
+        probeClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
         balancer = Balancer(
             backends: configuration.masters + MasterList.saved(configuration.mastersFile),
@@ -116,6 +120,7 @@ package final class WorkerNode: Sendable {
         try loadNodeTables()
         try externalNetworking.removeOwnSetup()
         try announcer?.start()
+        if fence.gate.agent == nil, !NodeFence.dismissGuard() { logger.error("the fencing guard does not end") }
         let containerd = makeOwnContainerd()
         let containerdPID = try containerd?.ensureRunning(logger)
         let kubelet = try await makeKubelet()
@@ -132,6 +137,7 @@ package final class WorkerNode: Sendable {
                 // `.foreign` means that another program provides the pod network (`--overlay none`).
                 if configuration.overlay != .foreign { group.addTask { await self.network.run() } }
                 group.addTask { await self.hostPorts.run() }
+                if fence.gate.agent != nil { group.addTask { await self.fence.run(self.client, self.probeClient) } }
                 if let policies = self.policies { group.addTask { await policies.run() } }
                 group.addTask { await self.makeMasterList(kubelet).run() }
                 if configuration.rotatesCertificates {
@@ -253,7 +259,8 @@ package final class WorkerNode: Sendable {
         settings.port = configuration.kubeletPort
         settings.healthPort = configuration.kubeletHealthPort
         settings.taints = configuration.taints
-        settings.labels = configuration.labels
+        settings.labels = configuration.labels.merging(fence.labels) { $1 }
+        settings.control = configuration.control
         settings.cloud = configuration.cloud
         settings.limits = configuration.limits
         settings.resolvConf = configuration.resolvConf
@@ -293,7 +300,8 @@ package final class WorkerNode: Sendable {
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
         return try Kubelet(
             configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
-            metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, onPodCIDRs: { network.setPodRanges($0) },
+            metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, fence: fence.gate,
+            onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },
             admitPod: { try await policies?.admit($0) })
     }

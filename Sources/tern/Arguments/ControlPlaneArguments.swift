@@ -1,5 +1,5 @@
-// The flags `--control-plane-endpoint` and `--tls-san`: the extra names and addresses by which clients reach the
-// masters.
+// The flags `--api-address`, `--control-plane-endpoint` and `--tls-san`: the extra names and addresses by which clients
+// reach the masters.
 import ArgumentParser
 import Operations
 
@@ -10,6 +10,9 @@ struct ControlPlaneArguments: ParsableArguments {
             """
     )
     var controlPlaneEndpoint: String?
+    @Option(help: "A free address of the masters' network, which one of them holds at a time; \"\" removes it.")
+    var apiAddress: String?
+
     @Option(help: "An additional name or address in the masters' certificates. May be repeated.")
     var tlsSan: [String] = []
 
@@ -18,11 +21,13 @@ struct ControlPlaneArguments: ParsableArguments {
         do { _ = try applied(to: ControlPlaneNames()) } catch { throw ValidationError("\(error)") }
     }
 
-    var isAnySet: Bool { controlPlaneEndpoint != nil || !tlsSan.isEmpty }
+    var isAnySet: Bool { controlPlaneEndpoint != nil || apiAddress != nil || !tlsSan.isEmpty }
 
     /// Returns `names` with the given flags applied. An omitted flag keeps the existing value.
-    func applied(to names: ControlPlaneNames) throws(ControlPlaneNameError) -> ControlPlaneNames {
+    func applied(to names: ControlPlaneNames, port: String = "6443") throws(ControlPlaneNameError) -> ControlPlaneNames
+    {
         var names = names
+        if let apiAddress { try names.use(sharedAddress: apiAddress, port: port) }
         if let controlPlaneEndpoint { try names.use(endpoint: controlPlaneEndpoint) }
         if !tlsSan.isEmpty { try names.use(extraNames: tlsSan) }
         return names
@@ -35,6 +40,7 @@ struct ControlPlaneArguments: ParsableArguments {
             text.contains { "[*".contains($0) } || text.isEmpty ? "\"\(text)\"" : text
         }
         let endpoint = controlPlaneEndpoint.map { " --control-plane-endpoint \(quoted($0))" } ?? ""
-        return endpoint + tlsSan.map { " --tls-san \(quoted($0))" }.joined()
+        return (apiAddress.map { " --api-address \(quoted($0))" } ?? "") + endpoint
+            + tlsSan.map { " --tls-san \(quoted($0))" }.joined()
     }
 }

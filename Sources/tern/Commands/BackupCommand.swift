@@ -38,23 +38,33 @@ struct BackupCommand: AsyncParsableCommand {
         let name = BackupName(UnixTime.text(Int64(Timestamp.nowSeconds() * 1000)))
         let file = "\(directory)/\(name.file)"
         guard !Files.exists(file) else { throw CommandFailure("\(file) exists already") }
-        let workDirectory = "\(directory)/.\(name.file).\(getpid())"
-        guard mkdir(workDirectory, 0o700) == 0 else { throw FileError("mkdir", workDirectory) }
-        defer { Self.removeDirectory(workDirectory) }
+
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
         let member = EndpointArguments(
             master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort)", identity: identity)
-        try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
-        let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
-        try copyIdentity(identity, to: "\(workDirectory)/pki")
-        if settings != nil { try Subprocess.run(["cp", machine.settingsFile(.master), "\(workDirectory)/master.env"]) }
-        try pack(workDirectory, into: file)
+        let contents = try await Self.save(
+            to: file, from: member, identity: identity, settings: settings.map { _ in machine.settingsFile(.master) })
         printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")
         if let keep { try prune(keep) }
     }
 
+    /// `settings` is the file of the master's service, if it has one.
+    static func save(
+        to file: String, from member: EndpointArguments, identity: String, settings: String?
+    ) async throws -> SnapshotContents {
+        let workDirectory = "\(Files.parent(of: file))/.\(Files.lastComponent(file)).\(getpid())"
+        guard mkdir(workDirectory, 0o700) == 0 else { throw FileError("mkdir", workDirectory) }
+        defer { Self.removeDirectory(workDirectory) }
+        try await member.saveSnapshot(to: "\(workDirectory)/\(BackupName.store)")
+        let contents = try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)")
+        try copyIdentity(identity, to: "\(workDirectory)/pki")
+        if let settings { try Subprocess.run(["cp", settings, "\(workDirectory)/master.env"]) }
+        try pack(workDirectory, into: file)
+        return contents
+    }
+
     /// Copies the same identity files that a joining master receives; `SealedIdentity` lists their names.
-    private func copyIdentity(_ identity: String, to target: String) throws {
+    private static func copyIdentity(_ identity: String, to target: String) throws {
         guard mkdir(target, 0o700) == 0 else { throw FileError("mkdir", target) }
         let optionalFiles = SealedIdentity.optionalFiles.filter { Files.exists("\(identity)/\($0)") }
         for file in SealedIdentity.files + optionalFiles {
@@ -63,7 +73,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     /// Packs `workDirectory` into the gzipped tar archive `file`, which appears only once it is complete.
-    private func pack(_ workDirectory: String, into file: String) throws {
+    private static func pack(_ workDirectory: String, into file: String) throws {
         let partial = "\(file).part"
         // Creates the file with mode 0600 before `tar` fills it, so that no other user can ever read the keys.
         let descriptor = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)

@@ -142,6 +142,7 @@ struct DoctorCommand: AsyncParsableCommand {
         do {
             let masters = try await connection.masterFacts(identity: directory)
             findings += Diagnosis.masters(masters, now: now, at: place)
+            findings += await APIAddress.findings(masters) + Diagnosis.offsite(masters)
             unresponsiveNames = Set(masters.filter { $0.metrics == nil }.map(\.name))
         } catch {
             findings.append(try await explainUnresponsiveMasters(of: servers, connection, error))
@@ -165,6 +166,7 @@ struct DoctorCommand: AsyncParsableCommand {
             let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
             findings += Diagnosis.stalledWatches(
                 try await connection.client.list(.events, namespace: "default", stalls).items, now: now)
+            findings += Diagnosis.strandedPods(pods, nodes: nodes)
             // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
             findings += Diagnosis.pods(
                 pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)

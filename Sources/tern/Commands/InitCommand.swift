@@ -59,6 +59,7 @@ struct InitCommand: AsyncParsableCommand {
                 isRunning = try machine.startUnlessActive(.master, alsoStarting: ["tern-backup.timer"])
             }
         } else {
+            if let shared = names.apiAddress.flatMap({ IPAddress($0) }) { try APIAddress.requireUsable(shared) }
             settings = try createFirstMaster()
             isRunning = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
             // Without systemd the service does not run yet: the command prints how to start it, and does not wait.
@@ -86,11 +87,7 @@ struct InitCommand: AsyncParsableCommand {
             try machine.write(settings)
         }
         try await Administrator.ensureRoleBinding(connection.client)
-        if names.isAnySet {
-            let storedNames = try await connection.controlPlaneNames()
-            try await connection.saveControlPlaneNames(try names.applied(to: storedNames))
-        }
-        try machine.writeKubeconfig(server: "https://\(address)")
+        try await applyNames(connection, ownServer: "https://\(address)", port: port)
         if worker, let name = settings["--name"], let ownAddress = settings["--advertise-address"] {
             try await machine.addWorker(beside: name, address: ownAddress, connection, options: workerOptions)
         }
@@ -98,6 +95,21 @@ struct InitCommand: AsyncParsableCommand {
         MachineFirewall.printPortCommand(settings)
         addressChange?.printWorkerUpdate(address)
         await connection.client.shutdown()
+    }
+
+    /// Stores the names of the masters, and points this machine's kubeconfig at the shared address if there is one.
+    private func applyNames(_ connection: ClusterAccess.Connection, ownServer: String, port: String) async throws {
+        let stored: ControlPlaneNames = try await connection.controlPlaneNames()
+        let wanted: ControlPlaneNames = try names.applied(to: stored, port: port)
+        if let shared = wanted.sharedAddress, shared != stored.sharedAddress { try APIAddress.requireUsable(shared) }
+        if names.isAnySet { try await connection.saveControlPlaneNames(wanted) }
+        let sharedServer: String? = try await APIAddress.server(wanted, port: port, identity: identity, seconds: 15)
+        try machine.writeKubeconfig(server: ownServer)
+        guard sharedServer != nil || names.apiAddress != nil else { return }
+        try machine.redirectKubeconfig(to: sharedServer ?? ownServer)
+        guard sharedServer != nil || wanted.sharedAddress == nil else {
+            throw CommandFailure("the shared address does not work")
+        }
     }
 
     /// Throws if the service was started and is not ready. If it was not started, prints how to start it by hand.

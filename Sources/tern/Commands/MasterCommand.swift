@@ -1,5 +1,6 @@
 // `tern master`: runs one master of a cluster in the foreground. It translates the flags into a `MasterConfiguration`,
 // starts the `MasterNode`, and stops it on SIGTERM or SIGINT.
+import KVReplica
 import API
 import Access
 import Admission
@@ -139,6 +140,9 @@ struct MasterCommand: AsyncParsableCommand {
     var worker = false
     @Option(parsing: .unconditional, help: "With --worker: flags of 'tern worker', space-separated.")
     var workerOptions = ""
+    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
+    var drills: Bool = true
+
     @OptionGroup var admission: AdmissionArguments
     @OptionGroup var access: AccessArguments
     @OptionGroup var serviceAccounts: ServiceAccountArguments
@@ -274,6 +278,21 @@ struct MasterCommand: AsyncParsableCommand {
         }
     }
 
+    private func attachMachine(to configuration: inout MasterConfiguration, _ logger: Logger) {
+        configuration.machine.control = MachineControl(allowsDrills: drills, logger: logger) {
+            [cut = configuration.machine.cut] in cut.begin(seconds: $0)
+        }
+        configuration.machine.runtimeDirectory = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) }
+        configuration.machine.hasAddress = { address in
+            do { return try LocalAddresses.all().contains(address) } catch { return nil }
+        }
+        configuration.machine.offsiteCommand = [
+            executablePath(), "offsite", "run", "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir",
+            configuration.identityDirectory,
+            "--endpoint", "https://\(advertiseAddress.bracketed):\(InstalledMaster.storePort)"
+        ]
+    }
+
     /// Runs the master until a signal arrives. `MasterNode.enter` first joins the existing cluster if the store is
     /// empty, and calls its closure when an attempt fails. systemd is then told that the service is ready, so that
     /// waiting for other masters does not block the boot.
@@ -304,6 +323,7 @@ struct MasterCommand: AsyncParsableCommand {
         let logger = try log.logger("tern.master", buffer: configuration.log)
         try applySettings(to: &configuration, logger)
         try logWarnings(logger)
+        attachMachine(to: &configuration, logger)
         let group = Self.makeEventLoops()
         let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
             SystemdNotifier.ready("waits for the other masters")

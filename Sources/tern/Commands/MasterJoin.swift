@@ -70,10 +70,16 @@ struct MasterJoin {
         try HardwareReport.disk(machine.dataDir)
         await HardwareReport.links(to: servers, from: .master)
         let connection = try ClusterAccess(identity: identity, servers: servers.map(\.description)).open()
+        // Asked before this master runs, since then it might hold the address itself.
+        let sharedServer: String? = try await APIAddress.server(
+            try await connection.controlPlaneNames(), port: "\(servers[0].port)", identity: identity, seconds: 3)
         let settings = try await registerMember(connection, previousSettings)
         await connection.client.shutdown()
         try progress.record(.joined)
         try await start(settings)
+        if let sharedServer, Files.exists("\(machine.configDir)/kubeconfig") {
+            try machine.redirectKubeconfig(to: sharedServer)
+        }
     }
 
     /// Whether the settings are those that this command wrote.

@@ -21,7 +21,10 @@ struct RestoreCommand: AsyncParsableCommand {
             Stop the masters on all machines first. Afterwards 'tern init' on this one prints the command with which \
             the others join, with --replace. Existing data on this machine is kept next to the restored data.
             """)
-    @Argument(help: "A file that 'tern backup' wrote.") var file: String
+    @Argument(help: "A file that 'tern backup' wrote; or an offsite backup, or its folder for the newest: REMOTE:PATH.")
+    var file: String
+    @Option(help: "For an offsite backup: the file with the private key, from age-keygen.") var identityFile: String?
+    @Option(help: "For an offsite backup: rclone's configuration. [default: rclone's own]") var rcloneConfig: String?
     @Option(help: "Restore the state at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
     @Option(help: "Restore the state at this revision of the store.") var revision: Int64?
     @Option(
@@ -42,15 +45,28 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         try requireRoot("to restore a master")
-        guard Files.exists(file) else { throw CommandFailure("\(file): no such file") }
+        let isOffsite: Bool = file.hasSuffix(OffsiteName.suffix) || (file.contains(":") && !Files.exists(file))
+        guard identityFile != nil || !isOffsite else {
+            throw CommandFailure("an offsite backup needs its private key: --identity-file FILE")
+        }
+        guard identityFile != nil || Files.exists(file) else { throw CommandFailure("\(file): no such file") }
         try machine.requireStoppedMaster()
         let workDirectory = "\(machine.dataDir)/restoring"
         let lockDescriptor = try createLockedDirectory(workDirectory)
         defer { cleanUp(workDirectory, lockDescriptor) }
-        try replaceData(using: workDirectory)
+        var local: RestoreCommand = self
+        if let identityFile {
+            local.file = "\(workDirectory)/backup.tar.gz"
+            let remote: OffsiteRemote = try OffsiteRemote(configuration: rcloneConfig, scratch: workDirectory)
+            let name: String = file.hasSuffix(OffsiteName.suffix) ? file : try remote.newest(in: file)
+            try remote.fetch(name, identity: identityFile, to: local.file)
+            printLine("fetched and decrypted \(name)")
+        }
+        try local.replaceData(using: workDirectory)
         let isStarted = try machine.restart(.master, alsoStarting: ["tern-backup.timer"])
         if !isStarted { printLine("Start the master as root:\n  \(machine.manualStartCommand(.master))") }
         printLine("When it is ready, 'tern init' prints the commands for the other masters: add --replace to them.")
+        if identityFile != nil { printLine("If this cluster replaces the lost one for good: tern offsite resume") }
     }
 
     private func cleanUp(_ workDirectory: String, _ lockDescriptor: Int32) {

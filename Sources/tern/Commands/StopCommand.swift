@@ -40,6 +40,7 @@ struct StopCommand: ParsableCommand {
             // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
             try WorkerTeardown.unmountPersistentVolumes()
+            try dismissGuard()
             return printLine("the containers go on in \(runtime): stop them there")
         }
         // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.
@@ -47,11 +48,18 @@ struct StopCommand: ParsableCommand {
             .flatMap { $0.split(separator: ",").map(String.init) }
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
             graceSeconds: grace.seconds)
+        try dismissGuard()
         // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {
             _ = try Subprocess.attempt(["systemctl", "kill", "--signal=KILL", MachineServices.unit(.worker)])
         }
         guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
         printLine("stopped the containers and removed their network")
+    }
+
+    private func dismissGuard() throws {
+        guard NodeFence.dismissGuard() else {
+            throw CommandFailure("fenced pods do not stop, so the watchdog will reset this machine")
+        }
     }
 }

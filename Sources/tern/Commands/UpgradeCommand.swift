@@ -12,7 +12,8 @@ import Worker
 
 struct UpgradeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "upgrade", abstract: "Upgrade a cluster to the version of this program.", subcommands: [Plan.self])
+        commandName: "upgrade", abstract: "Upgrade a cluster to the version of this program.",
+        subcommands: [Plan.self, Apply.self])
 
     struct Plan: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -30,16 +31,23 @@ struct UpgradeCommand: ParsableCommand {
         @OptionGroup var machine: MachineServices
 
         func run() async throws {
+            let cluster = try findCluster()
+            let plan: UpgradePlan = try await plan(for: cluster)
+            await cluster.connection.client.shutdown()
+            printLine(plan.text)
+            if !plan.problems.isEmpty { throw ExitCode(1) }
+        }
+
+        func plan(for cluster: Cluster) async throws -> UpgradePlan {
             guard let target = ProgramVersion(ProgramBuild.version) else {
                 throw CommandFailure("this program has no version")
             }
-            let cluster = try findCluster()
             try requireUnexpiredCA(cluster.connection)
             let status = try await cluster.connection.fetchJSON("/tern/status", "its state")
             let masters = try await cluster.connection.masterFacts(identity: cluster.identity)
             let nodes = try await cluster.connection.client.list(.nodes, namespace: nil, ListOptions()).items
-            let workers = await Self.workers(nodes, target: target, cluster.connection.client)
-            await cluster.connection.client.shutdown()
+            let workers = await Self.workers(
+                nodes.filter { !$0.isStockNode }, target: target, cluster.connection.client)
             let leader = status["leader"]?.string
             let members = masters.map { MemberVersion(master: $0, isLeader: $0.name == leader) } + workers
             let now = Timestamp.nowSeconds()
@@ -54,8 +62,7 @@ struct UpgradeCommand: ParsableCommand {
                 backupAge: newestBackupTime.map { now - $0 }, backupCommand: cluster.backupCommand)
             plan.targetBuild = ProgramBuild.current
             plan.diagnose(masters: masters, nodes: nodes, now: now)
-            printLine(plan.text)
-            if !plan.problems.isEmpty { throw ExitCode(1) }
+            return plan
         }
 
         /// The maximum number of kubelets that are asked for their commit concurrently.
@@ -102,7 +109,7 @@ struct UpgradeCommand: ParsableCommand {
             return worker
         }
 
-        private struct Cluster {
+        struct Cluster {
             /// Whether the members run as systemd services or in the development cluster; it selects the commands.
             var home: UpgradePlan.Home
             /// The directory with the cluster's CAs and keys.
@@ -114,7 +121,7 @@ struct UpgradeCommand: ParsableCommand {
         }
 
         /// Connects to the cluster of `--pki-dir` or of this machine's master, or else to the development cluster.
-        private func findCluster() throws -> Cluster {
+        func findCluster() throws -> Cluster {
             let master = try machine.settings(.master)
             guard pkiDir == nil, master == nil else {
                 let identity = pkiDir ?? "\(machine.dataDir)/pki"

@@ -136,6 +136,16 @@ struct WorkerCommand: AsyncParsableCommand {
         help: "Add rules to this machine's firewalls so that they accept the pods' traffic."
     )
     var openFirewall = false
+    @Option(
+        help: """
+            Run pods that select tern.local/fencing, and stop them when the node is cut off. This device, usually \
+            /dev/watchdog, resets the machine if that fails; 'none' does without, and is only for trials.
+            """)
+    var fencingWatchdog: String?
+
+    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: "Take the faults of 'tern drill'.")
+    var drills: Bool = true
+
     @OptionGroup var tls: TLSArguments
     @OptionGroup var tracing: TracingArguments
     @OptionGroup var log: LogArguments
@@ -171,6 +181,7 @@ struct WorkerCommand: AsyncParsableCommand {
         configuration.tracing = try tracing.settings()
         configuration.tlsRules = try tls.rules()
         let logger = try log.logger("tern.worker", buffer: configuration.log)
+        try attachMachine(to: &configuration, logger)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         try await join(configuration, addresses, group, logger)
         if joinOnly { Glibc.exit(0) }
@@ -191,6 +202,22 @@ struct WorkerCommand: AsyncParsableCommand {
         try await workerTask.value
         try ProgramRestart.execIfRequested()
         Glibc.exit(0)
+    }
+
+    private func attachMachine(to configuration: inout WorkerConfiguration, _ logger: Logger) throws {
+        configuration.control = MachineControl(allowsDrills: drills, logger: logger) {
+            [address = configuration.network.nodeAddresses[0]] in
+            try MachineControl.unplug(address, seconds: $0, logger)
+        }
+        guard let fencingWatchdog else { return }
+        guard
+            fencingWatchdog == FenceGuard.noWatchdog
+                || Files.status(fencingWatchdog)?.hasFileType(S_IFCHR) == true
+        else {
+            throw ValidationError(
+                "--fencing-watchdog: \(fencingWatchdog) is no device; 'modprobe softdog' makes /dev/watchdog")
+        }
+        configuration.guardCommand = [executablePath(), "guard", fencingWatchdog]
     }
 
     private func makeAddressDetector(towards master: Backend?) throws -> NodeAddressDetector {

@@ -1,4 +1,5 @@
 // Reissues this machine's administrator kubeconfigs after a key rotation.
+import ArgumentParser
 import Master
 import Operations
 import Worker
@@ -11,8 +12,12 @@ extension Administrator {
             return try Cluster(layout: layout).renewClientFiles()
         }
         guard let master = try InstalledMaster.current() else { return }
+        let machine: MachineServices = try MachineServices.parse([])
+        let kubeconfig: String = "\(machine.configDir)/kubeconfig"
+        let server: Substring? =
+            Files.exists(kubeconfig) ? try Files.text(kubeconfig).firstMatch(of: #/server: (\S+)/#)?.1 : nil
         try write(
-            try ClusterIdentity(existing: directory), server: master.server,
-            kubeconfig: "\(MachineServices.defaultSettingsDirectory)/kubeconfig", overwrite: true)
+            try ClusterIdentity(existing: directory), server: master.server, kubeconfig: kubeconfig, overwrite: true)
+        if let server { try machine.redirectKubeconfig(to: String(server)) }
     }
 }

@@ -98,7 +98,10 @@ extension ClusterAccess.Connection {
             facts.version = try JSON.parse(Array(version.body.readableBytesView))["gitVersion"]?.string
         } catch { facts.metrics = nil }
         guard facts.metrics != nil else { return facts }
-        do { facts.loops = try await fetchJSON("/tern/status", "its status")["loops"]?.elements ?? [] } catch {
+        do {
+            facts.status = try await fetchJSON("/tern/status", "its status")
+            facts.loops = facts.status["loops"]?.elements ?? []
+        } catch {
             facts.loopsError = "\(error)"
         }
         return facts
@@ -177,7 +180,9 @@ extension ClusterAccess.Connection {
             token, expiration: expiration, description: description, limits: limits, joinsWorkers: role == .worker)
         let created = try await client.create(.secrets, namespace: "kube-system", secret)
         let masterList = try await settings().masters.joined(separator: ",")
-        let masters = try await controlPlaneNames().endpoint ?? masterList
+        let names: ControlPlaneNames = try await controlPlaneNames()
+        // Only a second machine can find out that the network does not carry a shared address.
+        let masters: String = names.endpoint.map { names.endpointIsShared ? "\($0),\(masterList)" : $0 } ?? masterList
         let hash = try NodeJoin.hash(ofAuthority: authorityPEM)
         // Quotes IPv6 addresses, because some shells treat brackets as a pattern.
         let quoted = masters.contains("[") ? "'\(masters)'" : masters

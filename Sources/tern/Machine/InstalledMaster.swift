@@ -57,4 +57,18 @@ extension MachineServices {
             try ClusterIdentity(existing: "\(dataDir)/pki"), server: server, kubeconfig: "\(configDir)/kubeconfig",
             overwrite: overwrite)
     }
+
+    /// Changes the server in the daily kubeconfig, and nothing else. The one for emergencies keeps this master's own
+    /// address, which answers without a majority too.
+    func redirectKubeconfig(to server: String) throws {
+        let path: String = "\(configDir)/kubeconfig"
+        var text: String = try Files.text(path)
+        let lines: [Range<String.Index>] = text.ranges(of: #/server: \S+/#)
+        guard lines.count == 1 else {
+            return printError("\(path) stays as it is: the cluster's server is \(server)")
+        }
+        text.replaceSubrange(lines[0], with: "server: \(server)")
+        try Files.write(
+            text, to: Files.realPath(path) ?? path, mode: Files.status(path)?.permissions ?? 0o600, isDurable: true)
+    }
 }

@@ -44,7 +44,7 @@ enum PortProbe {
 
     /// Whether the address answers a TCP connect. A refusal counts as an answer: no firewall dropped the packet, and
     /// the worker may just be starting.
-    private static func isReachable(_ host: String, _ port: Int) async -> Bool {
+    static func isReachable(_ host: String, _ port: Int) async -> Bool {
         do {
             try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connectTimeout(.seconds(responseTimeoutSeconds))

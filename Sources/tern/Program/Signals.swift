@@ -31,6 +31,12 @@ enum Signals {
         signal(SIGPIPE, SIG_IGN)
     }
 
+    /// For loops that cannot wait.
+    static var haveArrived: Bool {
+        var count: Int32 = 0
+        return sem_getvalue(semaphore, &count) == 0 && count > 0
+    }
+
     /// Waits until SIGTERM or SIGINT arrives.
     static func wait() async {
         wakesWaiter.store(true, ordering: .sequentiallyConsistent)

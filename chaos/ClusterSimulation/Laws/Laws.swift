@@ -9,6 +9,8 @@ enum Law: String, CaseIterable, Sendable {
     case budget = "no eviction breaks a disruption budget"
     case placement = "no pod is bound to a node that cannot run it"
     case oneWriter = "no volume has writers on two nodes"
+    case keepsRunning = "no fenced pod stops because masters fail"
+    case moves = "a fenced pod leaves a lost node within 40 seconds"
     case oneAddress = "no address is given twice"
     case ownership = "nothing is deleted that has an owner or a finalizer"
     case foreignCondition = "no kubelet removes a condition that another part gave to a pod"
@@ -53,6 +55,7 @@ final class Laws: @unchecked Sendable {
     var forced: Set<String> = []
     /// When each pod's last container ended.
     var diedAt: [String: Milliseconds] = [:]
+    var faults: [(fault: Fault, time: ClosedRange<Milliseconds>)] = []
     /// The control plane may be late until this time.
     private(set) var disturbedUntil: Milliseconds = 0
 
@@ -85,7 +88,10 @@ final class Laws: @unchecked Sendable {
         if container.runs { checkExclusion(pod, on: worker) }
     }
 
-    func checkEachSecond() { checkEndpoints() }
+    func checkEachSecond() {
+        checkEndpoints()
+        checkMoves()
+    }
 
     /// Leases and the heartbeats of nodes go on in a settled cluster.
     func sent(_ request: Request, by writer: Writer) {

@@ -1,5 +1,6 @@
 // A simulated worker machine: its runtime, its network and its kubelet. n1 and n2 have the label `disk=ssd`; n4 has a
 // taint that no app tolerates.
+import Fencing
 import API
 import NodeHost
 
@@ -8,10 +9,15 @@ final class Worker: @unchecked Sendable {
 
     let machine: Machine
     let runtime: Runtime
-    let labels: [String: String]
+    private(set) var labels: [String: String]
     let isTainted: Bool
     /// The number of faults that cut it off now.
     var cuts = 0
+    var fences: Bool = false { didSet { labels[FenceTerms.label] = fences ? "true" : nil } }
+    /// That of the running kubelet.
+    var fenceAgent: FenceAgent?
+    /// As the guard has it, which outlives a kubelet.
+    var permit: FencePermit = FencePermit()
     /// Raised by each loss of power.
     private(set) var boot = 0
     private var stops = 0
@@ -36,7 +42,7 @@ final class Worker: @unchecked Sendable {
     func stop(losesPower: Bool) {
         stops += 1
         killKubelet?()
-        killKubelet = nil
+        (killKubelet, fenceAgent) = (nil, nil)
         guard losesPower else { return }
         boot += 1
         machine.run { runtime.losePower() }
@@ -45,6 +51,7 @@ final class Worker: @unchecked Sendable {
     var configuration: KubeletConfiguration {
         var configuration = KubeletConfiguration(nodeName: name, nodeIPs: ["192.0.2.\(name.dropFirst())"])
         configuration.labels = labels
+
         if isTainted { configuration.taints = [("dedicated", "others", "NoSchedule")] }
         return configuration
     }

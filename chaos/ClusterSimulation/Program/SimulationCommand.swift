@@ -16,6 +16,9 @@ struct SimulationCommand: ParsableCommand {
     var steps: String?
     @Option(help: "Plant this mistake.")
     var mistake: Mistake?
+    @Flag(help: "Let the workers fence, and play long faults against a StatefulSet that opts in.")
+    var fencing: Bool = false
+
     @Option(help: "Tell the story of the run even if no law is broken, with this many lines of writes.")
     var story: Int?
     @Flag(help: "Name every seed that breaks a law, without shortening it.")
@@ -42,12 +45,13 @@ struct SimulationCommand: ParsableCommand {
         }
         try Self.fixHashing()
         Timeline.install()
-        let world = try World()
+        let fences: Bool = fencing || mistake?.needsFencing == true
+        let world = try World(fences: fences)
         world.boot()
         let search = Search(world: world, width: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
         let kept = steps.map { Set($0.split(separator: ",").compactMap { Int($0) }) }
         let trials = (seed..<seed + count).lazy.map { [rounds, mistake, story] in
-            Trial(seed: $0, rounds: rounds, mistake: mistake, kept: kept, storyLines: story)
+            Trial(seed: $0, rounds: rounds, mistake: mistake, fences: fences, kept: kept, storyLines: story)
         }
         var (simulated, broken): (Milliseconds, [(trial: Trial, law: Law)]) = (0, [])
         try search.run(trials) { trial, verdict in
@@ -77,7 +81,7 @@ struct SimulationCommand: ParsableCommand {
         let length = steps.count == 1 ? "1 step" : "\(steps.count) steps"
         say("\nThe shortest run found has \(length):\n\n\(story)\n\nBroken: \(verdict.text)")
         let planted = mistake.map { " --mistake \($0.rawValue)" } ?? ""
-        let longer = rounds > 1 ? " --rounds \(rounds)" : ""
+        let longer = (rounds > 1 ? " --rounds \(rounds)" : "") + (fencing ? " --fencing" : "")
         let kept = steps.isEmpty ? "''" : steps.joined(separator: ",")
         say("Replay: tern-sim --seed \(trial.seed)\(longer)\(planted) --steps \(kept) --story 200")
     }

@@ -9,12 +9,13 @@ struct Trial {
     var seed: UInt64
     var rounds: Int
     var mistake: Mistake?
+    var fences: Bool
     /// The numbers of the steps to play; nil: all.
     var kept: Set<Int>?
     /// The number of lines that the story has besides the steps; nil: no story.
     var storyLines: Int?
 
-    var script: Script { Script(seed: seed, rounds: rounds, kept: kept) }
+    var script: Script { Script(seed: seed, rounds: rounds, kept: kept, fences: fences) }
 
     /// The result of a trial.
     struct Verdict {

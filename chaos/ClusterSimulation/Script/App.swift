@@ -1,5 +1,6 @@
 // The applications that simulated users deploy, and their manifests. Each has one workload object of its own name, and
 // its pods carry the label `app`. Images decide how the simulated containers behave (`Image`).
+import Fencing
 import API
 
 /// The images that the simulated runtime knows.
@@ -28,6 +29,8 @@ enum App: String, CaseIterable, Sendable {
     /// A StatefulSet that starts its pods in parallel.
     case cache
     case agent, plain, batch, indexed, timer
+    /// Like `db`, and it opts in to fencing.
+    case fenced
 
     static let namespace = "shop"
     static let driver = "disks.example.com"
@@ -39,7 +42,7 @@ enum App: String, CaseIterable, Sendable {
     var resource: GroupVersionResource {
         switch self {
         case .web, .heavy, .spread, .files: .deployments
-        case .db, .cache: .statefulSets
+        case .db, .cache, .fenced: .statefulSets
         case .agent: .daemonSets
         case .plain: .replicaSets
         case .batch, .indexed: .jobs
@@ -50,7 +53,7 @@ enum App: String, CaseIterable, Sendable {
     private var kind: String {
         switch self {
         case .web, .heavy, .spread, .files: "Deployment"
-        case .db, .cache: "StatefulSet"
+        case .db, .cache, .fenced: "StatefulSet"
         case .agent: "DaemonSet"
         case .plain: "ReplicaSet"
         case .batch, .indexed: "Job"
@@ -79,7 +82,7 @@ enum App: String, CaseIterable, Sendable {
         case .web: spec["strategy", "rollingUpdate"] = ["maxSurge": 1, "maxUnavailable": 0]
         case .files: spec["strategy", "rollingUpdate"] = ["maxSurge": 0, "maxUnavailable": 1]
         case .spread: spec["strategy", "type"] = "Recreate"
-        case .db: spec["volumeClaimTemplates"] = [["metadata": ["name": "data"], "spec": Self.claimSpec]]
+        case .db, .fenced: spec["volumeClaimTemplates"] = [["metadata": ["name": "data"], "spec": Self.claimSpec]]
         case .cache: spec["podManagementPolicy"] = "Parallel"
         case .batch, .indexed:
             (spec["completions"], spec["parallelism"], spec["backoffLimit"]) = (6, 2, 100)
@@ -103,6 +106,7 @@ enum App: String, CaseIterable, Sendable {
             spec["affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution"] = [term]
         case .files: spec["volumes"] = [["name": "data", "persistentVolumeClaim": ["claimName": .string(name)]]]
         case .batch, .indexed, .timer: (container["image"], spec["restartPolicy"]) = ("work:0", "Never")
+        case .fenced: spec["nodeSelector"] = [FenceTerms.label: "true"]
         case .cache, .agent, .plain: break
         }
         spec["containers"] = [container]

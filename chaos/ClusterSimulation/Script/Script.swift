@@ -17,10 +17,14 @@ struct Script {
     private(set) var steps: [Step] = []
 
     /// `kept`: the numbers of the steps that remain; nil: all.
-    init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil) {
+    init(seed: UInt64, rounds: Int, kept: Set<Int>? = nil, fences: Bool = false) {
         (self.seed, self.rounds) = (seed, rounds)
         var (chance, sceneChance) = (Chance(seed), Chance(~seed))
         for round in 0..<rounds {
+            if fences {
+                steps += Self.fencingRound(round, &chance)
+                continue
+            }
             let plot = Scene(seed: seed, round: round)?.plot(round: round, &sceneChance)
             let random = Self.round(round, without: plot?.app, &chance)
             steps += (random + (plot?.steps ?? [])).sorted { $0.time < $1.time }
@@ -31,7 +35,7 @@ struct Script {
 
     /// `deployed`: the app that the scene deploys, at a time that matters to it.
     private static func round(_ round: Int, without deployed: App?, _ chance: inout Chance) -> [Step] {
-        let apps = chance.some(1...3, of: App.allCases + [.web, .db])
+        let apps = chance.some(1...3, of: App.allCases.filter { $0 != .fenced } + [.web, .db])
         let actions = chance.some(2...6, of: actions), faults = chance.some(1...5, of: faults)
         var steps = apps.map { Step(round: round, time: chance.number(0...3000), content: .action(.deploy($0))) }
         var times = steps.map(\.time)
@@ -56,6 +60,26 @@ struct Script {
             if chance.happens(percent: 50) { times.append(time + chance.number(0...lasts)) }
         }
         return steps
+    }
+
+    /// Faults that last longer than a permit. With a single one, the laws also demand progress.
+    private static func fencingRound(_ round: Int, _ chance: inout Chance) -> [Step] {
+        var steps: [Step] = [Step(round: round, time: 0, content: .action(.deploy(.fenced)))]
+        for _ in 0..<chance.pick([1, 1, 2, 3, 5, 8]) {
+            let node: Int = node(&chance)
+            let long: [Fault] = [
+                .cutOffNode(node), .cutOffNode(node), .cutOffNode(node), .powerOff(node: node),
+                .killKubelet(node: node), .kill(.followers, afterWrites: 0)
+            ]
+            let isLong: Bool = chance.happens(percent: 75)
+            let fault: Fault = isLong ? chance.pick(long) : chance.pick(faults)(&chance, .fenced)
+            let lasts: Milliseconds = chance.number(isLong ? 15_000...70_000 : 300...lagMax)
+            steps.append(
+                Step(
+                    round: round, time: chance.number(20_000...chance.pick([25_000, 60_000])),
+                    content: .fault(fault, lasts: lasts)))
+        }
+        return steps.sorted { $0.time < $1.time }
     }
 
     private static func node(_ chance: inout Chance) -> Int { chance.index(below: nodeCount) }

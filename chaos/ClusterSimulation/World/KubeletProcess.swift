@@ -1,6 +1,7 @@
 // One start of a node's kubelet. The shipped `NodePods` decides; the shipped `PodSource`, `PodStatusWriter`,
 // `NodeAgent` and `NodeLease` talk to the API. This file stands in for `KubeletLoop` and `PodExecutor`, which need a
 // real machine.
+import Fencing
 import API
 import CRI
 import Kubelet
@@ -46,14 +47,19 @@ final class KubeletProcess: @unchecked Sendable {
             events: EventRecorder(component: "kubelet", host: worker.name) { Clock.now() / 1_000_000 }, logger: logger,
             onNode: { _ in }, onPodCIDRs: { _ in })
         let source = PodSource(client: client, nodeName: worker.name, logger: logger) { self.take($0) }
+        let fence: FenceAgent? =
+            !worker.fences
+            ? nil : FenceAgent(node: worker.name, logger: logger) { if self.isAlive { self.worker.permit = $0 } }
+        worker.fenceAgent = fence
         let renew: @Sendable () async -> Void = {
-            var lease = NodeLease(configuration, client: client, logger: logger) {
+            var lease = NodeLease(configuration, client: client, logger: logger, fence: fence) {
                 try await Task.sleep(for: .nanoseconds($0))
             }
             await lease.run { agent.nodeUID }
         }
         let parts: [@Sendable () async -> Void] = [source.run, agent.run, renew, observe, removeLeftovers]
         tasks = parts.map { worker.machine.start($0) }
+        if let fence { tasks.append(worker.machine.start { await fence.run(client, ask: self.world.askToVouch) }) }
     }
 
     func kill() {
@@ -133,6 +139,13 @@ final class KubeletProcess: @unchecked Sendable {
     /// A call that the runtime has received ends even if the kubelet dies meanwhile.
     private func run(_ action: PodAction, _ context: PodContext) async -> PodOutcome {
         await pause(action.duration)
+        if case .startContainer = action, FenceTerms.applies(to: context.pod), world.mistake != .startNeedsNoPermit {
+            // As `FenceGate` does.
+            for _ in 0..<50 where worker.fenceAgent?.allows(context.spec.uid) != true { await pause(100) }
+            guard isAlive, worker.fenceAgent?.allows(context.spec.uid) == true else {
+                return .containerFailed(name: "main", reason: "CreateContainerError", message: "no permit", nil)
+            }
+        }
         guard worker.boot == boot else { return .none }
         switch action {
         case .prepare: return await mountVolumes(context.pod)

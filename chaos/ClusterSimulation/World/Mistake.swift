@@ -1,5 +1,6 @@
 // Mistakes that the simulation can plant between a correct part and its API server: the part then sees or sends what a
 // faulty one would. The tests demand that each is found by its law, which shows that the laws and the faults work.
+import Fencing
 import API
 import KVCore
 
@@ -17,6 +18,12 @@ enum Mistake: String, CaseIterable, Sendable {
     // The scheduler and the kubelet.
     case schedulerIgnoresRequests, schedulerIgnoresTaints, schedulerIgnoresAffinity, kubeletMissesDeletions
 
+    // Fencing.
+    case guardWithoutWatchdog, startNeedsNoPermit, fenceIgnoresWitnesses, workerIgnoresFence, nobodyVouches,
+        testimonyIsLost
+
+    var needsFencing: Bool { Self.allCases.drop { $0 != .guardWithoutWatchdog }.contains(self) }
+
     /// The law that must find it.
     var law: Law {
         switch self {
@@ -33,7 +40,10 @@ enum Mistake: String, CaseIterable, Sendable {
         case .leaseRetryOverflows: .noCrash
         case .jobKeepsFinalizers, .jobPodsAreUntracked: .jobCount
         case .budgetAllowsTooMany: .budget
-        case .deletionIsForced: .oneOrdinal
+        case .deletionIsForced, .guardWithoutWatchdog, .startNeedsNoPermit, .fenceIgnoresWitnesses, .workerIgnoresFence:
+            .oneOrdinal
+        case .nobodyVouches: .keepsRunning
+        case .testimonyIsLost: .moves
         case .volumeSeemsShared, .wallClockEndsAttachment: .oneWriter
         case .silentNodeStaysReady: .deadEndpoint
         case .statusNeverMatches: .rests
@@ -46,7 +56,7 @@ enum Mistake: String, CaseIterable, Sendable {
     var role: Writer.Role {
         switch self {
         case .kubeletIgnoresForeignConditions, .kubeletMissesDeletions, .kubeletReplacesConditions,
-            .leaseRetryOverflows, .newNodeGetsNoLease, .killOfLostContainerNeverEnds:
+            .leaseRetryOverflows, .newNodeGetsNoLease, .killOfLostContainerNeverEnds, .workerIgnoresFence:
             .kubelet
         case .schedulerIgnoresRequests, .schedulerIgnoresTaints, .schedulerIgnoresAffinity, .lateBindingLosesRoom:
             .scheduler
@@ -76,8 +86,19 @@ enum Mistake: String, CaseIterable, Sendable {
             if self == .wallClockEndsAttachment, request.verb == .get, Self.seemsLost(answer.object) {
                 answer.object["spec", "taints"] = [["key": "node.kubernetes.io/out-of-service"]]
             }
+            if request.namespace == "kube-node-lease" { falsify(lease: &answer.object) }
             answer.list.items = answer.list.items.map { shown($0, of: request.resource) }
             return .success(answer)
+        }
+    }
+
+    private func falsify(lease: inout JSON) {
+        switch self {
+        case .workerIgnoresFence: lease[note: .fenced] = nil
+        case .testimonyIsLost: lease[note: .testimony] = nil
+        case .fenceIgnoresWitnesses:
+            (lease[note: .testimony], lease["spec", "renewTime"]) = (["same"], .string("\(timeline.now)"))
+        default: break
         }
     }
 

@@ -35,7 +35,10 @@ final class World: @unchecked Sendable {
     /// A digest of every write and its time.
     private(set) var trace = Hash64()
 
-    init() throws { accountKey = try ServiceAccountKey.make(.es256) }
+    init(fences: Bool) throws {
+        accountKey = try ServiceAccountKey.make(.es256)
+        for worker in workers { worker.fences = fences }
+    }
 
     var isLossy: Bool { lossyNetworks > 0 }
 
@@ -77,6 +80,7 @@ final class World: @unchecked Sendable {
         while true {
             await pause(1000)
             for master in masters { master.store.tellProgress() }
+            for worker in workers where worker.fences { enforcePermit(of: worker) }
             laws.checkEachSecond()
         }
     }
@@ -114,6 +118,7 @@ final class World: @unchecked Sendable {
         switch step.content {
         case .action(let action): await User(self).perform(action)
         case .fault(let fault, let lasts):
+            laws.faults.append((fault, timeline.now...timeline.now + lasts))
             if fault.disturbsMasters { laws.disturbed(for: lasts) }
             await strike(fault, for: lasts)
         }

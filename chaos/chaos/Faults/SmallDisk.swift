@@ -1,6 +1,7 @@
 // A master's store on a small ext4 file system of its own, in a file below `.tern/chaos`: it can lose power, hang and
 // be full without the machine's disk. The store is moved there before the first fault and back after the last one,
 // while the master is stopped.
+import Drill
 import Glibc
 import Worker
 

@@ -1,5 +1,6 @@
 // Objects that several clients change with optimistic updates: each reads a counter and writes the next value with the
 // version that it read. No update may overwrite another.
+import Drill
 import API
 import APIClient
 import ChaosCore

@@ -1,6 +1,7 @@
 // Two Deployments behind Services. `web` must keep its size, and its pods too while only masters are faulted. `scaled`
 // is scaled during each fault, when there may be no leader: it shows that controllers, scheduler, kubelets and
 // endpoints go on.
+import Drill
 import API
 import APIClient
 import ChaosCore

@@ -1,5 +1,6 @@
 // Jobs, one after another, with and without indexes. Each must complete, and each of its completions must count exactly
 // once, whatever happens to the masters and workers that count them.
+import Drill
 import API
 import APIClient
 import ChaosCore

@@ -1,5 +1,6 @@
 // kubectl as people use it: apply, get, delete. A command that succeeded must have had its effect; one that failed with
 // an error is repeated, as a person would.
+import Drill
 import ChaosCore
 import Synchronization
 import Worker

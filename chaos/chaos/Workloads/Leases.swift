@@ -1,5 +1,6 @@
 // A Lease that clients hold in turn, by the rules that controllers with leader election follow: a candidate takes it
 // over only after it has seen no renewal for the lease's whole duration, by its own clock.
+import Drill
 import API
 import APIClient
 import ChaosCore

@@ -1,6 +1,7 @@
 // Requests to a Service by its name, from a pod on each worker. Traffic between pods needs no master: while only
 // masters are faulted, no request may fail. The pods write to their logs, whose lines have times; these are read from
 // the workers' disks, since a worker that is down cannot be asked.
+import Drill
 import API
 import APIClient
 import ChaosCore

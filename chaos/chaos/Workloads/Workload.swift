@@ -1,5 +1,6 @@
 // The border between a run and the work that clients do meanwhile. Each workload is one type with its own objects and
 // checker; any of them run side by side.
+import Drill
 import API
 import APIClient
 import ChaosCore
@@ -46,10 +47,14 @@ enum WorkloadKind: String, CaseIterable {
     }
 }
 
-/// Pauses; false once the task is cancelled.
-func pause(_ milliseconds: Int) async -> Bool {
-    do { try await Task.sleep(for: .milliseconds(milliseconds)) } catch { return false }
-    return true
+extension Registers: Workload {
+    static let name: String = "registers"
+
+    convenience init(_ site: WorkSite) throws {
+        try self.init(Settings(namespace: WorkSite.namespace, writers: site.writers), site.journal) {
+            try site.cluster.client()
+        }
+    }
 }
 
 extension RESTClient {

@@ -1,6 +1,7 @@
 // The controllers' cached view of a pod: only the fields that they read. It is an immutable class, so that all
 // controllers share one copy. They never keep whole pod objects in memory.
 
+import Fencing
 import API
 
 /// The owner reference with `controller: true`.
@@ -87,6 +88,8 @@ package final class PodView: Sendable {
     package let isProgramReady: Bool
     /// Whether the spec has changed since the pod's creation, as by a resize.
     let isEdited: Bool
+    /// Whether the pod has opted in to fencing.
+    let isFenceable: Bool
     /// Since when the pod is marked as a `DisruptionTarget` by the control plane, although it still runs; else nil.
     let markedForDisruptionAt: Int64?
     /// Whether the pod is being deleted and says that a taint of its node is the reason.
@@ -138,6 +141,7 @@ package final class PodView: Sendable {
         isEvictedByTaint = isBeingDeleted && json.condition("DisruptionTarget")?["reason"] == "DeletionByTaintManager"
         awaitsReplacement = Replacement(of: json) == .awaited
         isEdited = json.generation > 1
+        isFenceable = FenceTerms.applies(to: json)
         let isActive: Bool = !isBeingDeleted && phase != "Succeeded" && phase != "Failed"
         markedForDisruptionAt = isActive ? Self.disruptionTime(json) : nil
     }

@@ -267,7 +267,10 @@ extension PodExecutor {
         let name = spec.name
         let id: String
         var startTime = StepStartTime()
+        var pass: OpenFile?
+        defer { withExtendedLifetime(pass) {} }
         do {
+            pass = try await fence.enter(context.pod)
             try makeLogDirectory(sandbox.logDirectory, name)
             id = try await runtime.createContainer(config, sandboxID: sandboxID, sandbox: sandbox)
         } catch {

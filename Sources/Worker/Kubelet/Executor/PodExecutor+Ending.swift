@@ -102,6 +102,7 @@ extension PodExecutor {
         try await TimedFileOperation.run("remove", "the volumes of pod \(uid)", seconds: Self.removalSecondsMax) {
             try self.volumes.removeVolumes(uid: uid)
         }
+        try fence.leave(uid)
     }
 
     /// Stops the pod's sandboxes, and releases its devices, volumes, user IDs and logs.

@@ -49,6 +49,7 @@ package final class PodExecutor: Sendable {
     let operationMetrics = OperationMetrics()
     let logger: Logger
     let machine: MachineFacts
+    let fence: FenceGate
     /// Waits until the pod's NetworkPolicies are enforced.
     let admitPod: @Sendable (NetworkedPod) async throws -> Void
     /// The metadata and spec of this node's Node object, as last read.
@@ -60,10 +61,10 @@ package final class PodExecutor: Sendable {
     package init(
         configuration: KubeletConfiguration, machine: MachineFacts, runtime: any ContainerRuntime,
         client: any ObjectClient,
-        prober: ProbeExecutor, logger: Logger,
+        prober: ProbeExecutor, logger: Logger, fence: FenceGate = FenceGate(),
         admitPod: @escaping @Sendable (NetworkedPod) async throws -> Void = { _ in }
     ) {
-        self.admitPod = admitPod
+        (self.admitPod, self.fence) = (admitPod, fence)
         self.configuration = configuration
         self.machine = machine
         self.runtime = runtime
@@ -290,6 +291,8 @@ package final class PodExecutor: Sendable {
             do { try await claims.prepare(context.pod) } catch {
                 return .claimsFailed(message: (error as? VolumeError)?.message ?? "\(error)")
             }
+            let pass: OpenFile? = try await fence.enter(context.pod)
+            defer { withExtendedLifetime(pass) {} }
             let ready = try await volumes.prepare(context.pod, podFacts(context), only: context.spec.usedVolumes)
             readyVolumes.withLock { $0[context.spec.uid] = ready }
             return .prepared
@@ -321,6 +324,7 @@ package final class PodExecutor: Sendable {
 
     private func runSandbox(_ attempt: UInt32, _ context: PodContext) async -> PodOutcome {
         do {
+            _ = try await fence.enter(context.pod)
             let handler = try await runtimeHandler(of: context.pod)
             if let problem = SandboxSettings.hostnameProblem(context.pod, domain: node.clusterDomain) {
                 return .sandboxFailed(message: problem)

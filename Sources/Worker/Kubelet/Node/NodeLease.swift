@@ -1,5 +1,6 @@
 // Renews the node's Lease, its heartbeat to the masters. A failed renewal is retried soon, so that a leader change uses
 // up as little of the Lease's duration as possible.
+import Fencing
 import API
 import Logging
 import NodeHost
@@ -17,12 +18,15 @@ package struct NodeLease {
     /// Sleeps for the given time. Throws when the task is cancelled.
     let sleep: Sleep
     let logger: Logger
+    let fence: FenceAgent?
     /// The Lease as last written; nil before the first successful write.
     private var lease: JSON?
 
     package init(
-        _ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger, sleep: @escaping Sleep
+        _ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger, fence: FenceAgent? = nil,
+        sleep: @escaping Sleep
     ) {
+        self.fence = fence
         self.configuration = configuration
         self.client = client
         self.sleep = sleep
@@ -78,9 +82,14 @@ package struct NodeLease {
         lease["spec", "holderIdentity"] = .string(name)
         lease["spec", "leaseDurationSeconds"] = .int(configuration.leaseSeconds)
         lease["spec", "renewTime"] = .string(TimeText.microText(Clock.now()))
-        return lease.resourceVersion.isEmpty
+        let renewal: FenceAgent.Renewal? = fence?.willRenew(&lease)
+        if fence == nil { (lease[note: .witnesses], lease[note: .testimony]) = (nil, nil) }
+        let stored: JSON =
+            lease.resourceVersion.isEmpty
             ? try await client.create(.leases, namespace: Self.namespace, lease)
             : try await client.update(.leases, namespace: Self.namespace, name: name, lease)
+        if let renewal { fence?.didRenew(renewal, stored: stored) }
+        return stored
     }
 
     private var emptyLease: JSON {

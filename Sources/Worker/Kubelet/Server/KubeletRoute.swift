@@ -27,6 +27,8 @@ package enum KubeletRoute: Sendable, Equatable {
     case portForward(namespace: String, pod: String)
     /// A master's tunnel to `target`, the `address:port` of a pod on this node.
     case connect(target: String)
+    /// `/tern/machine`: see `KubeletConfiguration.control`.
+    case machine
 
     /// The route of a request; nil for an unknown path.
     package init?(_ request: HTTPRequest) {
@@ -40,6 +42,7 @@ package enum KubeletRoute: Sendable, Equatable {
         case "pods" where parts.count == 1: self = .pods
         case "runningpods" where parts.count == 1: self = .runningPods
         case "configz": self = .configz
+        case "tern" where parts.dropFirst().first == "machine": self = .machine
         case "logs": self = .files
         case "steps" where parts.count == 2: self = .steps(uid: parts[1])
         case "metrics":

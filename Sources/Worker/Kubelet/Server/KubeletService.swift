@@ -1,6 +1,8 @@
 // The kubelet's HTTPS server on port 10250. It authenticates and authorizes a request, then calls the endpoint's
 // handler. Each request gets its own task, which is affordable because only the API server and a few scrapers call
 // here.
+import NetPKI
+import Fencing
 import API
 import CRI
 import Logging
@@ -41,6 +43,7 @@ package final class KubeletService: HTTPService {
     }
 
     private func authorizeAndServe(_ request: HTTPRequest, _ response: HTTPResponseWriter) async {
+        if request.path == FenceTerms.vouchPath { return serveVouch(request, response) }
         guard let route = KubeletRoute(request) else { return response.plain(404, "404 page not found\n") }
         // A tunnel needs no review: `serveTunnel` accepts only the masters' client certificate.
         if case .connect(let target) = route { return await serveTunnel(request, response, target) }
@@ -62,6 +65,14 @@ package final class KubeletService: HTTPService {
         await serve(route, request, response)
     }
 
+    /// It is asked when no master could review the request, so a node's certificate is enough.
+    private func serveVouch(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
+        guard request.method == "POST", request.clientCertificate?.organizations.contains("system:nodes") == true else {
+            return response.plain(403, "only nodes may ask")
+        }
+        response.plain(executor.fence.agent?.vouch() == true ? 200 : 409, executor.configuration.nodeName)
+    }
+
     /// Whether the caller may use `verb` on at least one of the subresources.
     private func isAllowed(
         _ caller: KubeletCaller, _ verb: String, _ subresources: [String]
@@ -76,6 +87,11 @@ package final class KubeletService: HTTPService {
     private func serve(_ route: KubeletRoute, _ request: HTTPRequest, _ response: HTTPResponseWriter) async {
         switch route {
         case .health: response.plain(200, "ok")
+        case .machine:
+            guard let control = executor.configuration.control else {
+                return response.plain(404, "404 page not found\n")
+            }
+            control.respond(to: request, response)
         case .pods: await servePods(response, runningOnly: false)
         case .runningPods: await servePods(response, runningOnly: true)
         case .metrics: await serveMetrics(response)

@@ -10,11 +10,17 @@ package struct Beacon: Hashable, Sendable {
     package static let entriesMax = 200
     /// The limit per family, chosen so that a frame fits into 1280 bytes, the minimum MTU of IPv6.
     private static func entriesMax(_ family: IPFamily) -> Int { family == .v4 ? entriesMax : 70 }
-    private static let magic: [UInt8] = Array("Tern".utf8)
-    /// The format byte that follows `magic`: 1 for IPv4 addresses and 2 for IPv6 addresses.
+
+    /// The format byte that follows the magic: 1 for IPv4 addresses and 2 for IPv6 addresses.
     private static let formatBytes: [IPFamily: UInt8] = [.v4: 1, .v6: 2]
     /// The size of the header: magic, format byte, preference, the two ends of the range, and the entry count.
     private static func headerBytes(_ family: IPFamily) -> Int { 8 + 2 * family.addressBytes }
+
+    /// Workers and masters hold elections of their own, since one machine can be both. The value begins the frame.
+    package enum Election: String, Sendable {
+        case loadBalancers = "Tern"
+        case api = "Tapi"
+    }
 
     package struct Entry: Hashable, Sendable {
         package var address: IPAddress
@@ -48,19 +54,21 @@ package struct Beacon: Hashable, Sendable {
     }
 
     /// Encodes the beacon as a broadcast frame. `init(frame:)` describes the layout.
-    package func frame(from source: LinkAddress) -> [UInt8] {
-        var payload = Self.magic + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
+    package func frame(from source: LinkAddress, in election: Election = .loadBalancers) -> [UInt8] {
+        var payload =
+            Array(election.rawValue.utf8) + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
         payload += range.lowerBound.bytes + range.upperBound.bytes
         payload += [UInt8(entries.count >> 8), UInt8(entries.count & 0xff)]
         for entry in entries { payload += entry.address.bytes + [entry.isHeld ? 1 : 0] }
         return LinkHeader(to: .broadcast, from: source, type: Self.etherType).frame(payload)
     }
 
-    package init?(frame: [UInt8]) {
+    package init?(frame: [UInt8], in election: Election = .loadBalancers) {
+        let magic: [UInt8] = Array(election.rawValue.utf8)
         guard let header = LinkHeader(frame), header.type == Self.etherType else { return nil }
         let payload = Array(frame[LinkHeader.bytesCount...])
-        guard payload.count > Self.magic.count, Array(payload.prefix(Self.magic.count)) == Self.magic,
-            let family = Self.formatBytes.first(where: { $0.value == payload[Self.magic.count] })?.key
+        guard payload.count > magic.count, Array(payload.prefix(magic.count)) == magic,
+            let family = Self.formatBytes.first(where: { $0.value == payload[magic.count] })?.key
         else { return nil }
         // The payload is: magic (4 bytes), format (1), preference (1), the two ends of the range, the entry count (2),
         // and the entries, each an address and one flag byte.

@@ -64,19 +64,21 @@ extension Links {
     }
 
     /// Adds a /32 or /128 address to a device. With `isLocal`, the kernel does not choose it as the source address for
-    /// masquerading.
-    func addAddress(_ address: IPAddress, to index: UInt32, isLocal: Bool = false) throws(NetlinkError) {
+    /// masquerading, and removes it after `seconds`.
+    func addAddress(
+        _ address: IPAddress, to index: UInt32, isLocal: Bool = false, seconds: UInt32 = .max
+    ) throws(NetlinkError) {
         let scope = isLocal && address.family == .v4 ? RT_SCOPE_HOST : RT_SCOPE_UNIVERSE
         var request = Self.addressRequest(
             Int(RTM_NEWADDR), flags: Int(NLM_F_CREATE) | Int(NLM_F_REPLACE), address, index, scope)
         if address.family == .v6 {
             // Skip duplicate address detection, because the address is known to belong to this node.
             request.attribute(Int(IFA_FLAGS), UInt32(IFA_F_NODAD))
-            if isLocal {
-                // IPv6 has no host scope, so mark the address as deprecated. The kernel then prefers any other source.
-                let lifetimes = ifa_cacheinfo(ifa_prefered: 0, ifa_valid: .max, cstamp: 0, tstamp: 0)
-                request.attribute(Int(IFA_CACHEINFO), withUnsafeBytes(of: lifetimes) { Array($0) })
-            }
+        }
+        if isLocal, address.family == .v6 || seconds != .max {
+            // IPv6 has no host scope, so mark the address as deprecated. The kernel then prefers any other source.
+            let lifetimes = ifa_cacheinfo(ifa_prefered: 0, ifa_valid: seconds, cstamp: 0, tstamp: 0)
+            request.attribute(Int(IFA_CACHEINFO), withUnsafeBytes(of: lifetimes) { Array($0) })
         }
         try socket.execute(request, "add address", ignoring: [EEXIST])
     }

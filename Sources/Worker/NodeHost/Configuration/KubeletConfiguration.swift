@@ -1,5 +1,6 @@
 // All settings of a kubelet. The executable builds this value from flags and files; the kubelet itself never reads the
 // environment. Defaults match Kubernetes' where it has them.
+import NetHTTP
 import API
 import CRI
 import NetPKI
@@ -81,6 +82,8 @@ package struct KubeletConfiguration: Sendable {
     package var credentialPlugins: [CredentialPluginSettings] = []
     package var credentialPluginDirectory = ""
     package var programs = ProgramRunner.none
+    /// Serves `/tern/machine`: restarts for upgrades, and the faults of drills.
+    package var control: (any HTTPService)?
     /// A directory with manifests of static pods, or a single manifest, if any.
     package var staticPodDirectory: String?
     /// The worker's own logs, which are served as the logs of the pods that represent its built-in components.

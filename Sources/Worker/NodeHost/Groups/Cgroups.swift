@@ -117,6 +117,13 @@ package struct Cgroups: Sendable {
         if let problem = try remove(group, killsProcesses: false).first { throw problem }
     }
 
+    /// Sends SIGKILL to the processes of a cgroup and its descendants. Returns whether there were any.
+    package func killAll(_ group: String) throws(FileError) -> Bool {
+        guard exists(group), try hasProcesses(layout.processDirectory(group)) else { return false }
+        try killTree(layout.processDirectory(group))
+        return true
+    }
+
     private func remove(_ group: String, killsProcesses: Bool) throws -> [FileError] {
         if let unit = Self.sliceName(group), exists(group) {
             // Kill the processes first, because systemd would send each a SIGTERM and wait for it.

@@ -5,29 +5,53 @@ import APIClient
 import ChaosCore
 import Synchronization
 
-final class Registers: Workload {
-    static let name = "registers"
-    private static let label = "chaos=register"
+package final class Registers: Sendable {
+    package struct Settings: Sendable {
+        let namespace: String
+        let writers: Int
+        /// The registers are named after it, and go with it.
+        var owner: JSON?
+        var pauseMilliseconds: Int = 0
+
+        package init(namespace: String, writers: Int) { (self.namespace, self.writers) = (namespace, writers) }
+    }
+
     private static let watchesCount = 2
     private struct State {
         var registers = RegisterChecker()
         var watches = [WatchChecker](repeating: WatchChecker(), count: watchesCount)
     }
-    private let site: WorkSite
+    private let settings: Settings
+    private let journal: Journal
     /// Each writer and reader has connections of its own, and so a master of its own.
     private let clients: [RESTClient]
     private let state = Mutex(State())
     private let watching = Mutex<[Task<Void, Never>]>([])
-    private var namespace: String { WorkSite.namespace }
+    private var namespace: String { settings.namespace }
+    private var mark: String { settings.owner?["uid"]?.string ?? "register" }
+    private var label: String { "chaos=\(mark)" }
 
-    init(_ site: WorkSite) throws {
-        self.site = site
-        clients = try (0..<site.writers + Self.watchesCount + 1).map { _ in try site.cluster.client() }
+    package init(_ settings: Settings, _ journal: Journal, client: () throws -> RESTClient) throws {
+        (self.settings, self.journal) = (settings, journal)
+        clients = try (0..<settings.writers + Self.watchesCount + 1).map { _ in try client() }
     }
 
-    func prepare() async throws {
+    /// The number of lost, doubled and stale values so far.
+    var wrongValues: Int {
+        state.withLock { $0.watches.reduce($0.registers.findings.count) { $0 + $1.findings.count } }
+    }
+
+    private func key(_ number: Int) -> String {
+        (settings.owner?["name"]?.string.map { "\($0)-\(mark.prefix(5))-" } ?? "") + "writer-\(number)"
+    }
+
+    private func goesOn() async -> Bool {
+        settings.pauseMilliseconds == 0 ? !Task.isCancelled : await pause(settings.pauseMilliseconds)
+    }
+
+    package func prepare() async throws {
         try await clients[0].deleteCollection(
-            .configMaps, namespace: namespace, ListOptions(labelSelector: Self.label), DeleteOptions())
+            .configMaps, namespace: namespace, ListOptions(labelSelector: label), DeleteOptions())
         let version = try await clients[0].list(.configMaps, namespace: namespace, ListOptions()).resourceVersion
         let tasks = (0..<Self.watchesCount).map { number in
             Task { await self.watch(number, from: version) }
@@ -35,9 +59,9 @@ final class Registers: Workload {
         watching.withLock { $0 = tasks }
     }
 
-    func run() async {
+    package func run() async {
         await withTaskGroup(of: Void.self) { tasks in
-            for number in 0..<site.writers { tasks.addTask { await self.write(number) } }
+            for number in 0..<settings.writers { tasks.addTask { await self.write(number) } }
             tasks.addTask { await self.read() }
         }
     }
@@ -45,36 +69,37 @@ final class Registers: Workload {
     /// Each update requires the version of the last one: a request that a frozen master executes late, after its client
     /// has given up and gone on, must be refused.
     private func write(_ number: Int) async {
-        let (client, key) = (clients[number], "writer-\(number)")
+        let (client, key) = (clients[number], key(number))
         var value = 0
         var version: String?
-        while !Task.isCancelled {
+        while await goesOn() {
             value += 1
             state.withLock { $0.registers.willWrite(key, value) }
-            let began = site.journal.now
+            let began = journal.now
             do throws(StatusError) {
-                let object = Self.object(key, value, version)
+                let object = object(key, value, version)
                 let stored =
                     try await version == nil
                     ? client.create(.configMaps, namespace: namespace, object)
                     : client.update(.configMaps, namespace: namespace, name: key, object)
                 version = stored.resourceVersion
                 acknowledge(key, value)
-                site.journal.note(.acknowledged, since: began, writes: true)
+                journal.note(.acknowledged, since: began, writer: number)
             } catch {
                 if error.isTransient { state.withLock { $0.registers.lostAnswer() } }
-                site.journal.note(error, since: began)
+                journal.note(error, since: began)
                 version = await present(client, key)
             }
         }
     }
 
-    private static func object(_ key: String, _ value: Int, _ version: String?) -> JSON {
+    private func object(_ key: String, _ value: Int, _ version: String?) -> JSON {
         var object: JSON = [
             "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": ["name": .string(key), "labels": ["chaos": "register"]],
+            "metadata": ["name": .string(key), "labels": ["chaos": .string(mark)]],
             "data": ["value": .string(String(value))]
         ]
+        object["metadata", "ownerReferences"] = settings.owner.map { [$0] }
         if let version { object["metadata", "resourceVersion"] = .string(version) }
         return object
     }
@@ -89,12 +114,12 @@ final class Registers: Workload {
     /// The version of the register now; nil: there is none, or the run has ended.
     private func present(_ client: RESTClient, _ key: String) async -> String? {
         while !Task.isCancelled {
-            let began = site.journal.now
+            let began = journal.now
             do throws(StatusError) {
                 return try await client.get(.configMaps, namespace: namespace, name: key).resourceVersion
             } catch {
                 if error.isNotFound { return nil }
-                site.journal.note(error, since: began)
+                journal.note(error, since: began)
                 guard await pause(5) else { return nil }
             }
         }
@@ -102,44 +127,44 @@ final class Registers: Workload {
     }
 
     private func read() async {
-        let client = clients[site.writers]
+        let client = clients[settings.writers]
         var round = 0
-        while !Task.isCancelled {
-            let key = "writer-\(round % site.writers)"
+        while await goesOn() {
+            let key = key(round % settings.writers)
             round += 1
-            let (began, floor) = (site.journal.now, state.withLock { $0.registers.floor(of: key) })
+            let (began, floor) = (journal.now, state.withLock { $0.registers.floor(of: key) })
             do throws(StatusError) {
                 let object = try await client.get(.configMaps, namespace: namespace, name: key)
-                site.journal.note(.acknowledged, since: began)
+                journal.note(.acknowledged, since: began)
                 note(key, read: Self.value(object), atLeast: floor)
             } catch {
                 if error.isNotFound {
                     note(key, read: 0, atLeast: floor)
                 } else {
-                    site.journal.note(error, since: began)
+                    journal.note(error, since: began)
                 }
             }
         }
     }
 
     private func note(_ key: String, read value: Int, atLeast floor: Int) {
-        let now = site.journal.now
+        let now = journal.now
         state.withLock { $0.registers.read(key, showed: value, atLeast: floor, at: now) }
     }
 
     // MARK: watches
 
     private func watch(_ number: Int, from first: String) async {
-        let client = clients[site.writers + 1 + number]
+        let client = clients[settings.writers + 1 + number]
         var version = first
         while !Task.isCancelled {
             do {
                 let stream = try await client.watch(
                     .configMaps, namespace: namespace,
-                    ListOptions(labelSelector: Self.label, resourceVersion: version))
+                    ListOptions(labelSelector: label, resourceVersion: version))
                 for try await event in stream { version = note(event, number) }
             } catch let error as StatusError where error.isExpired {
-                let now = site.journal.now
+                let now = journal.now
                 return state.withLock { $0.watches[number].fail("the history was compacted under it", at: now) }
             } catch {
                 if Task.isCancelled { return }
@@ -153,7 +178,7 @@ final class Registers: Workload {
         switch event {
         case .bookmark(let version): return version
         case .added(let object), .modified(let object):
-            let now = site.journal.now
+            let now = journal.now
             state.withLock { $0.watches[number].event(object.name, Self.value(object), at: now) }
             return object.resourceVersion
         case .deleted(let object): return object.resourceVersion
@@ -164,7 +189,7 @@ final class Registers: Workload {
 
     // MARK: verdict
 
-    func check() async throws -> [Check] {
+    package func check() async throws -> [Check] {
         for _ in 0..<200 where !state.withLock({ $0.watches.allSatisfy(\.hasCaughtUp) }) {
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -173,10 +198,10 @@ final class Registers: Workload {
             await task.value
         }
         let items = try await clients[0].list(
-            .configMaps, namespace: namespace, ListOptions(labelSelector: Self.label)
+            .configMaps, namespace: namespace, ListOptions(labelSelector: label)
         ).items
         let stored = Dictionary(items.map { ($0.name, Self.value($0)) }, uniquingKeysWith: { $1 })
-        let now = site.journal.now
+        let now = journal.now
         return state.withLock { state in
             state.registers.end(stored: stored, at: now)
             var findings = Findings()

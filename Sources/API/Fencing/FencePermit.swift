@@ -1,0 +1,20 @@
+// Until when a worker's fenced pods may run, and which of them never again.
+
+package struct FencePermit: Sendable, Hashable {
+    /// Nanoseconds since the machine's boot.
+    package var end: Int64 = 0
+    package var fenced: Set<String> = []
+
+    package init() {}
+
+    /// Any other text than that of `text` permits nothing.
+    package init(text: String) {
+        let words: [String] = text.split(separator: "\n").map(String.init)
+        end = words.first.flatMap { Int64($0) } ?? 0
+        fenced = Set(words.dropFirst())
+    }
+
+    package var text: String { (["\(end)"] + fenced.sorted()).joined(separator: "\n") }
+
+    package func allows(_ uid: String, now: Int64) -> Bool { now < end && !fenced.contains(uid) }
+}

@@ -1,0 +1,52 @@
+// What workers and masters agree on, so that a pod can leave a silent node and never runs twice: the label, the times,
+// and the annotations of a node's Lease. Decision 0042 has the reasoning. Times are nanoseconds.
+import API
+
+package enum FenceTerms {
+    /// Workers that fence have this label, with the value `true`. A pod opts in by selecting it.
+    package static let label: String = "tern.local/fencing"
+    /// Where a worker asks a witness to vouch.
+    package static let vouchPath: String = "/tern/vouch"
+
+    static let second: Int64 = 1_000_000_000
+    /// A renewal, or a round of vouching, lets the pods run for so long from its start.
+    package static let permit: Int64 = 20 * second
+    /// The longest timeout that the watchdog may have.
+    package static let watchdogSeconds: Int32 = 6
+    /// Masters count a permit so long, because clocks differ in speed.
+    static let window: Int64 = permit + second
+    /// A guard may stall for one timeout between its look at the permit and its sign to the watchdog.
+    static let wait: Int64 = window + 2 * Int64(watchdogSeconds) * second
+    /// A worker without a renewal for so long has lost the masters.
+    static let contactMax: Int64 = 6 * second
+    static let witnessesMax: Int = 4
+
+    /// So many of its witnesses must vouch for a worker. With it, they are a majority.
+    static func vouchers(of witnesses: Int) -> Int { (witnesses + 1) / 2 }
+
+    /// If so many did not vouch, too few did.
+    static func deniers(of witnesses: Int) -> Int { witnesses - vouchers(of: witnesses) + 1 }
+
+    /// A selector cannot change once the pod has a node, so a worker that is cut off agrees with the masters.
+    package static func applies(to pod: JSON) -> Bool { pod["spec", "nodeSelector", label] == "true" }
+}
+
+/// The annotations of a node's Lease. Each is a list with commas.
+package enum FenceNote: String {
+    /// By the worker: the nodes that may vouch for it.
+    case witnesses = "tern.local/witnesses"
+    /// By the worker: a random word that changes whenever it vouches or starts.
+    case testimony = "tern.local/testimony"
+    /// By the masters: the UIDs of pods that must never run again.
+    case fenced = "tern.local/fenced"
+}
+
+extension JSON {
+    package subscript(note note: FenceNote) -> [String]? {
+        get { self["metadata", "annotations", note.rawValue]?.string?.split(byte: ",").map(String.init) }
+        set {
+            guard newValue != self[note: note] else { return }
+            self["metadata", "annotations", note.rawValue] = newValue.map { .string($0.joined(separator: ",")) }
+        }
+    }
+}

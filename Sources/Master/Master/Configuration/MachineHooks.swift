@@ -1,0 +1,16 @@
+// What a master needs of the process and the machine around it, which only the executable knows.
+import API
+import KVReplica
+import NetHTTP
+
+package struct MachineHooks: Sendable {
+    /// Serves `/tern/machine`: restarts for upgrades, and the faults of drills.
+    package var control: (any HTTPService)?
+    package let cut: PeerCut = PeerCut()
+    /// A directory in memory that is emptied when the master ends.
+    package var runtimeDirectory: String?
+    /// Whether the machine has an address now; nil if that is unknown.
+    package var hasAddress: @Sendable (IPAddress) -> Bool? = { _ in nil }
+    /// Makes one offsite backup.
+    package var offsiteCommand: [String]?
+}

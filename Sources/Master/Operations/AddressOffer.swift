@@ -1,0 +1,22 @@
+// What a master tells `tern address`, through a file, since the master itself may not change the network. No I/O.
+import API
+
+package struct AddressOffer: Hashable, Sendable {
+    package static let file: String = "api-address"
+    /// A master that has not written the file for so long hangs.
+    package static let milliseconds: Int = 1000
+
+    package let address: IPAddress
+    /// Until when the master can serve, in monotonic milliseconds.
+    package let end: Int
+
+    package init(_ address: IPAddress, end: Int) { (self.address, self.end) = (address, end) }
+
+    package init?(text: String) {
+        let words: [Substring] = text.split(separator: " ")
+        guard words.count == 2, let address = IPAddress(words[0]), let end = Int(words[1]) else { return nil }
+        self.init(address, end: end)
+    }
+
+    package var text: String { "\(address) \(end)" }
+}

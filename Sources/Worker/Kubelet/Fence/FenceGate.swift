@@ -1,0 +1,55 @@
+// Lets a pod that opted in to fencing mount volumes and start containers only under a permit and a running guard.
+import API
+import Fencing
+import Glibc
+import Logging
+import System
+
+package struct FenceGate: Sendable {
+    struct Refusal: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// A worker that has just started gets its permit and its guard within so many tenths of a second.
+    private static let attemptsMax: Int = 50
+
+    /// nil if this worker does not fence.
+    package private(set) var agent: FenceAgent?
+    private let folder: FenceFolder = FenceFolder()
+
+    package init() {}
+
+    package init(node: String, logger: Logger) throws(FileError) {
+        try Files.makeDirectory(folder.pods, mode: 0o700)
+        agent = FenceAgent(node: node, logger: logger) { [folder] permit in
+            do { try Files.write(permit.text, to: folder.permit) } catch { logger.error("fencing: \(error)") }
+        }
+    }
+
+    /// While the result lives, the guard does not take the pod for stopped. nil for a pod that has not opted in.
+    func enter(_ pod: JSON) async throws -> OpenFile? {
+        guard FenceTerms.applies(to: pod) else { return nil }
+        guard let agent else {
+            throw Refusal(description: "the pod selects \(FenceTerms.label), but this worker has no --fencing-watchdog")
+        }
+        for _ in 0..<Self.attemptsMax {
+            if let pass = try folder.lock(.starting, LOCK_SH | LOCK_NB), agent.allows(pod.uid),
+                try folder.lock(.guarding, LOCK_SH | LOCK_NB) == nil
+            {
+                try Files.writeInPlace([], to: "\(folder.pods)/\(pod.uid)")
+                // The guard may have listed the pods just before.
+                if agent.allows(pod.uid) { return pass }
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        throw Refusal(
+            description: agent.allows(pod.uid)
+                ? "fencing: the guard does not run; the worker's log says why"
+                : "fencing: the masters have not confirmed that the pod is still this node's")
+    }
+
+    /// The pod has neither processes nor mounts any more.
+    func leave(_ uid: String) throws(FileError) {
+        if agent != nil { try Files.remove("\(folder.pods)/\(uid)") }
+    }
+}

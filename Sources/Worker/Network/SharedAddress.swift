@@ -1,0 +1,87 @@
+// One machine's part in an address that the masters share. They elect its holder by beacons, as workers do for load
+// balancers. The holder keeps it while it can serve, so that a master's return breaks no connection. Not thread-safe.
+import API
+import Glibc
+
+package final class SharedAddress {
+    package struct Problem: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    /// The kernel takes the address from a process that was killed or hangs.
+    private static let lifetimeSeconds: UInt32 = 3
+
+    package let address: IPAddress
+    private let ownAddress: IPAddress
+    private let device: NetworkDevice
+    private let port: LinkPort
+    private var group: AddressGroup
+    private var nextRefresh: Int64 = 0
+
+    /// Opens the device on the address's subnet. Here and below, `now` is in monotonic milliseconds.
+    package init(_ address: IPAddress, now: Int64) throws {
+        let links: Links = try Links()
+        let subnets: [Links.InterfaceAddress] = try links.interfaceAddresses(address.family).filter {
+            !$0.range.isSingleAddress && $0.range.contains(address)
+        }
+        guard let subnet = subnets.max(by: { $0.range.prefix < $1.range.prefix }),
+            let link = try links.linkAddress(of: subnet.device)
+        else { throw Problem(description: "\(address) is in no Ethernet network of this machine") }
+        guard !subnets.contains(where: { $0.address == address }) else {
+            throw Problem(description: "\(address) is this machine's own address")
+        }
+        (self.address, ownAddress) = (address, subnet.address)
+        device = NetworkDevice(index: subnet.device, link: link)
+        port = try LinkPort(device)
+        group = AddressGroup(link: link, now: now)
+    }
+
+    package var isHeld: Bool { !group.addresses.isEmpty }
+
+    /// Asks the network for a second who has the address.
+    package func findUser() throws -> LinkAddress? {
+        try port.hear(address, true)
+        let question: NeighbourPacket = NeighbourPacket(
+            .request, sender: device.link, ownAddress, target: LinkAddress(value: 0), address)
+        var user: LinkAddress?
+        for _ in 0..<4 where user == nil {
+            port.send(question.frame(to: .broadcast))
+            usleep(250_000)
+            port.receive { frame in
+                if let packet = NeighbourPacket(frame: frame), packet.senderAddress == address { user = packet.sender }
+            }
+        }
+        return user
+    }
+
+    /// Does what is due, then waits a moment for frames.
+    package func step(canServe: Bool, now: Int64) throws {
+        group.set(AddressGroup.Offer(addresses: canServe ? [address] : [], isPreferred: isHeld))
+        port.receive { frame in
+            if let beacon = Beacon(frame: frame, in: .api), let source = LinkAddress(frame[6..<12]) {
+                group.hear(beacon, from: source, now: now)
+            } else if let answer = NeighbourPacket(frame: frame).flatMap(group.answer) {
+                port.send(answer)
+            }
+        }
+        let ready: AddressGroup.Ready = group.advance(now: now)
+        if !ready.taken.isEmpty || (isHeld && now >= nextRefresh) {
+            try LocalAddresses.add([address.description], seconds: Self.lifetimeSeconds)
+            nextRefresh = now + 1000
+        }
+        if !ready.released.isEmpty { try LocalAddresses.remove([address.description]) }
+        if !(ready.taken + ready.released).isEmpty { try port.hear(address, isHeld) }
+        let announcements: [[UInt8]] = ready.announced.flatMap { NeighbourPacket.announcement($0, at: device.link) }
+        for frame in ready.beacons.map({ $0.frame(from: device.link, in: .api) }) + announcements {
+            if !port.send(frame), errno == ENXIO { throw Problem(description: "the device of \(address) is gone") }
+        }
+        var waiting: [pollfd] = port.descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        poll(&waiting, nfds_t(waiting.count), 50)
+    }
+
+    /// Lets another master take the address at once.
+    package func leave() throws {
+        try LocalAddresses.remove([address.description])
+        for beacon in group.shutdownBeacons() { port.send(beacon.frame(from: device.link, in: .api)) }
+    }
+}

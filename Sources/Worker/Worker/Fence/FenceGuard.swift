@@ -1,0 +1,117 @@
+// The guard, a process of its own so that it outlives a worker that crashes, hangs or restarts. It kills fenced pods
+// that have no permit, and feeds the kernel's watchdog only while none of them can still write. It has one thread, so
+// whatever blocks it resets the machine.
+import API
+import CLinux
+import CRI
+import Fencing
+import Glibc
+import Kubelet
+import Logging
+import NodeHost
+import Pods
+import System
+
+package struct FenceGuard {
+    /// Stands for the device on machines that have no watchdog.
+    package static let noWatchdog: String = "none"
+    private static let kubeletDirectory: String = "/var/lib/kubelet"
+
+    private let folder: FenceFolder = FenceFolder()
+    private let cgroups: Cgroups = Cgroups()
+    private let logger: Logger
+    private var watchdog: OpenFile?
+    /// The pods without a permit that can write no more.
+    private var quiet: Set<String> = []
+    private var lastTrouble: String?
+
+    package init(watchdog device: String, logger: Logger) throws {
+        self.logger = logger
+        guard device != Self.noWatchdog else { return }
+        let descriptor: Int32 = open(device, O_WRONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw FileError("open", device) }
+        let file: OpenFile = OpenFile(descriptor, device)
+        let seconds: Int32 = tern_set_watchdog(descriptor, FenceTerms.watchdogSeconds)
+        guard (1...FenceTerms.watchdogSeconds).contains(seconds) else {
+            try Self.disarm(file)
+            throw WorkerError("\(device) is no watchdog with a timeout of \(FenceTerms.watchdogSeconds) s")
+        }
+        watchdog = file
+    }
+
+    /// Once `isEnding` says so, it stops all fenced pods, since nothing will guard them, and returns.
+    package mutating func run(isEnding: () -> Bool) throws {
+        let presence: OpenFile? = try folder.lock(.guarding, LOCK_EX)
+        defer { withExtendedLifetime(presence) {} }
+        while true {
+            let ends: Bool = isEnding()
+            // It stays taken until the end, so that no pod starts between the last look and the exit.
+            let gate: OpenFile? = ends ? try folder.lock(.starting, LOCK_EX | LOCK_NB) : nil
+            defer { withExtendedLifetime(gate) {} }
+            let trouble: String?
+            do { trouble = try enforce(ends ? FencePermit() : permit, holdsGate: gate != nil) } catch {
+                trouble = "\(error)"
+            }
+            if let trouble, trouble != lastTrouble { logger.warning("fencing: \(trouble)") }
+            lastTrouble = trouble
+            if trouble == nil {
+                if gate != nil { return try watchdog.map(Self.disarm) ?? () }
+                try watchdog?.append([0])
+            }
+            usleep(100_000)
+        }
+    }
+
+    /// The letter asks the kernel to stop the watchdog when the device is closed.
+    private static func disarm(_ watchdog: OpenFile) throws { try watchdog.append([UInt8(ascii: "V")]) }
+
+    private var permit: FencePermit {
+        do { return FencePermit(text: try Files.text(folder.permit)) } catch { return FencePermit() }
+    }
+
+    /// Returns why a pod without a permit may still write; nil if none can.
+    private mutating func enforce(_ permit: FencePermit, holdsGate: Bool) throws -> String? {
+        let now: Int64 = Clock.sinceBoot()
+        let doomed: [String] = try Files.list(folder.pods).filter { !permit.allows($0, now: now) }
+        quiet.formIntersection(doomed)
+        let isStarting: Bool =
+            try !holdsGate && quiet.count < doomed.count && folder.lock(.starting, LOCK_EX | LOCK_NB) == nil
+        let living: [String] = try doomed.filter(kill)
+        quiet.subtract(living)
+        if !living.isEmpty { return "killing pods without a permit: \(living.joined(separator: " "))" }
+        if isStarting { return "the worker is still starting a pod" }
+        for uid in doomed where !quiet.contains(uid) {
+            if let trouble = try flush(uid) { return trouble }
+            quiet.insert(uid)
+            logger.notice("fencing: the pod \(uid) has stopped")
+        }
+        return nil
+    }
+
+    /// Returns whether the pod had processes.
+    private func kill(_ uid: String) throws -> Bool {
+        let groups: [String] = CgroupDriver.allCases.flatMap { driver in
+            [QualityOfService.guaranteed, .burstable, .bestEffort].map {
+                PodCgroupPaths(driver: driver).path(of: $0, uid: uid)
+            }
+        }
+        return try !groups.filter(cgroups.killAll).isEmpty
+    }
+
+    /// The kernel would write a dead pod's cached data when the network returns.
+    private func flush(_ uid: String) throws -> String? {
+        let root: String = Files.realPath(Self.kubeletDirectory) ?? Self.kubeletDirectory
+        let volumes: FencedVolumes = FencedVolumes(
+            pod: uid, root: root, mountinfo: try Files.text("/proc/self/mountinfo"))
+        if volumes.hasAttachedDisk || Files.exists("\(root)/pods/\(uid)/volumeDevices") {
+            return "the pod \(uid) has an attached disk, which only a reset releases"
+        }
+        for path in volumes.remote {
+            let descriptor: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+            guard descriptor >= 0 else { throw FileError("open", path) }
+            defer { close(descriptor) }
+            guard tern_sync_file_system(descriptor) == 0 else { throw FileError("sync", path) }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,57 @@
+// Runs fencing in a worker: keeps the guard process alive, and carries the agent's questions to other kubelets.
+import API
+import Fencing
+import Glibc
+import Kubelet
+import Logging
+import NIOCore
+import NetHTTP
+
+package struct NodeFence: Sendable {
+    private static let pidFile: String = "\(FenceFolder().path)/guard.pid"
+
+    let gate: FenceGate
+    private let command: [String]?
+    private let logger: Logger
+
+    /// `command` starts the guard; nil if this worker does not fence.
+    init(node: String, guard command: [String]?, logger: Logger) throws {
+        gate = command == nil ? FenceGate() : try FenceGate(node: node, logger: logger)
+        (self.command, self.logger) = (command, logger)
+    }
+
+    var labels: [String: String] { command == nil ? [:] : [FenceTerms.label: "true"] }
+
+    /// Asks the guard to stop the fenced pods and to disarm the watchdog. Returns whether it has ended.
+    package static func dismissGuard() -> Bool { endGuard(SIGTERM) }
+
+    private static func endGuard(_ signal: Int32) -> Bool {
+        let process: TrackedProcess = TrackedProcess(pidFile: pidFile)
+        if let pid = process.pid { kill(pid, signal) }
+        let deadline: Int = monotonicMilliseconds() + 5000
+        while process.pid != nil, monotonicMilliseconds() < deadline { usleep(5000) }
+        return process.pid == nil
+    }
+
+    /// Runs until the task is cancelled. The guard stays.
+    func run(_ client: any ObjectClient, _ http: HTTPClient) async {
+        guard let agent = gate.agent, let command else { return }
+        // After an upgrade the new guard takes over the armed watchdog, and the pods go on.
+        if !TrackedProcess(pidFile: Self.pidFile).runs(command) { _ = Self.endGuard(SIGKILL) }
+        async let guarding: Void = SupervisedProcess("fencing guard", command, pidFile: Self.pidFile, logger: logger)
+            .keepRunning()
+        await agent.run(client) { witness in
+            let endpoint: HTTPEndpoint = HTTPEndpoint(host: witness.host, port: witness.port, isSecure: true)
+            do {
+                let response: HTTPClientResponse = try await http.send(
+                    HTTPClientRequest(
+                        method: "POST", endpoint: endpoint, target: FenceTerms.vouchPath, timeout: .seconds(2)))
+                return response.status == 200 && String(buffer: response.body) == witness.name
+            } catch {
+                logger.info("fencing: the witness \(witness.name) does not answer: \(error)")
+                return false
+            }
+        }
+        await guarding
+    }
+}

@@ -1,0 +1,86 @@
+// The hidden commands that other parts start: the holder of the API's address, the fencing guard, a drill's canary.
+import API
+import ArgumentParser
+import Drill
+import Glibc
+import Logging
+import NIOCore
+import NIOPosix
+import NetHTTP
+import Network
+import Operations
+import System
+import Worker
+
+struct AddressCommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "address", abstract: "Hold the API's address when it is this master's turn.", shouldDisplay: false)
+
+    @Option(help: "The master's $RUNTIME_DIRECTORY.") var directory: String = "/run/tern-master"
+
+    /// Ends when the master offers this address no more. systemd starts it again for the next offer.
+    func run() throws {
+        Signals.installHandlers()
+        UrgentLoop.raiseThreadPriority()
+        guard let address = try offer()?.address else { return }
+        let shared: SharedAddress = try SharedAddress(address, now: Int64(monotonicMilliseconds()))
+        while !Signals.haveArrived, let offer = try offer(), offer.address == address {
+            let (wasHeld, now): (Bool, Int) = (shared.isHeld, monotonicMilliseconds())
+            try shared.step(canServe: now < offer.end, now: Int64(now))
+            if wasHeld != shared.isHeld { printError("this master \(wasHeld ? "gives up" : "holds") \(address)") }
+        }
+        try shared.leave()
+    }
+
+    private func offer() throws -> AddressOffer? {
+        do { return AddressOffer(text: try Files.text("\(directory)/\(AddressOffer.file)")) } catch {
+            if error.isMissing { return nil }
+            throw error
+        }
+    }
+}
+
+struct GuardCommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "guard", abstract: "Stop fenced pods that have no permit.", shouldDisplay: false)
+
+    @Argument var watchdog: String
+
+    func run() throws {
+        Signals.installHandlers()
+        UrgentLoop.raiseThreadPriority(toNiceness: -20)
+        let logger: Logger = Logger(label: "tern.guard") { StreamLogHandler.standardError(label: $0) }
+        // A machine that is short of memory must not be reset because the guard waits for its own code.
+        if mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT) != 0 {
+            logger.warning("\(FileError("lock", "the memory"))")
+        }
+        var fenceGuard: FenceGuard = try FenceGuard(watchdog: watchdog, logger: logger)
+        try fenceGuard.run { Signals.haveArrived }
+    }
+}
+
+struct CanaryCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "canary", abstract: "Answer and ask the Service of a drill.", shouldDisplay: false)
+
+    func run() async throws {
+        Signals.installHandlers(exitsImmediately: true)
+        let group: MultiThreadedEventLoopGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        _ = try await ServerBootstrap(group: group).childChannelInitializer { $0.close() }
+            .bind(host: Files.exists("/proc/net/if_inet6") ? "::" : "0.0.0.0", port: Canary.port).get()
+        var count: Canary.Count = Canary.Count()
+        while await pause(100) {
+            do {
+                // By name, so that the cluster's DNS is tested too.
+                try await ClientBootstrap(group: group).connectTimeout(.seconds(3)).connect(
+                    host: Canary.name, port: Canary.port
+                ).get().close(promise: nil)
+                count.answered += 1
+            } catch  where count.answered == 0 {
+                printLine("no answer of the Service yet: \(error)")
+                continue
+            } catch { count.failed += 1 }
+            printLine(count.line)
+        }
+    }
+}

@@ -1,0 +1,191 @@
+// `tern offsite`: encrypted backups at a remote place. The leading master starts `run` on the schedule.
+import API
+import ArgumentParser
+import Glibc
+import KVCore
+import KVEtcd
+import Master
+import Operations
+import Protobuf
+import System
+
+struct OffsiteCommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "offsite", abstract: "Send encrypted backups to another place, on a schedule.",
+        subcommands: [Enable.self, Run.self, Resume.self, Disable.self])
+
+    struct Enable: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Make a first backup, and store the settings if it works.",
+            discussion: "Every master needs age and rclone. Repeat the command to change the settings.")
+
+        @Argument(help: "A folder for this cluster alone, as rclone names it: REMOTE:PATH.") var remote: String
+        @Option(help: "A public key of age or SSH that can open the backups. May be repeated.") var recipient: [String]
+        @Option(help: "rclone's configuration, with the remote. The cluster keeps a copy.") var rcloneConfig: String
+        @Option(help: "When, as for a CronJob; in UTC.") var schedule: String = "0 3 * * *"
+        @Option(help: "Keep so many backups.") var keep: Int = 14
+        @OptionGroup var master: OffsiteMaster
+
+        func validate() throws {
+            guard keep >= 1 else { throw ValidationError("--keep is 1 or more") }
+            guard remote.prefix(while: { $0 != "/" }).contains(":") else {
+                throw ValidationError("'\(remote)' names no remote of rclone, as in s3:bucket/folder")
+            }
+            guard !recipient.contains(where: { $0.hasPrefix("AGE-SECRET-KEY") }) else {
+                throw ValidationError("--recipient is the public key: age-keygen -y FILE prints it")
+            }
+            let next: Int64?
+            do { next = try CronSchedule(schedule).next(after: Int64(Timestamp.nowSeconds())) } catch {
+                throw ValidationError("--schedule: \(error.message)")
+            }
+            guard next != nil else { throw ValidationError("--schedule names no time of the next five years") }
+        }
+
+        func run() async throws {
+            var settings: OffsiteSettings = OffsiteSettings([:])
+            (settings.remote, settings.recipients, settings.schedule, settings.keep) = (
+                remote, recipient, schedule, keep
+            )
+            settings.rcloneConfiguration = try Files.text(rcloneConfig)
+            try await master.adopt(settings)
+        }
+    }
+
+    struct Run: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Make a backup now.")
+
+        @OptionGroup var master: OffsiteMaster
+
+        func run() async throws {
+            let (settings, cluster): (OffsiteSettings, String) = try await master.settings()
+            guard settings.cluster == cluster else {
+                throw CommandFailure("this cluster was restored. If it replaces the original: tern offsite resume")
+            }
+            let scratch: OpenFile = try master.lockScratch()
+            do { try await master.backUp(settings, scratch) } catch {
+                var result: OffsiteResult = OffsiteResult(try await master.read(OffsiteResult.key).value ?? [:])
+                result.failure = "on \(try MachineAddress.name(nil)): \(error)"
+                try await master.write(OffsiteResult.key, result.tree)
+                throw error
+            }
+        }
+    }
+
+    struct Resume: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Let a restored cluster go on with the backups of its original.")
+
+        @OptionGroup var master: OffsiteMaster
+
+        func run() async throws { try await master.adopt(try await master.settings().0) }
+    }
+
+    struct Disable: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Make no more backups. Those at the remote stay.")
+
+        @OptionGroup var master: OffsiteMaster
+
+        func run() async throws {
+            for key in [OffsiteSettings.key, OffsiteResult.key] { try await master.write(key, .none) }
+            printLine("offsite backups are off")
+        }
+    }
+}
+
+/// The master from whose machine a backup is made.
+struct OffsiteMaster: ParsableArguments {
+    @Option(help: "The client URL of a master's store. [default: this master's]") var endpoint: String?
+    @Option(help: "The cluster's identity directory. [default: this master's]") var pkiDir: String?
+    @OptionGroup var machine: MachineServices
+
+    private func member() throws -> EndpointArguments {
+        let installed: InstalledMaster? = try machine.settings(.master).map { InstalledMaster($0) }
+        return EndpointArguments(
+            master: endpoint ?? "https://\(installed?.address ?? "127.0.0.1"):\(InstalledMaster.storePort)",
+            identity: pkiDir ?? installed?.identity ?? "\(machine.dataDir)/pki")
+    }
+
+    func settings() async throws -> (OffsiteSettings, cluster: String) {
+        guard case (let tree?, let cluster) = try await read(OffsiteSettings.key) else {
+            throw CommandFailure("offsite backups are not set up: see tern offsite enable --help")
+        }
+        return (OffsiteSettings(tree), cluster)
+    }
+
+    /// Stores the settings for this cluster, if a backup with them works.
+    func adopt(_ given: OffsiteSettings) async throws {
+        var settings: OffsiteSettings = given
+        settings.cluster = try await read(OffsiteSettings.key).cluster
+        try await backUp(settings, try lockScratch())
+        try await write(OffsiteSettings.key, settings.tree)
+        printLine("The leading master makes the next ones at '\(settings.schedule)', and keeps \(settings.keep).")
+    }
+
+    /// Waits for another backup of this machine.
+    func lockScratch() throws -> OpenFile {
+        let path: String = "\(machine.dataDir)/offsite"
+        try Files.makeDirectory(path, mode: 0o700)
+        let descriptor: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0, flock(descriptor, LOCK_EX) == 0 else { throw FileError("lock", path) }
+        return OpenFile(descriptor, path)
+    }
+
+    func backUp(_ settings: OffsiteSettings, _ scratch: OpenFile) async throws {
+        let folder: String = "\(scratch.path)/work"
+        try Files.removeTree(folder)
+        try Files.makeDirectory(folder, mode: 0o700)
+        defer { do { try Files.removeTree(folder) } catch { printError("\(scratch.path): \(error)") } }
+        try Files.write(settings.rcloneConfiguration, to: "\(folder)/rclone.conf", mode: 0o600)
+        let remote: OffsiteRemote = try OffsiteRemote(configuration: "\(folder)/rclone.conf", scratch: folder)
+        var result: OffsiteResult = OffsiteResult([:])
+        result.succeededAt = Int64(Timestamp.nowSeconds())
+        result.name = BackupName(Timestamp.text(Double(result.succeededAt))).file + OffsiteName.suffix
+        let (member, file): (EndpointArguments, String) = (try member(), machine.settingsFile(.master))
+        let revision: Revision = try await BackupCommand.save(
+            to: "\(folder)/backup", from: member, identity: member.pkiDir ?? "",
+            settings: Files.exists(file) ? file : nil
+        ).revision
+        let path: String = OffsiteRemote.path(result.name, in: settings.remote)
+        try remote.store("\(folder)/backup", as: path, recipients: settings.recipients) { returned in
+            try Subprocess.run(["tar", "-C", folder, "--no-same-owner", "-xzf", returned], timeoutSeconds: 3600)
+            _ = try ClusterIdentity(existing: "\(folder)/pki")
+            guard try SnapshotContents(path: "\(folder)/\(BackupName.store)").revision == revision else {
+                throw CommandFailure("\(path) came back with other data")
+            }
+        }
+        try await write(OffsiteResult.key, result.tree)
+        printLine("saved revision \(revision) to \(path), read it back and opened it")
+        for name in OffsiteName.surplus(try remote.names(in: settings.remote), keep: settings.keep, newest: result.name)
+        {
+            try remote.delete(OffsiteRemote.path(name, in: settings.remote))
+            printLine("removed \(name)")
+        }
+    }
+
+    /// A key of the store, and the cluster's ID.
+    func read(_ key: String) async throws -> (value: JSON?, cluster: String) {
+        var request: ProtobufWriter = ProtobufWriter()
+        request.field(1, string: key)
+        var response: ProtobufReader = ProtobufReader(try await member().call("KV/Range", request.bytes))
+        var found: (value: JSON?, cluster: String) = (.none, "")
+        // A RangeResponse has the header in field 1, whose field 1 is the ID, and keys in 2, with their value in 5.
+        while try response.next() {
+            guard case let outer = response.field, outer <= 2 else { continue }
+            var inner: ProtobufReader = try response.message()
+            while try inner.next() {
+                if (outer, inner.field) == (1, 1) { found.cluster = "\(try inner.uint64())" }
+                if (outer, inner.field) == (2, 5) { found.value = try JSON.parse(try inner.byteArray()) }
+            }
+        }
+        return found
+    }
+
+    /// Without a value, the key is deleted.
+    func write(_ key: String, _ value: JSON?) async throws {
+        var request: ProtobufWriter = ProtobufWriter()
+        request.field(1, string: key)
+        if let value { request.field(2, bytes: value.serialized()) }
+        _ = try await member().call(value == .none ? "KV/DeleteRange" : "KV/Put", request.bytes)
+    }
+}

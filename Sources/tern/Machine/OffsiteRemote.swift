@@ -1,0 +1,92 @@
+// Moves encrypted backups to and from a remote folder, with the programs age and rclone.
+import Glibc
+import Operations
+import System
+
+struct OffsiteRemote {
+    private static let secondsMax: Int = 2 * 3600
+
+    private let configuration: String?
+    /// A private directory that the caller removes.
+    private let scratch: String
+
+    /// Without a `configuration` file, rclone uses the caller's own settings.
+    init(configuration: String?, scratch: String) throws {
+        try Self.requirePrograms()
+        (self.configuration, self.scratch) = (configuration, scratch)
+    }
+
+    static func requirePrograms() throws {
+        guard ["age", "rclone"].allSatisfy({ Subprocess.find($0) != nil }) else {
+            throw CommandFailure("offsite backups need two programs: apt-get install age rclone")
+        }
+    }
+
+    static func path(_ name: String, in folder: String) -> String {
+        folder + (folder.hasSuffix(":") || folder.hasSuffix("/") ? "" : "/") + name
+    }
+
+    func names(in folder: String) throws -> [String] {
+        try rclone(["lsf", "--files-only", "--include", "tern-*"], folder).split(separator: "\n").map(String.init)
+    }
+
+    func newest(in folder: String) throws -> String {
+        guard let name = OffsiteName.backups(try names(in: folder)).last else {
+            throw CommandFailure("\(folder) has no backup")
+        }
+        return Self.path(name, in: folder)
+    }
+
+    func fetch(_ path: String, identity: String, to file: String) throws {
+        let encrypted: String = "\(scratch)/fetched"
+        try rclone(["copyto"], path, encrypted)
+        guard Files.exists(encrypted) else { throw CommandFailure("\(path) does not exist") }
+        try run(["age", "--decrypt", "--identity", identity, "--output", file, encrypted])
+        try Files.remove(encrypted)
+    }
+
+    /// The upload gets its name only after `check` has accepted what came back. The operator's private key is not
+    /// here, so the file is also encrypted to a key that exists only meanwhile.
+    func store(_ file: String, as path: String, recipients: [String], check: (String) throws -> Void) throws {
+        let (key, encrypted, returned): (String, String, String) = (
+            "\(scratch)/key", "\(scratch)/encrypted", "\(scratch)/returned"
+        )
+        try run(["age-keygen", "-o", key])
+        try run(
+            ["age", "--encrypt", "--identity", key, "--output", encrypted] + recipients.map { "--recipient=\($0)" } + [
+                file
+            ])
+        try rclone(["copyto"], encrypted, path + OffsiteName.unverified)
+        try Files.remove(encrypted)
+        try fetch(path + OffsiteName.unverified, identity: key, to: returned)
+        try check(returned)
+        try rclone(["moveto"], path + OffsiteName.unverified, path)
+    }
+
+    func delete(_ path: String) throws { try rclone(["deletefile"], path) }
+
+    /// With a file, rclone's variables are left out: the leading master would not have those of an operator's shell.
+    @discardableResult
+    private func rclone(_ command: [String], _ paths: String...) throws -> String {
+        let options: [String] =
+            ["--quiet", "--retries=2", "--low-level-retries=3"] + (configuration.map { ["--config", $0] } ?? [])
+        var environment: [String: String] = ["HOME": scratch]
+        for name in ["PATH", "HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY"] {
+            environment[name] = getenv(name).map { String(cString: $0) }
+        }
+        return try run(
+            ["rclone"] + command + options + ["--"] + paths, environment: configuration == nil ? nil : environment)
+    }
+
+    @discardableResult
+    private func run(_ arguments: [String], environment: [String: String]? = nil) throws -> String {
+        let result: SubprocessResult = try Subprocess.attempt(
+            arguments, environment: environment, timeoutSeconds: Self.secondsMax)
+        guard result.status == 0 else {
+            let lines: ArraySlice<Substring> = result.output.split(whereSeparator: \.isNewline).suffix(2)
+            throw CommandFailure(
+                "\(arguments.prefix(2).joined(separator: " ")): \(lines.joined(separator: " ").suffix(600))")
+        }
+        return result.output
+    }
+}

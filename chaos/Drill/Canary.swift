@@ -1,0 +1,165 @@
+// The objects of a drill in the cluster: a pod on each worker that answers a Service and keeps asking it. A Job without
+// pods owns them all. Its name admits one drill at a time, and its deadline removes them if the drill dies.
+import API
+import APIClient
+import NIOCore
+import NetHTTP
+
+package struct DrillError: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
+}
+
+package struct Canary: Sendable {
+    /// No registry is needed, because a pod runs its worker's own program.
+    package struct Place: Sendable {
+        let node: String
+        let program: String
+        let libraries: [String]
+
+        package init(node: String, program: String, libraries: [String]) {
+            (self.node, self.program, self.libraries) = (node, program, libraries)
+        }
+    }
+
+    /// Requests to the Service.
+    package struct Count: Sendable {
+        package var answered: Int = 0
+        package var failed: Int = 0
+
+        package init() {}
+
+        package var line: String { "answered \(answered) failed \(failed)" }
+    }
+
+    package static let name: String = "tern-drill"
+    package static let port: Int = 8080
+    static let namespace: String = "kube-system"
+    /// The objects outlive the drill's last sign by so long.
+    private static let lifeSeconds: Int = 120
+
+    private let client: RESTClient
+    private let uid: String
+    private var pods: [String] = []
+
+    init(claimingWith client: RESTClient) async throws {
+        self.client = client
+        let template: JSON = ["spec": ["restartPolicy": "Never", "containers": [["name": "none", "image": "none"]]]]
+        let job: JSON = [
+            "apiVersion": "batch/v1", "kind": "Job", "metadata": ["name": .string(Self.name)],
+            "spec": [
+                "parallelism": 0, "completions": 1, "activeDeadlineSeconds": .int(Int64(Self.lifeSeconds)),
+                "ttlSecondsAfterFinished": 0, "template": template
+            ]
+        ]
+        do throws(StatusError) { uid = try await client.create(.jobs, namespace: Self.namespace, job).uid } catch {
+            guard error.isAlreadyExists else { throw error }
+            throw DrillError("another drill runs, or died less than \(Self.lifeSeconds) s ago")
+        }
+    }
+
+    var owner: JSON {
+        [
+            "apiVersion": "batch/v1", "kind": "Job", "name": .string(Self.name), "uid": .string(uid),
+            "blockOwnerDeletion": true
+        ]
+    }
+
+    /// Returns when every pod has had an answer.
+    mutating func start(at places: [Place], image: String) async throws {
+        if places.isEmpty { return }
+        let spec: JSON = ["selector": [Self.name: .string(uid)], "ports": [["port": .int(Int64(Self.port))]]]
+        _ = try await client.create(.services, namespace: Self.namespace, object("Service", Self.name, spec))
+        for (number, place) in places.enumerated() {
+            let pod: JSON = object("Pod", "\(Self.name)-\(number)", Self.podSpec(place, image))
+            pods.append(try await client.create(.pods, namespace: Self.namespace, pod).name)
+        }
+        let deadline: ContinuousClock.Instant = .now + .seconds(90)
+        for (pod, place) in zip(pods, places) {
+            while true {
+                do {
+                    _ = try await count(of: pod)
+                    break
+                } catch {
+                    guard .now < deadline else {
+                        throw DrillError("the canary on \(place.node) does not work: \(error)")
+                    }
+                    try await Task.sleep(for: .milliseconds(300))
+                }
+            }
+        }
+    }
+
+    func prolong(after elapsedSeconds: Int) async throws {
+        let patch: JSON = [
+            "metadata": ["uid": .string(uid)],
+            "spec": ["activeDeadlineSeconds": .int(Int64(elapsedSeconds + Self.lifeSeconds))]
+        ]
+        _ = try await client.patch(
+            .jobs, namespace: Self.namespace, name: Self.name, subresource: nil, type: .merge, patch)
+    }
+
+    func count() async throws -> Count {
+        var total: Count = Count()
+        for pod in pods {
+            let count: Count = try await count(of: pod)
+            (total.answered, total.failed) = (total.answered + count.answered, total.failed + count.failed)
+        }
+        return total
+    }
+
+    /// Returns when all objects are gone.
+    func remove() async throws {
+        let options: DeleteOptions = DeleteOptions(propagationPolicy: "Foreground", uid: uid)
+        do {
+            try await client.delete(.jobs, namespace: Self.namespace, name: Self.name, options)
+            for _ in 0..<150 where await pause(200) {
+                _ = try await client.get(.jobs, namespace: Self.namespace, name: Self.name)
+            }
+        } catch {
+            if error.isNotFound { return }
+            throw error
+        }
+        throw DrillError("its pods have not ended yet")
+    }
+
+    private func count(of pod: String) async throws -> Count {
+        let path: String = GroupVersionResource.pods.path(namespace: Self.namespace, name: pod)
+        let line: String = String(buffer: try await client.raw("GET", "\(path)/log?tailLines=1").body)
+        let words: [Substring] = line.split(whereSeparator: \.isWhitespace)
+        guard words.count == 4, let answered = Int32(words[1]), let failed = Int32(words[3]) else {
+            throw DrillError("the log of \(pod): \(line.prefix(500))")
+        }
+        var count: Count = Count()
+        (count.answered, count.failed) = (Int(answered), Int(failed))
+        return count
+    }
+
+    private func object(_ kind: String, _ name: String, _ spec: JSON) -> JSON {
+        let metadata: JSON = ["name": .string(name), "labels": [Self.name: .string(uid)], "ownerReferences": [owner]]
+        return ["apiVersion": "v1", "kind": .string(kind), "metadata": metadata, "spec": spec]
+    }
+
+    private static func podSpec(_ place: Place, _ image: String) -> JSON {
+        let files: [(host: String, inside: String)] = [(place.program, "/tern")] + place.libraries.map { ($0, $0) }
+        let mounts: [JSON] = files.enumerated().map {
+            ["name": .string("v\($0)"), "mountPath": .string($1.inside), "readOnly": true]
+        }
+        let volumes: [JSON] = files.enumerated().map {
+            ["name": .string("v\($0)"), "hostPath": ["path": .string($1.host)]]
+        }
+        let container: JSON = [
+            "name": "canary", "image": .string(image), "command": ["/tern", "canary"], "volumeMounts": .array(mounts),
+            "readinessProbe": ["tcpSocket": ["port": .int(Int64(port))], "periodSeconds": 1],
+            "securityContext": [
+                "runAsUser": 65534, "allowPrivilegeEscalation": false, "capabilities": ["drop": ["ALL"]]
+            ]
+        ]
+        return [
+            "nodeName": .string(place.node), "containers": [container], "volumes": .array(volumes),
+            "tolerations": [["operator": "Exists"]], "automountServiceAccountToken": false,
+            "terminationGracePeriodSeconds": 1
+        ]
+    }
+}

@@ -1,0 +1,98 @@
+// One drill: writers, watches and the canary work while the faults strike, one at a time. The caller knows the machines.
+import API
+import APIClient
+import ChaosCore
+
+package final class DrillRun {
+    package private(set) var steps: [DrillStep] = []
+    private let journal: Journal = Journal()
+    private let registers: Registers
+    private let pauseMax: Int
+    private var canary: Canary
+    private var tasks: [Task<Void, Never>] = []
+    private var requests: Canary.Count = Canary.Count()
+
+    /// Call `close` afterwards, whatever happens. Each `client` must have connections of its own.
+    package init(pauseMax: Int, masters: Int, client: () throws -> RESTClient) async throws {
+        self.pauseMax = pauseMax
+        canary = try await Canary(claimingWith: try client())
+        var settings: Registers.Settings = Registers.Settings(namespace: Canary.namespace, writers: masters)
+        (settings.owner, settings.pauseMilliseconds) = (canary.owner, 10)
+        registers = try Registers(settings, journal, client: client)
+    }
+
+    package func start(at places: [Canary.Place], image: String) async throws {
+        tasks.append(
+            Task { [canary, journal] in
+                while await pause(15_000) {
+                    let began: Moment = journal.now
+                    do { try await canary.prolong(after: began / 1000) } catch { journal.note(.refused, since: began) }
+                }
+            })
+        try await canary.start(at: places, image: image)
+        try await registers.prepare()
+        tasks.append(Task { [registers] in await registers.run() })
+        try await Task.sleep(for: .seconds(2))
+        requests = try await canary.count()
+    }
+
+    /// `fault` returns when it has ended. `heal` returns nil when the cluster is whole, or else why it is not.
+    package func strike(
+        _ name: String, _ machine: String, touchesWorkers: Bool, fault: () async throws -> Void,
+        heal: () async throws -> String?
+    ) async throws -> DrillStep {
+        var step: DrillStep = DrillStep(
+            Strike(name: name, hosts: [machine], began: journal.now, touchesWorkers: touchesWorkers), pauseMax: pauseMax
+        )
+        let (failures, wrongValues): (Int, Int) = (journal.failures, registers.wrongValues)
+        let number: Int = journal.begin(step.strike)
+        try await fault()
+        step.strike.ended = journal.now
+        step.unhealed = try await heal()
+        step.strike.healed = step.unhealed == nil ? journal.now : nil
+        // The pods' counts are up to a second old, and a writer that still waits would pass for one that was served.
+        repeat {
+            try await Task.sleep(for: .seconds(1))
+        } while journal.worstGap == nil && journal.now < step.strike.began + pauseMax
+        step.strike.gap = journal.worstGap
+        journal.change(number) { $0 = step.strike }
+        (step.failedCalls, step.wrongValues) = (journal.failures - failures, registers.wrongValues - wrongValues)
+        for _ in 0..<10 where step.failedRequests == nil {
+            do {
+                let count: Canary.Count = try await canary.count()
+                step.failedRequests = max(0, count.failed - requests.failed)
+                requests = count
+            } catch { try await Task.sleep(for: .milliseconds(500)) }
+        }
+        steps.append(step)
+        return step
+    }
+
+    /// Ends the clients, and compares what is stored with what they were told. `obstacle` ended the drill early.
+    package func judge(command: String, obstacle: String?) async -> RunRecord {
+        await stopClients()
+        var findings: Findings = Findings()
+        for step in steps { for fault in step.faults { findings.add(step.strike.began, step.strike.title, fault) } }
+        if let obstacle { findings.add(journal.now, "the drill stopped", obstacle) }
+        var checks: [Check] = []
+        do { checks = try await registers.check() } catch {
+            findings.add(journal.now, "the writes cannot be checked", "\(error)")
+        }
+        let summary: String = "\(steps.count) struck, while the Service answered \(requests.answered) requests"
+        return RunRecord(
+            command: command, date: Timestamp.text(journal.startSeconds), length: journal.now,
+            requests: journal.requests,
+            strikes: journal.strikes, checks: [Check(name: "faults", summary: summary, findings: findings)] + checks)
+    }
+
+    package func close() async throws {
+        await stopClients()
+        // A task of its own, because the caller may have been interrupted.
+        try await Task { [canary] in try await canary.remove() }.value
+    }
+
+    private func stopClients() async {
+        for task in tasks { task.cancel() }
+        for task in tasks { await task.value }
+    }
+}

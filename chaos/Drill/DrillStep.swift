@@ -1,0 +1,54 @@
+// One fault of a drill, with what clients saw and the verdict. No I/O.
+import API
+import ChaosCore
+
+package struct DrillStep: Sendable {
+    package static let heading: String = columns([
+        "FAULT", "WRITES PAUSED", "FAILED: API", "SERVICE", "LOST OR DOUBLED", "VERDICT"
+    ])
+
+    package var strike: Strike
+    package var failedCalls: Int = 0
+    /// Requests of pods to the Service; nil if the pods cannot be asked.
+    package var failedRequests: Int?
+    package var wrongValues: Int = 0
+    /// Why the cluster was not whole again in time.
+    package var unhealed: String?
+    private let pauseMax: Int
+
+    package init(_ strike: Strike, pauseMax: Int) { (self.strike, self.pauseMax) = (strike, pauseMax) }
+
+    /// Clients repeat a failed call of the API, so only the pause counts. Pods on a worker that is cut off must fail.
+    package var faults: [String] {
+        var faults: [String] = unhealed.map { [$0] } ?? []
+        if wrongValues > 0 { faults.append("writes were lost or doubled") }
+        if strike.gap ?? .max > pauseMax { faults.append("writes paused for more than \(pauseMax) ms") }
+        if failedRequests == nil { faults.append("the canary's counts are unknown") }
+        if failedRequests ?? 0 > 0, !strike.touchesWorkers { faults.append("requests to the Service failed") }
+        return faults
+    }
+
+    package var line: String {
+        Self.columns([
+            strike.title, strike.gap.map { "\($0) ms" } ?? "no write", "\(failedCalls)",
+            failedRequests.map { "\($0)" } ?? "?",
+            "\(wrongValues)", faults.isEmpty ? "passed" : "FAILED: " + faults.joined(separator: "; ")
+        ])
+    }
+
+    package var tree: JSON {
+        func number(_ value: Int?) -> JSON { value.map { .int(Int64($0)) } ?? .null }
+        return [
+            "fault": .string(strike.name), "machine": .string(strike.hosts.joined()),
+            "pauseMilliseconds": number(strike.gap),
+            "failedAPIRequests": number(failedCalls), "failedServiceRequests": number(failedRequests),
+            "lostOrDoubled": number(wrongValues), "passed": .bool(faults.isEmpty),
+            "reasons": .array(faults.map { .string($0) })
+        ]
+    }
+
+    private static func columns(_ cells: [String]) -> String {
+        zip(cells, [28, 13, 11, 7, 15, 0]).map { $0 + String(repeating: " ", count: max(0, $1 - $0.count)) }.joined(
+            separator: "  ")
+    }
+}
