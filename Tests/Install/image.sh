@@ -1,7 +1,7 @@
 #!/bin/sh
 # Writes an image archive to $1 as `docker save` would: example.com/hello:1 answers HTTP on port 8080 with its host's name.
 # IMAGE and START name another image, and the program with which it starts. ADD names a further program for /bin, which may
-# need the C library's loader but no library.
+# need the C library's loader but no library. FILES names files and folders that keep their paths.
 set -eu
 image=${IMAGE:-example.com/hello:1} start=${START:-'["/bin/start"]'}
 stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
@@ -10,6 +10,12 @@ cp /bin/busybox "$stage/layer/bin/"
 if [ -n "${ADD:-}" ]; then
   cp "$ADD" "$stage/layer/bin/"
   [ ! -e /lib64/ld-linux-x86-64.so.2 ] || cp --parents /lib64/ld-linux-x86-64.so.2 "$stage/layer"
+fi
+if [ -n "${FILES:-}" ]; then
+  cp -rL --parents $FILES "$stage/layer"
+  install -d -m 1777 "$stage/layer/tmp" "$stage/layer/etc"
+  echo 'app:x:999:999::/tmp:/bin/sh' >"$stage/layer/etc/passwd"
+  ln -s busybox "$stage/layer/bin/sh"
 fi
 cat >"$stage/layer/bin/start" <<'SCRIPT'
 #!/bin/busybox sh

@@ -47,7 +47,7 @@ boot() { # NAME ADDRESS: starts a machine from its folder, or from a copy of the
     for group in $1; do echo $$ >"$group/cgroup.procs"; done; shift; exec "$@"' sh "$(cgroups "$name")" \
     systemd-nspawn --quiet --register=no --keep-unit --boot --directory="$root" --machine="$name" --capability=all \
     --system-call-filter="@keyring bpf pidfd_getfd" --network-namespace-path="/run/netns/$tag-$name" --resolv-conf=off \
-    --link-journal=no --console=pipe </dev/null >"$work/$name.log" 2>&1 &
+    ${shared:+--bind="$shared:/shared"} --link-journal=no --console=pipe </dev/null >"$work/$name.log" 2>&1 &
   echo $! >"$work/$name.pid"
   for _ in $(seq 120); do
     state=$(on "$name" systemctl is-system-running 2>/dev/null) || true
@@ -72,6 +72,7 @@ on() { # NAME COMMAND...: runs a command on a machine, as its root
 
 power_off() { # NAME: ends everything on it at once
   [ -e "$work/$1.pid" ] || return 0
+  ip -n "$tag" link delete dev "$1" 2>/dev/null || true
   ip netns delete "$tag-$1" 2>/dev/null || true
   target=$(first_process "$1") || true
   [ -z "$target" ] || kill -KILL "$target"
@@ -80,4 +81,23 @@ power_off() { # NAME: ends everything on it at once
     [ ! -d "$group" ] || find "$group" -depth -type d -exec rmdir {} \; 2>/dev/null || true
   done
   rm -f "$work/$1.pid"
+}
+
+began=$(date +%s)
+step() { echo "[$(($(date +%s) - began))s] $*"; }
+# kubectl on a fourth machine, with the kubeconfig that machine $server has.
+server=one
+kubectl() { ip netns exec "$tag" kubectl --kubeconfig "$work/$server/etc/tern/kubeconfig" "$@"; }
+everywhere() { # COMMAND...: on all machines at once
+  for name in one two three; do on "$name" "$@" >"$work/$name.out" 2>&1 & eval "$name=\$!"; done
+  for name in one two three; do
+    eval "wait \$$name" || { cat "$work/$name.out" >&2; fail "on $name: $*"; }
+  done
+}
+eventually() { # SECONDS COMMAND...
+  end=$(($(date +%s) + $1)); shift
+  until "$@" >"$work/last.out" 2>&1; do
+    [ "$(date +%s)" -lt $end ] || { cat "$work/last.out" >&2; fail "not in time: $*"; }
+    sleep 1
+  done
 }

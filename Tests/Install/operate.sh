@@ -1,23 +1,4 @@
 # What an operator does with three bare machines: the second half of run.sh.
-began=$(date +%s)
-step() { echo "[$(($(date +%s) - began))s] $*"; }
-# kubectl on a fourth machine, with the kubeconfig that machine $server has.
-server=one
-kubectl() { ip netns exec "$tag" kubectl --kubeconfig "$work/$server/etc/tern/kubeconfig" "$@"; }
-everywhere() { # COMMAND...: on all machines at once
-  for name in one two three; do on "$name" "$@" >"$work/$name.out" 2>&1 & eval "$name=\$!"; done
-  for name in one two three; do
-    eval "wait \$$name" || { cat "$work/$name.out" >&2; fail "on $name: $*"; }
-  done
-}
-eventually() { # SECONDS COMMAND...
-  end=$(($(date +%s) + $1)); shift
-  until "$@" >"$work/last.out" 2>&1; do
-    [ "$(date +%s)" -lt $end ] || { cat "$work/last.out" >&2; fail "not in time: $*"; }
-    sleep 1
-  done
-}
-
 step "three machines with nothing but Debian"
 boot one 10.99.0.1; boot two 10.99.0.2; boot three 10.99.0.3
 step "the package, with what it needs"

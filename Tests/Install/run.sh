@@ -17,7 +17,11 @@ if [ -n "$want" ]; then
   apt-get update >/dev/null
   DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want >/dev/null
 fi
-if [ $# != 0 ]; then export KIND=container; exec sh Tests/VM/rows.sh "$@"; fi
+# survival.sh, plug.sh and fencing.sh say what they do with the machines.
+case $* in
+  ''|survival|plug|fencing) script=${1:-operate} ;;
+  *) export KIND=container; exec sh Tests/VM/rows.sh "$@" ;;
+esac
 tools=$(sh scripts/kubectl.sh .build/tools) || fail "no kubectl 1.31 or later is to be had"
 PATH=$(cd "$tools" && pwd):$PATH
 package=${PACKAGE:-$(OUTPUT=$work/package LEVEL=1 sh packaging/deb.sh)}
@@ -32,10 +36,11 @@ if [ ! -e "$base/var/lib/apt/made-2" ]; then
 fi
 # The machines have no network: apt finds what the package needs in its cache.
 cp "$package" "$base/opt/tern.deb"
-chroot "$base" apt-get install -y --download-only /opt/tern.deb >"$work/download.log" 2>&1 \
+chroot "$base" apt-get install -y --download-only /opt/tern.deb age rclone >"$work/download.log" 2>&1 \
   || fail "the needed packages cannot be fetched: see $work/download.log"
 
 clean() {
+  for file in "$work"/*.helper; do [ ! -e "$file" ] || { kill -KILL "$(cat "$file")" || true; rm "$file"; }; done
   for name in one two three; do power_off "$name"; rm -rf "${work:?}/$name"; done
   ip netns delete "$tag" 2>/dev/null || true
 }
@@ -43,4 +48,4 @@ clean
 trap 'clean' EXIT
 trap 'exit 1' INT TERM
 switch_on
-. Tests/Install/operate.sh
+. "Tests/Install/$script.sh"

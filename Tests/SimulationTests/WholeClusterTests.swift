@@ -28,6 +28,12 @@ import Testing
         }
     }
 
+    @Test func `fenced pods move, outlast the masters, and never run twice`() {
+        let count = TestSupport.seeds(ofLongRun: 100)
+        let output = Self.simulate("--fencing --count \(count)")
+        #expect(output.hasPrefix("every law held in \(count) runs"), "\(output)")
+    }
+
     @Test func `a seed gives the same trace in every process, and another seed another one`() {
         let runs = [7, 7, 8].map { Self.simulate("--seed \($0)") }
         let traces = runs.map { $0.firstMatch(of: /trace (\w+)/)?.output.1 }
@@ -46,7 +52,9 @@ import Testing
         "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 200, "leaseRetryOverflows": 7,
         "newLeaderTrustsOldCaches": 33, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
         "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 19,
-        "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15
+        "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15,
+        "guardWithoutWatchdog": 6, "startNeedsNoPermit": 6, "fenceIgnoresWitnesses": 21, "workerIgnoresFence": 12,
+        "nobodyVouches": 2, "testimonyIsLost": 11
     ]
 
     static let searches = simulate(

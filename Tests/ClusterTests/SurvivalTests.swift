@@ -1,0 +1,67 @@
+// `tern offsite` and `tern drill` on masters without systemd. `make test-install WHAT=survival` has them on machines.
+import TestSupport
+import Testing
+
+@Suite(
+    .enabled(if: TestCluster.isPossible, "needs root, the program beside the tests, and a kubectl on PATH"),
+    .timeLimit(.minutes(10)))
+struct SurvivalTests {
+    /// Returns the command for further masters.
+    private func found(_ cluster: InstalledCluster) throws -> Substring {
+        let first = "init --name m1 --advertise-address 10.99.0.1 @"
+        _ = cluster.tern(1, first + " -- --bind-address 10.99.0.1")
+        cluster.start(1)
+        let printed = cluster.tern(1, first)
+        return try #require(printed.split(separator: "\n").first { $0.contains("--identity-key") }, "\(printed)")
+    }
+
+    @Test func `a drill refuses one master, passes on three, and leaves nothing`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let join = try found(cluster)
+        let drill =
+            "drill --pki-dir \(cluster.folder)/1/data/pki --server 10.99.0.1:6443 --fault-time 1s --pause-max 5m"
+        #expect(cluster.tern(1, drill + " --yes").contains("needs three masters"))
+        for machine in [2, 3] {
+            _ = cluster.follow(join, on: machine)
+            cluster.start(machine)
+            try #require(cluster.hasVoters(machine), "\(cluster.log(machine))")
+        }
+        #expect(
+            Shell.succeeds(cluster.inside("\(TernProgram.command) \(drill) </dev/null 2>&1 | grep -q 'not confirmed'")))
+        #expect(cluster.run("kubectl --as someone create --raw /tern/machine/kill -f /dev/null").contains("Forbidden"))
+        let output = cluster.tern(1, drill + " --yes")
+        #expect(output.contains("7 struck") && output.hasSuffix("The drill passed.\n"), "\(output)")
+        #expect((1...3).map(cluster.log).joined().ranges(of: "master started").count == 7)
+        #expect(!cluster.run("kubectl get jobs,configmaps -n kube-system").contains("tern-drill"))
+    }
+
+    @Test func `the leader sends backups away, a failure shows, and the private key alone restores`() throws {
+        let cluster = InstalledCluster()
+        defer { cluster.remove() }
+        let folder = cluster.folder
+        _ = try found(cluster)
+        _ = Shell.run("cd \(folder); age-keygen -o key; age-keygen -o other; printf '[far]\\ntype = local\\n' >rclone")
+        let remote = "far:\(folder)/far/away --rclone-config \(folder)/rclone"
+        #expect(cluster.tern(1, "offsite enable \(remote) --recipient wrong @").contains("age --encrypt"))
+        #expect(cluster.tern(1, "offsite run @").contains("not set up"))
+        #expect(cluster.run("kubectl create secret generic kept --from-literal=a=b").contains("created"))
+        let enabled = cluster.tern(
+            1,
+            "offsite enable \(remote) --recipient $(age-keygen -y \(folder)/key) --keep 1 --schedule \"$(printf '\\100')every 1s\" @"
+        )
+        let first = try #require(enabled.firstMatch(of: /tern-\w+\.tar\.gz\.age/), "\(enabled)").output
+        #expect(Shell.succeeds("[ ! -e \(folder)/far/away/\(first) ]"), "\(cluster.log(1))")
+        _ = Shell.run("cd \(folder); flock 1/data/offsite sh -c 'mv far saved; touch far'")
+        #expect(cluster.tern(1, "offsite run @").contains("rclone copyto"))
+        #expect(cluster.tern(1, "doctor @").contains("trouble offsite backup: it failed"))
+        #expect(cluster.run("kubectl get --raw /metrics").contains("tern_offsite_backup{state=\"failed\"} 1"))
+        cluster.stop(1, "KILL")
+        _ = Shell.run("cd \(folder); flock 1/data/offsite sh -c 'rm -r far 1/data; mv saved far'")
+        #expect(cluster.tern(1, "restore \(remote) --identity-file \(folder)/other @").contains("no identity matched"))
+        #expect(cluster.tern(1, "restore \(remote) --identity-file \(folder)/key @").contains("restored"))
+        cluster.start(1)
+        #expect(Shell.succeeds(cluster.inside("kubectl get secret kept")), "\(cluster.log(1))")
+        #expect(cluster.tern(1, "offsite run @").contains("tern offsite resume"))
+    }
+}

@@ -1,0 +1,126 @@
+# `make test-install WHAT=fencing`: PostgreSQL on NFS loses its worker in several ways, moves, and never has two writers.
+# The two workers and the NFS server are emulated machines with Debian's kernel and a watchdog device.
+# shellcheck shell=sh disable=SC2154 # run.sh sources this after machines.sh
+. Tests/Install/cluster.sh
+command -v qemu-system-x86_64 >/dev/null || apt-get install -y --no-install-recommends --no-remove qemu-system-x86
+guest=$work/guest
+
+make_disk() {
+  if [ ! -d "$guest" ]; then
+    rm -rf "$guest.part"; cp -a "$base" "$guest.part"
+    DEBIAN_FRONTEND=noninteractive chroot "$guest.part" apt-get install -y --no-install-recommends linux-image-amd64 \
+      tiny-initramfs nfs-kernel-server busybox containerd runc containernetworking-plugins conntrack
+    printf '%s\n' virtio_pci virtio_blk crc32c_generic ext4 >"$guest.part/modules"
+    chroot "$guest.part" sh -c 'mktirfs -o /initrd -m no -M no --include-modules=$(paste -sd, /modules) $(ls /lib/modules)'
+    mv "$guest.part" "$guest"
+  fi
+  cp "$package" "$guest/opt/tern.deb"
+  chroot "$guest" sh -ec 'dpkg -i /opt/tern.deb; systemctl disable containerd nfs-server; install -d -o 999 /export'
+  # The test's way in, on a switch that nothing else reaches.
+  cat >"$guest/etc/rc.local" <<SCRIPT
+#!/bin/sh
+modprobe -a virtio_net i6300esb
+ip address add 10.99.0.\$(hostname | tr -d v)/24 dev eth0; ip link set eth0 up; ip route add default via $client
+busybox nc -ll -p 23 -e /bin/sh &
+SCRIPT
+  chmod +x "$guest/etc/rc.local"; rm -f "$guest/etc/hostname"
+  echo '/export 10.99.0.0/24(rw,sync,root_squash,no_subtree_check)' >"$guest/etc/exports"
+  cp "$work/postgres.tar" "$guest/opt/"
+  for vm in v11 v12 v13; do rm -f "$work/$vm.img" "$work/$vm.log"; mkfs.ext4 -q -d "$guest" "$work/$vm.img" 8G; done
+}
+
+power_on() { # NAME
+  helper "$1" qemu-system-x86_64 -accel tcg -m 1500 -nographic -device i6300esb -kernel "$guest/vmlinuz" \
+    -initrd "$guest/initrd" -append "root=/dev/vda rw console=ttyS0 quiet mitigations=off net.ifnames=0 systemd.hostname=$1" \
+    -drive "file=$work/$1.img,format=raw,if=virtio" \
+    -nic "tap,ifname=$1,script=no,downscript=no,model=virtio-net-pci,mac=02:54:00:00:00:${1#v}"
+}
+
+inside() { # NAME COMMAND
+  # shellcheck disable=SC2016
+  outside timeout 300 bash -c 'exec 3<>"/dev/tcp/$0/23" && echo "($1) 2>&1 </dev/null; echo code \$?; exit" >&3 && cat <&3' \
+    "10.99.0.${1#v}" "$2" >"$work/inside.out" || return
+  sed '$d' "$work/inside.out"
+  [ "$(tail -n 1 "$work/inside.out")" = "code 0" ]
+}
+
+home() { kubectl get pod db-0 -o 'jsonpath={.spec.nodeName}'; }
+has_moved() { [ "$(home)" != "$victim" ] && sql 'select 1'; }
+is_whole() {
+  kubectl wait node v11 v12 --for=condition=Ready --timeout=1s && sql 'select 1' \
+    && [ "$(kubectl get leases -n kube-node-lease -o yaml | grep -c 'tern.local/witnesses: v1')" = 2 ]
+}
+signal() { inside "$victim" "kill -$1 \$(systemctl show -p MainPID --value tern-worker) ${2:-}"; }
+
+strike() { # FAULT
+  case $1 in
+    power) kill -KILL "$(cat "$work/$victim.helper")" ;;
+    cable) ip -n "$tag" link set "$victim" nomaster ;;
+    partition) outside nft "add table bridge cut; add chain bridge cut pass { type filter hook forward priority 0; \
+      iifname $victim tcp dport 6443 drop; }" ;;
+    paused-worker) signal STOP ;;
+    paused-guard) signal STOP "\$(head -n 1 /run/tern-fence/guard.pid)" ;;
+    paused-machine) kill -STOP "$(cat "$work/$victim.helper")" ;;
+  esac
+}
+
+mend() { # FAULT
+  case $1 in
+    power) power_on "$victim" ;;
+    cable) ip -n "$tag" link set "$victim" master switch ;;
+    partition) outside nft delete table bridge cut ;;
+    paused-worker) signal CONT ;;
+    paused-machine) kill -CONT "$(cat "$work/$victim.helper")" ;;
+  esac
+}
+
+step "three masters, two workers with a watchdog, and an NFS server"
+postgres_image "$work/postgres.tar"
+make_disk >"$work/guest.log"
+for vm in v11 v12 v13; do
+  ip -n "$tag" tuntap add dev $vm mode tap; ip -n "$tag" link set $vm master switch up
+  power_on $vm
+done
+boot_all
+found
+eventually 300 inside v13 'systemctl start nfs-server'
+for vm in v11 v12; do
+  eventually 300 inside $vm true
+  inside $vm "$join_worker -- --fencing-watchdog /dev/watchdog && tern image load /opt/postgres.tar && sync"
+done
+deploy_database 'nfs: {server: 10.99.0.13, path: /export}, mountOptions: [vers=3, nolock, hard]'
+rm -f "$work/rows.log"
+helper rows sh -c "while :; do timeout 5 $top/bin/psql -qAt -h $database -U postgres \
+  -c 'insert into rows default values returning n' 2>/dev/null; sleep 1; done"
+
+step "two masters lose their power for a minute, and the worker restarts: the database goes on"
+eventually 60 is_whole
+started=$(sql 'select pg_postmaster_start_time()')
+power_off two; power_off three
+sleep 60
+boot two 10.99.0.2; boot three 10.99.0.3
+eventually 60 is_whole
+inside "$(home)" 'systemctl restart tern-worker'
+sleep 25
+[ "$(sql 'select pg_postmaster_start_time()')" = "$started" ] || fail "the database was stopped"
+
+for fault in ${FAULTS:-partition paused-worker power cable paused-guard}; do
+  victim=$(home)
+  boot_id=$(inside "$victim" 'cat /proc/sys/kernel/random/boot_id')
+  step "$victim has the database: $fault"
+  strike "$fault"
+  eventually 180 has_moved
+  step "it answers on the other worker"
+  mend "$fault"
+  eventually 400 is_whole
+  [ "$(inside "$victim" 'cat /proc/sys/kernel/random/boot_id')" = "$boot_id" ] || echo "$victim has booted again"
+  inside v13 "cd /export; $beats" | one_writer
+done
+sort "$work/rows.log" >"$work/acknowledged"
+lost=$(sql 'select n from rows' | sort | comm -13 - "$work/acknowledged")
+[ -z "$lost" ] || fail "rows are lost or were acknowledged twice: $lost"
+
+step "$(wc -l <"$work/acknowledged") rows, none lost; tern stop disarms the watchdog"
+inside "$(home)" 'tern stop && sleep 10 && grep -x inactive /sys/class/watchdog/watchdog0/state'
+rm "$work"/v1?.img
+step "everything passed"

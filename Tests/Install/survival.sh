@@ -1,0 +1,92 @@
+# `make test-install WHAT=survival`: the shared address, a drill, an upgrade, and offsite backups with an S3 server.
+# NEWER=FILE names a package of a later commit; without it, the upgrade has nothing to restart.
+# shellcheck shell=sh disable=SC2154 # run.sh sources this after machines.sh
+. Tests/Install/cluster.sh
+minio=$PWD/.build/tools/conda-minio
+[ -x "$minio/bin/minio" ] || micromamba create -y -q -p "$minio" --override-channels -c conda-forge minio-server
+
+step "three masters with one address"
+boot_all age rclone
+refused 'control-plane-endpoint' on one tern init --api-address 10.98.0.1
+refused 'answers for 10.99.0.2 already' on one tern init --api-address 10.99.0.2
+found
+add_workers
+everywhere grep "https://$api:6443" /etc/tern/kubeconfig
+everywhere tern doctor
+kubectl create deployment hello --image=example.com/hello:1 --replicas=3
+
+step "the address leaves a master that stops or hangs, and does not go back"
+for pair in 'stop,start' 'kill --signal=STOP,kill --signal=CONT'; do
+  before=$(holder)
+  on "$before" sh -c "systemctl ${pair%,*} tern-master"
+  eventually 20 kubectl get nodes --request-timeout=1s
+  on "$before" sh -c "systemctl ${pair#*,} tern-master"
+  eventually 30 on one tern doctor
+  [ "$(holder)" != "$before" ] || fail "the address is at $before again"
+done
+
+step "a network without broadcasts is noticed"
+outside nft 'add table bridge cloud; add chain bridge cloud pass { type filter hook forward priority 0; ether type 0x88b5 drop; }'
+eventually 20 refused 'control-plane-endpoint' on one tern doctor
+outside nft delete table bridge cloud
+eventually 20 on one tern doctor
+
+step "a drill"
+is_clean() { kubectl get jobs,pods,services,configmaps -n kube-system >"$work/objects" && ! grep tern-drill "$work/objects"; }
+on one tern drill --yes --worker three --report /opt/drill.html
+grep -q '3 passed, 0 failed' "$work/one/opt/drill.html" || fail "the report lacks the verdict"
+is_clean
+
+step "a drill that is killed while the leader is frozen leaves nothing"
+on one systemd-run --quiet --unit=drill tern drill --yes
+is_frozen() { for each in one two three; do on $each ps -C tern -o state=; done | grep T; }
+eventually 90 is_frozen
+on one systemctl kill --signal=KILL drill
+eventually 30 refused 'another drill' on two tern drill --yes
+eventually 150 is_clean
+on two sh -c 'echo TERN_MASTER_OPTIONS=--no-drills >>/etc/tern/master.env; systemctl restart tern-master'
+eventually 30 refused 'two runs with --no-drills' on one tern drill --yes
+
+step "an upgrade"
+if [ -n "${NEWER:-}" ]; then
+  for name in one two three; do cp "$NEWER" "$work/$name/opt/newer.deb"; done
+  on one apt-get install -y /opt/newer.deb >/dev/null
+  refused 'tern backup' on one tern upgrade apply
+  on one tern backup /var/backups/tern
+  refused 'on every machine first' on one tern upgrade apply
+  everywhere apt-get install -y /opt/newer.deb
+  on one timeout 3 tern upgrade apply || echo "interrupted"
+fi
+on one tern upgrade apply
+
+step "backups go to an S3 server"
+secret=$(od -An -N12 -tx1 /dev/urandom | tr -d ' ')
+rm -rf "$work/s3"
+helper minio env MINIO_ROOT_USER=tern "MINIO_ROOT_PASSWORD=$secret" MINIO_UPDATE=off "HOME=$work" \
+  "$minio/bin/minio" server --address "$client:9000" "$work/s3"
+eventually 30 outside curl -fs --noproxy '*' "http://$client:9000/minio/health/cluster"
+on one sh -ec "cd /opt; age-keygen -o backup.key
+  rclone config create far s3 provider=Minio endpoint=http://$client:9000 access_key_id=tern secret_access_key=$secret \
+    --config rclone.conf >/dev/null
+  tern offsite enable far:backups/shop --rclone-config rclone.conf --recipient \$(age-keygen -y backup.key) \
+    --schedule '@every 10s' --keep 1"
+kubectl create secret generic late --from-literal=written=after-the-first-backup
+first=$(ls -d "$work"/s3/backups/shop/*.age)
+eventually 60 test ! -e "$first"
+on two tern doctor | grep 'offsite backup'
+
+step "all three machines are lost; new ones get the cluster back"
+cp "$work/one/opt/backup.key" "$work/one/opt/rclone.conf" "$work/"
+for name in one two three; do power_off $name; rm -rf "${work:?}/$name"; done
+boot_all age rclone
+mv "$work/backup.key" "$work/rclone.conf" "$work/one/opt/"
+on one tern restore far:backups/shop --rclone-config /opt/rclone.conf --identity-file /opt/backup.key \
+  --name one --advertise-address 10.99.0.1
+found
+add_workers
+kubectl get secret late
+eventually 120 kubectl exec deployment/hello -- /bin/busybox true
+refused 'tern offsite resume' on one tern doctor
+on one tern offsite resume
+eventually 120 on one tern doctor
+step "everything passed"
