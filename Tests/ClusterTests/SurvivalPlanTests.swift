@@ -38,7 +38,9 @@ import Testing
         #expect([172_799, 172_800, 176_401].map { standing($0) } == ["current false", "current true", "missing true"])
         #expect(standing(0) == "current true", "the clock was a day ahead")
         #expect(standing(176_401, cluster: 8) == "paused false")
-        #expect(standing(90_000, ["succeededAt": 86_400, "failure": "x"]) == "failed true")
+        #expect(
+            standing(90_000, ["succeededAt": 86_400, "failure": "x"]) == "failed false",
+            "repeating it after a failed pruning would crowd out older backups")
     }
 
     @Test func `a step fails for a long pause, a lost write, a failed request or a count that is unknown`() {

@@ -20,7 +20,7 @@ refused() { # PATTERN COMMAND...: the command fails and says why
 
 boot_all() {
   boot one 10.99.0.1; boot two 10.99.0.2; boot three 10.99.0.3
-  everywhere apt-get install -y /opt/tern.deb "$@"
+  everywhere apt-get install -y /opt/tern.deb age rclone
 }
 
 found() {

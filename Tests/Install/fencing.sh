@@ -8,14 +8,16 @@ guest=$work/guest
 make_disk() {
   if [ ! -d "$guest" ]; then
     rm -rf "$guest.part"; cp -a "$base" "$guest.part"
+    # A small initrd boots sooner.
+    mkdir -p "$guest.part/etc/initramfs-tools/conf.d"
+    echo MODULES=list >"$guest.part/etc/initramfs-tools/conf.d/small"
+    printf '%s\n' virtio_pci virtio_blk crc32c_generic ext4 >"$guest.part/etc/initramfs-tools/modules"
     DEBIAN_FRONTEND=noninteractive chroot "$guest.part" apt-get install -y --no-install-recommends linux-image-amd64 \
-      tiny-initramfs nfs-kernel-server busybox containerd runc containernetworking-plugins conntrack
-    printf '%s\n' virtio_pci virtio_blk crc32c_generic ext4 >"$guest.part/modules"
-    chroot "$guest.part" sh -c 'mktirfs -o /initrd -m no -M no --include-modules=$(paste -sd, /modules) $(ls /lib/modules)'
+      nfs-kernel-server busybox containerd runc containernetworking-plugins conntrack
     mv "$guest.part" "$guest"
   fi
   cp "$package" "$guest/opt/tern.deb"
-  chroot "$guest" sh -ec 'dpkg -i /opt/tern.deb; systemctl disable containerd nfs-server; install -d -o 999 /export'
+  chroot "$guest" sh -ec 'dpkg -i /opt/tern.deb; systemctl disable containerd nfs-server; install -d -o 999 -m 700 /export'
   # The test's way in, on a switch that nothing else reaches.
   cat >"$guest/etc/rc.local" <<SCRIPT
 #!/bin/sh
@@ -31,7 +33,7 @@ SCRIPT
 
 power_on() { # NAME
   helper "$1" qemu-system-x86_64 -accel tcg -m 1500 -nographic -device i6300esb -kernel "$guest/vmlinuz" \
-    -initrd "$guest/initrd" -append "root=/dev/vda rw console=ttyS0 quiet mitigations=off net.ifnames=0 systemd.hostname=$1" \
+    -initrd "$guest/initrd.img" -append "root=/dev/vda rw console=ttyS0 quiet mitigations=off net.ifnames=0 systemd.hostname=$1" \
     -drive "file=$work/$1.img,format=raw,if=virtio" \
     -nic "tap,ifname=$1,script=no,downscript=no,model=virtio-net-pci,mac=02:54:00:00:00:${1#v}"
 }
@@ -39,9 +41,9 @@ power_on() { # NAME
 inside() { # NAME COMMAND
   # shellcheck disable=SC2016
   outside timeout 300 bash -c 'exec 3<>"/dev/tcp/$0/23" && echo "($1) 2>&1 </dev/null; echo code \$?; exit" >&3 && cat <&3' \
-    "10.99.0.${1#v}" "$2" >"$work/inside.out" || return
-  sed '$d' "$work/inside.out"
-  [ "$(tail -n 1 "$work/inside.out")" = "code 0" ]
+    "10.99.0.${1#v}" "$2" >"$work/$1.out" || return
+  sed '$d' "$work/$1.out"
+  [ "$(tail -n 1 "$work/$1.out")" = "code 0" ]
 }
 
 home() { kubectl get pod db-0 -o 'jsonpath={.spec.nodeName}'; }
@@ -84,10 +86,12 @@ done
 boot_all
 found
 eventually 300 inside v13 'systemctl start nfs-server'
-for vm in v11 v12; do
-  eventually 300 inside $vm true
-  inside $vm "$join_worker -- --fencing-watchdog /dev/watchdog && tern image load /opt/postgres.tar && sync"
-done
+enrol() { # NAME
+  eventually 300 inside "$1" true
+  inside "$1" "$join_worker -- --fencing-watchdog /dev/watchdog && tern image load /opt/postgres.tar && sync"
+}
+enrol v11 & first=$!
+enrol v12; wait $first
 deploy_database 'nfs: {server: 10.99.0.13, path: /export}, mountOptions: [vers=3, nolock, hard]'
 rm -f "$work/rows.log"
 helper rows sh -c "while :; do timeout 5 $top/bin/psql -qAt -h $database -U postgres \

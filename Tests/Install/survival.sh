@@ -6,11 +6,11 @@ minio=$PWD/.build/tools/conda-minio
 [ -x "$minio/bin/minio" ] || micromamba create -y -q -p "$minio" --override-channels -c conda-forge minio-server
 
 step "three masters with one address"
-boot_all age rclone
+boot_all
 refused 'control-plane-endpoint' on one tern init --api-address 10.98.0.1
 refused 'answers for 10.99.0.2 already' on one tern init --api-address 10.99.0.2
 found
-add_workers
+add_workers ""
 everywhere grep "https://$api:6443" /etc/tern/kubeconfig
 everywhere tern doctor
 kubectl create deployment hello --image=example.com/hello:1 --replicas=3
@@ -78,12 +78,12 @@ on two tern doctor | grep 'offsite backup'
 step "all three machines are lost; new ones get the cluster back"
 cp "$work/one/opt/backup.key" "$work/one/opt/rclone.conf" "$work/"
 for name in one two three; do power_off $name; rm -rf "${work:?}/$name"; done
-boot_all age rclone
+boot_all
 mv "$work/backup.key" "$work/rclone.conf" "$work/one/opt/"
 on one tern restore far:backups/shop --rclone-config /opt/rclone.conf --identity-file /opt/backup.key \
   --name one --advertise-address 10.99.0.1
 found
-add_workers
+add_workers ""
 kubectl get secret late
 eventually 120 kubectl exec deployment/hello -- /bin/busybox true
 refused 'tern offsite resume' on one tern doctor

@@ -49,25 +49,28 @@ import Testing
         "budgetAllowsTooMany": 8, "collectorTrustsCache": 48, "daemonIgnoresOrphanedRevisions": 70,
         "daemonMissesDeletions": 14, "deletionIsForced": 20, "endpointsOutliveService": 11, "finalizersAreStripped": 58,
         "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 38,
-        "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 200, "leaseRetryOverflows": 7,
+        "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 343, "leaseRetryOverflows": 7,
         "newLeaderTrustsOldCaches": 33, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
-        "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 19,
+        "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 35,
         "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15,
         "guardWithoutWatchdog": 6, "startNeedsNoPermit": 6, "fenceIgnoresWitnesses": 21, "workerIgnoresFence": 12,
         "nobodyVouches": 2, "testimonyIsLost": 11
     ]
 
-    static let searches = simulate(
-        each: mistakes.map { line in
-            let name = String(line.prefix { $0 != ":" })
-            return "--mistake \(name) --seed \(seeds[name] ?? 1) --count 400 --brief"
-        })
+    private static func search(_ line: String, count: Int) -> String {
+        let name = String(line.prefix { $0 != ":" })
+        return "--mistake \(name) --seed \(seeds[name] ?? 1) --count \(count) --brief"
+    }
+
+    /// A longer search would begin further seeds beside the first.
+    static let searches = simulate(each: mistakes.map { search($0, count: 1) })
 
     @Test(arguments: mistakes)
     func `a planted mistake is found by its law`(_ line: String) throws {
         let parts = line.components(separatedBy: ": ")
         try #require(parts.count == 2)
-        let output = Self.searches[try #require(Self.mistakes.firstIndex(of: line))]
+        var output = Self.searches[try #require(Self.mistakes.firstIndex(of: line))]
+        if !output.contains(parts[1]) { output = Self.simulate(Self.search(line, count: 400)) }
         #expect(output.contains("breaks the law '\(parts[1])'"), "\(output)")
     }
 

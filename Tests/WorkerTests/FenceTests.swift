@@ -1,4 +1,5 @@
 // The pure parts of fencing. `WholeClusterTests` has them in a cluster, and `make test-install` on real kernels.
+import Kubelet
 import API
 import Fencing
 import Testing
@@ -45,13 +46,17 @@ import Worker
 
     @Test func `only network file systems and the machine's own disk are released without a reset`() {
         let path = "/k/pods/u/volumes/kubernetes.io~csi/v/mount"
-        func volumes(_ device: String, _ source: String, pod: String = "u") -> FencedVolumes {
+        func volumes(_ device: String, _ source: String, pod: String = "u", mark: String = "") -> FencedVolumes {
             let text = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 \(device) / \(path) rw shared:1 - \(source) rw\nbroken"
-            return FencedVolumes(pod: pod, root: "/k", mountinfo: text)
+            return FencedVolumes(pod: pod, FenceMark(text: mark), root: "/k", mountinfo: text)
         }
-        #expect(volumes("0:50", "nfs4 host:/x").remote == [path] && !volumes("0:50", "nfs4 host:/x").hasAttachedDisk)
-        #expect(volumes("8:16", "ext4 /dev/sdb").hasAttachedDisk && volumes("0:51", "btrfs /dev/sdb").hasAttachedDisk)
-        #expect(!volumes("8:1", "ext4 /dev/sda1").hasAttachedDisk)
-        #expect(!volumes("8:16", "ext4 /dev/sdb", pod: "other").hasAttachedDisk)
+        #expect(volumes("0:50", "nfs4 host:/x").remote == [path] && volumes("0:50", "nfs4 host:/x").obstacle == nil)
+        #expect(volumes("8:16", "ext4 /dev/sdb").obstacle != nil && volumes("0:51", "btrfs /dev/sdb").obstacle != nil)
+        #expect(volumes("8:1", "ext4 /dev/sda1").obstacle == nil)
+        #expect(volumes("8:16", "ext4 /dev/sdb", pod: "other").obstacle == nil)
+        #expect(
+            volumes("8:16", "ext4 /dev/sdb", pod: "other", mark: "8:16 released").obstacle != nil, "it is still staged")
+        #expect(volumes("8:1", "ext4 /dev/sda1", mark: "0:50").obstacle != nil, "its unmounting hangs")
+        #expect(volumes("8:1", "ext4 /dev/sda1", mark: "0:50 released").obstacle == nil)
     }
 }

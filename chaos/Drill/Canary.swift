@@ -100,13 +100,11 @@ package struct Canary: Sendable {
             .jobs, namespace: Self.namespace, name: Self.name, subresource: nil, type: .merge, patch)
     }
 
-    func count() async throws -> Count {
-        var total: Count = Count()
-        for pod in pods {
-            let count: Count = try await count(of: pod)
-            (total.answered, total.failed) = (total.answered + count.answered, total.failed + count.failed)
-        }
-        return total
+    /// One for each pod.
+    func counts() async throws -> [Count] {
+        var counts: [Count] = []
+        for pod in pods { counts.append(try await count(of: pod)) }
+        return counts
     }
 
     /// Returns when all objects are gone.

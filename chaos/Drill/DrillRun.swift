@@ -10,7 +10,7 @@ package final class DrillRun {
     private let pauseMax: Int
     private var canary: Canary
     private var tasks: [Task<Void, Never>] = []
-    private var requests: Canary.Count = Canary.Count()
+    private var requests: [Canary.Count] = []
 
     /// Call `close` afterwards, whatever happens. Each `client` must have connections of its own.
     package init(pauseMax: Int, masters: Int, client: () throws -> RESTClient) async throws {
@@ -33,7 +33,7 @@ package final class DrillRun {
         try await registers.prepare()
         tasks.append(Task { [registers] in await registers.run() })
         try await Task.sleep(for: .seconds(2))
-        requests = try await canary.count()
+        requests = try await canary.counts()
     }
 
     /// `fault` returns when it has ended. `heal` returns nil when the cluster is whole, or else why it is not.
@@ -59,9 +59,12 @@ package final class DrillRun {
         (step.failedCalls, step.wrongValues) = (journal.failures - failures, registers.wrongValues - wrongValues)
         for _ in 0..<10 where step.failedRequests == nil {
             do {
-                let count: Canary.Count = try await canary.count()
-                step.failedRequests = max(0, count.failed - requests.failed)
-                requests = count
+                let counts: [Canary.Count] = try await canary.counts()
+                guard zip(counts, requests).allSatisfy({ $0.answered > $1.answered }) else {
+                    throw DrillError("a pod gets no answers")
+                }
+                step.failedRequests = zip(counts, requests).reduce(0) { $0 + max(0, $1.0.failed - $1.1.failed) }
+                requests = counts
             } catch { try await Task.sleep(for: .milliseconds(500)) }
         }
         steps.append(step)
@@ -78,7 +81,10 @@ package final class DrillRun {
         do { checks = try await registers.check() } catch {
             findings.add(journal.now, "the writes cannot be checked", "\(error)")
         }
-        let summary: String = "\(steps.count) struck, while the Service answered \(requests.answered) requests"
+        let answered: Int = requests.reduce(0) { $0 + $1.answered }
+        let summary: String =
+            "\(steps.count) struck, "
+            + (requests.isEmpty ? "and no worker tested a Service" : "while the Service answered \(answered) requests")
         return RunRecord(
             command: command, date: Timestamp.text(journal.startSeconds), length: journal.now,
             requests: journal.requests,

@@ -23,7 +23,7 @@ package struct DrillStep: Sendable {
         var faults: [String] = unhealed.map { [$0] } ?? []
         if wrongValues > 0 { faults.append("writes were lost or doubled") }
         if strike.gap ?? .max > pauseMax { faults.append("writes paused for more than \(pauseMax) ms") }
-        if failedRequests == nil { faults.append("the canary's counts are unknown") }
+        if failedRequests == nil { faults.append("a pod of the canary reports no new answers") }
         if failedRequests ?? 0 > 0, !strike.touchesWorkers { faults.append("requests to the Service failed") }
         return faults
     }

@@ -20,7 +20,7 @@ class Lane:
 
 
 LANES = {
-    Need.CLUSTER: Lane(processes=2, tests_per_process=1),
+    Need.CLUSTER: Lane(processes=3, tests_per_process=1),
     Need.MACHINE: Lane(processes=1, tests_per_process=100),
     Need.RUNTIME: Lane(processes=1, tests_per_process=100),
     Need.SERVERS: Lane(processes=10 if os.environ.get("TERN_TEST_LONG") else 3, tests_per_process=30),

@@ -30,17 +30,20 @@ package final class FenceAgent: Sendable {
 
     private struct State {
         var permit: FencePermit = FencePermit()
-        /// The witnesses of the next renewal; nil until the nodes were listed.
-        var chosen: [Witness]?
+        /// The witnesses of the next renewal.
+        var chosen: [Witness] = []
         /// Each list that the stored Lease may have, since a write without an answer may have taken effect.
         var declared: Set<[Witness]> = []
+        /// The UID of the Lease, and the pods that were seen to exist since it does.
+        var lease: String?
+        var confirmed: Set<String> = []
         var testimony: UInt64 = .random(in: 0 ... .max)
         var lastContact: Int64 = Clock.sinceBoot()
 
         var hasLostMasters: Bool { Clock.sinceBoot() - lastContact > FenceTerms.contactMax }
     }
 
-    private static let candidatesMax: Int = 16
+    private static let candidatesMax: Int = 100
 
     private let node: String
     private let logger: Logger
@@ -54,9 +57,29 @@ package final class FenceAgent: Sendable {
 
     package func allows(_ uid: String) -> Bool { state.withLock { $0.permit.allows(uid, now: Clock.sinceBoot()) } }
 
+    /// Whether the permit has ended: the worker has lost the masters, and its witnesses have not.
+    package var isCutOff: Bool { state.withLock { $0.lease != nil && $0.permit.end <= Clock.sinceBoot() } }
+
+    /// A Lease that went with its Node has taken the list of fenced pods with it. So each pod is looked up once under
+    /// each Lease. Returns false before the first renewal, and throws if the pod is gone.
+    package func confirm(_ pod: JSON, _ client: any ObjectClient) async throws(StatusError) -> Bool {
+        if state.withLock({ $0.confirmed.contains(pod.uid) }) { return true }
+        guard let lease = state.withLock({ $0.lease }) else { return false }
+        let stored: JSON = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
+        guard stored.uid == pod.uid, stored["status", "phase"] != "Failed" else {
+            throw Status.notFound(.pods, pod.name)
+        }
+        return state.withLock { state in
+            if state.lease == lease { state.confirmed.insert(pod.uid) }
+            return state.lease == lease
+        }
+    }
+
+    package func forget(_ uid: String) { state.withLock { _ = $0.confirmed.remove(uid) } }
+
     package func willRenew(_ lease: inout JSON) -> Renewal {
         state.withLock { state in
-            let witnesses: [Witness] = state.chosen ?? []
+            let witnesses: [Witness] = state.chosen
             state.declared.insert(witnesses)
             lease[note: .witnesses] = witnesses.map(\.name)
             lease[note: .testimony] = [String(state.testimony, radix: 16)]
@@ -67,6 +90,7 @@ package final class FenceAgent: Sendable {
     package func didRenew(_ renewal: Renewal, stored: JSON) {
         state.withLock { state in
             (state.declared, state.lastContact) = ([renewal.witnesses], Clock.sinceBoot())
+            if state.lease != stored.uid { (state.lease, state.confirmed) = (stored.uid, []) }
             state.permit.fenced = Set(stored[note: .fenced] ?? [])
             prolong(&state, from: renewal.began)
         }
@@ -113,14 +137,19 @@ package final class FenceAgent: Sendable {
 
     private func keepChoosing(_ client: any ObjectClient) async {
         let options: ListOptions = ListOptions(labelSelector: "\(FenceTerms.label)=true", limit: Self.candidatesMax)
+        var seconds: Int = 1
         repeat {
             do throws(StatusError) {
                 let all: [Witness] = try await client.list(.nodes, namespace: nil, options).items.compactMap(
                     Witness.init)
-                let others: [Witness] = all.filter { $0.name > node } + all.filter { $0.name < node }
+                // Machines with neighbouring names often fail together.
+                let others: [Witness] = all.filter { $0.name != node }.sorted {
+                    FNV.hash(($0.name + node).utf8) < FNV.hash(($1.name + node).utf8)
+                }
+                seconds = max(10, all.count)
                 state.withLock { $0.chosen = Array(others.prefix(FenceTerms.witnessesMax)) }
             } catch { logger.info("fencing: the witnesses stay as they are: \(error.message)") }
-        } while await pause(seconds: state.withLock { $0.chosen == nil ? 1 : 10 })
+        } while await pause(seconds: seconds)
     }
 
     private func pause(seconds: Int) async -> Bool {

@@ -69,7 +69,7 @@ package struct OffsiteStanding: Sendable {
         // A clock that was far ahead must not put off all further backups.
         if result.succeededAt > now + Self.graceSeconds { next = now }
         let isOwn: Bool = settings.cluster == "\(cluster)"
-        isDue = isOwn && (next <= now || result.failure != nil)
+        isDue = isOwn && next <= now
         state =
             !isOwn ? .paused : result.failure != nil ? .failed : next + Self.graceSeconds < now ? .missing : .current
     }

@@ -29,8 +29,11 @@ package final class AddressAnnouncer: Sendable {
     private let logger: Logger
     private let thread = Mutex<pthread_t?>(nil)
 
-    package init(nodeAddress: IPAddress, logger: Logger) throws(WorkerError) {
-        mailbox = try Mailbox()
+    /// While `isCutOff`, the node's endpoints are out of date, so other nodes should take over.
+    package init(
+        nodeAddress: IPAddress, logger: Logger, isCutOff: @escaping @Sendable () -> Bool = { false }
+    ) throws(WorkerError) {
+        mailbox = try Mailbox(isCutOff)
         self.nodeAddress = nodeAddress
         self.logger = logger
     }
@@ -72,9 +75,11 @@ private final class Mailbox: Sendable {
         var isStopped = false
     }
     private let content = Mutex(Content())
+    private let isCutOff: @Sendable () -> Bool
     let (reader, writer): (Int32, Int32)
 
-    init() throws(WorkerError) {
+    init(_ isCutOff: @escaping @Sendable () -> Bool) throws(WorkerError) {
+        self.isCutOff = isCutOff
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else {
             throw WorkerError("load balancers: no pipe: \(String(cString: strerror(errno)))")
@@ -103,7 +108,9 @@ private final class Mailbox: Sendable {
     func take() -> Content {
         var bytes = [UInt8](repeating: 0, count: 64)
         while read(reader, &bytes, bytes.count) > 0 {}
-        return content.withLock { $0 }
+        var current: Content = content.withLock { $0 }
+        if isCutOff() { current.addresses.isPreferred = false }
+        return current
     }
 }
 

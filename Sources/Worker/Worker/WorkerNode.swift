@@ -57,7 +57,7 @@ package final class WorkerNode: Sendable {
         clientTLS = tls
         servingTLS = try ServerTLS(
             identity: try configuration.files.servingIdentity(), clientCAPEM: authority, rules: configuration.tlsRules)
-        fence = try NodeFence(node: configuration.name, guard: configuration.guardCommand, logger: logger)
+        self.fence = try NodeFence(node: configuration.name, guard: configuration.guardCommand, logger: logger)
         probeClient = HTTPClient(
             configuration: HTTPClientConfiguration(tls: tls), group: urgentLoop.group, logger: logger)
         balancer = Balancer(
@@ -72,7 +72,7 @@ package final class WorkerNode: Sendable {
         clientSettings.timeout = .seconds(max(1, configuration.leaseSeconds / 4))
         clientSettings.timeoutFactorMax = 5
         leaseClient = try RESTClient(clientSettings, group: urgentLoop.group, logger: logger)
-        let network = configuration.network
+        let (network, fence) = (configuration.network, self.fence)
         let dnsAddresses = network.dnsAddresses.map(\.description)
         guard let zone = Zone(domain: configuration.clusterDomain, servers: dnsAddresses) else {
             throw WorkerError("not a domain name: \(configuration.clusterDomain)")
@@ -80,7 +80,8 @@ package final class WorkerNode: Sendable {
         let sharedZone = SharedZone(zone)
         announcer =
             configuration.announcesAddresses && configuration.proxiesServices
-            ? try AddressAnnouncer(nodeAddress: network.nodeAddresses[0], logger: logger) : nil
+            ? try AddressAnnouncer(nodeAddress: network.nodeAddresses[0], logger: logger, isCutOff: fence.isCutOff)
+            : nil
         services = ServiceAgent(
             client: client, node: configuration.name, places: configuration.proxyPlaces, zone: sharedZone,
             announcer: announcer, logger: logger.forComponent("kube-proxy"))

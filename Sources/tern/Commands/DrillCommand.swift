@@ -63,7 +63,7 @@ struct DrillCommand: AsyncParsableCommand {
         guard masters.count >= 3 else {
             throw CommandFailure("a drill needs three masters: this cluster has \(masters.count), and would stop")
         }
-        if let trouble = try await machines.waitUntilWhole(seconds: 0) {
+        if let trouble = try await machines.waitUntilWhole(seconds: 10) {
             throw CommandFailure("the cluster could not bear a fault now: \(trouble)")
         }
         let nodes: [JSON] = try await machines.connection.client.list(.nodes, namespace: nil, ListOptions()).items
@@ -173,7 +173,7 @@ struct DrillCommand: AsyncParsableCommand {
     private func strike(
         _ fault: Fault, _ masters: [MemberVersion], _ machines: ClusterMachines, _ run: DrillRun
     ) async throws -> DrillStep {
-        if let trouble = try await machines.waitUntilWhole(seconds: 10) {
+        if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) {
             throw CommandFailure("the cluster could not bear the next fault: \(trouble)")
         }
         let leader: String? = try await machines.connection.fetchJSON("/tern/status", "its state")["leader"]?.string

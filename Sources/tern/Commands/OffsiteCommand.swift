@@ -28,8 +28,9 @@ struct OffsiteCommand: ParsableCommand {
 
         func validate() throws {
             guard keep >= 1 else { throw ValidationError("--keep is 1 or more") }
-            guard remote.prefix(while: { $0 != "/" }).contains(":") else {
-                throw ValidationError("'\(remote)' names no remote of rclone, as in s3:bucket/folder")
+            // Options within the name would bring credentials into the log.
+            guard remote.starts(with: #/[\w.+@ -]+:/#) else {
+                throw ValidationError("the folder begins with a remote of the configuration, as in far:bucket/folder")
             }
             guard !recipient.contains(where: { $0.hasPrefix("AGE-SECRET-KEY") }) else {
                 throw ValidationError("--recipient is the public key: age-keygen -y FILE prints it")

@@ -39,15 +39,20 @@ struct StopCommand: ParsableCommand {
         if let runtime = settings["--container-runtime-endpoint"] {
             // Stops the process that keeps the worker's sockets open. Otherwise clients would keep waiting on them.
             SocketKeeper(dataDirectory: directory, logger: Logger(label: "tern.stop")).release()
-            try WorkerTeardown.unmountPersistentVolumes()
             try dismissGuard()
+            try WorkerTeardown.unmountPersistentVolumes()
+            try NodeFence.releasePods()
             return printLine("the containers go on in \(runtime): stop them there")
         }
         // The addresses of the Services `kubernetes` and `kube-dns`, which the worker has added to this machine.
         let addresses = [settings["--service-address"] ?? "10.96.0.1", settings["--cluster-dns"] ?? "10.96.0.10"]
             .flatMap { $0.split(separator: ",").map(String.init) }
+        // The permit of fenced pods ends 20 s after the worker.
+        let seconds: Int = NodeFence.hasPods ? min(grace.seconds, 10) : grace.seconds
+        if seconds < grace.seconds { printLine("containers get only \(seconds) s, because fenced pods run here") }
         let failures = WorkerTeardown(dataDirectory: directory, ownAddresses: addresses).run(
-            graceSeconds: grace.seconds)
+            graceSeconds: seconds)
+        if failures.isEmpty { try NodeFence.releasePods() }
         try dismissGuard()
         // Kills any other process of the service, such as the one that keeps its sockets open for the next start.
         if MachineServices.hasSystemd {

@@ -22,7 +22,7 @@ extension UpgradeCommand {
             let cluster: Plan.Cluster = try planner.findCluster()
             let machines: ClusterMachines = ClusterMachines(
                 identity: cluster.identity, connection: cluster.connection,
-                environment: cluster.home == .services ? .machines : .development)
+                environment: cluster.home == .services ? .machines : .development, isUpgrade: true)
             // An interrupted run may have left a member starting. What is still wrong afterwards, the plan names.
             _ = try await machines.waitUntilWhole(seconds: 10)
             var restarted: Set<String> = []

@@ -11,6 +11,8 @@ struct ClusterMachines {
     let identity: String
     let connection: ClusterAccess.Connection
     let environment: RunEnvironment
+    /// An upgrade may go on with two masters or a slow disk, and a drill may not.
+    var isUpgrade: Bool = false
 
     /// nil if the member's program is too old for it, or no Tern.
     func facts(of member: MemberVersion, withInstalled: Bool = false) async throws -> JSON? {
@@ -68,7 +70,7 @@ struct ClusterMachines {
         let findings: [Finding] =
             Diagnosis.masters(masters, now: Timestamp.nowSeconds(), at: environment)
             + Diagnosis.nodes(nodes, at: environment)
-        return findings.lazy.filter { !$0.allowsUpgrade }.compactMap { found in
+        return findings.lazy.filter { !(isUpgrade && $0.allowsUpgrade) }.compactMap { found in
             found.trouble.map { "\(found.subject): \($0)" }
         }.first
     }

@@ -1,4 +1,5 @@
 // Moves encrypted backups to and from a remote folder, with the programs age and rclone.
+import API
 import Glibc
 import Operations
 import System
@@ -34,6 +35,10 @@ struct OffsiteRemote {
         guard let name = OffsiteName.backups(try names(in: folder)).last else {
             throw CommandFailure("\(folder) has no backup")
         }
+        guard name < BackupName(Timestamp.text(Timestamp.nowSeconds() + 3600)).file else {
+            throw CommandFailure(
+                "\(name) lies in the future, so a clock is wrong. Name one file of: rclone lsl \(folder)")
+        }
         return Self.path(name, in: folder)
     }
 
@@ -58,8 +63,13 @@ struct OffsiteRemote {
             ])
         try rclone(["copyto"], encrypted, path + OffsiteName.unverified)
         try Files.remove(encrypted)
-        try fetch(path + OffsiteName.unverified, identity: key, to: returned)
-        try check(returned)
+        do {
+            try fetch(path + OffsiteName.unverified, identity: key, to: returned)
+            try check(returned)
+        } catch {
+            do { try delete(path + OffsiteName.unverified) } catch { printError("\(error)") }
+            throw error
+        }
         try rclone(["moveto"], path + OffsiteName.unverified, path)
     }
 

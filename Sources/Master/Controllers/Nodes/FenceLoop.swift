@@ -54,7 +54,10 @@ private struct Fencer: Sendable {
         }
         if case .trusted = nodes.withLock({ $0[node] }), !isSilent(node) { return .retryInOneSecond }
         let changes: [Change]
-        do { changes = try await plan(node, pods, leader) } catch { return .retryInOneSecond }
+        do { changes = try await plan(node, pods, leader) } catch {
+            let read: Change = .require(.alive(.nodes, Target(namespace: "", name: node, uid: "")))
+            return ReconcileResult(failures: [ReconcileResult.Failure(change: read, error: error)], requeueAfter: 1000)
+        }
         var result: ReconcileResult = await leader.perform(changes)
         result.failures.removeAll { $0.error.isConflict }
         result.requeueAfter = 500
@@ -108,7 +111,8 @@ private struct Fencer: Sendable {
     ) async throws(StatusError) -> [Change] {
         if pods.isEmpty { return [] }
         let node: JSON = try await leader.client.get(.nodes, namespace: nil, name: name)
-        let others: [PodView] = caches.pods.values("node:\(name)").filter { pod in !pods.contains { $0.uid == pod.uid }
+        let others: [PodView] = caches.pods.values("node:\(name)").filter { pod in
+            !pod.isFinished && !pods.contains { $0.uid == pod.uid }
         }
         let freed: Set<String> = volumes(of: pods).subtracting(volumes(of: others))
         let used: [String] = AttachedVolume.inUse(on: node)

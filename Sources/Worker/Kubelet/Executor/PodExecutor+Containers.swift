@@ -270,7 +270,7 @@ extension PodExecutor {
         var pass: OpenFile?
         defer { withExtendedLifetime(pass) {} }
         do {
-            pass = try await fence.enter(context.pod)
+            pass = try await fence.enter(context.pod, client)
             try makeLogDirectory(sandbox.logDirectory, name)
             id = try await runtime.createContainer(config, sandboxID: sandboxID, sandbox: sandbox)
         } catch {

@@ -291,9 +291,10 @@ package final class PodExecutor: Sendable {
             do { try await claims.prepare(context.pod) } catch {
                 return .claimsFailed(message: (error as? VolumeError)?.message ?? "\(error)")
             }
-            let pass: OpenFile? = try await fence.enter(context.pod)
+            let pass: OpenFile? = try await fence.enter(context.pod, client)
             defer { withExtendedLifetime(pass) {} }
             let ready = try await volumes.prepare(context.pod, podFacts(context), only: context.spec.usedVolumes)
+            try fence.didMount(context.spec.uid)
             readyVolumes.withLock { $0[context.spec.uid] = ready }
             return .prepared
         } catch {
@@ -324,7 +325,7 @@ package final class PodExecutor: Sendable {
 
     private func runSandbox(_ attempt: UInt32, _ context: PodContext) async -> PodOutcome {
         do {
-            _ = try await fence.enter(context.pod)
+            _ = try await fence.enter(context.pod, client)
             let handler = try await runtimeHandler(of: context.pod)
             if let problem = SandboxSettings.hostnameProblem(context.pod, domain: node.clusterDomain) {
                 return .sandboxFailed(message: problem)

@@ -10,14 +10,36 @@ package struct FenceFolder: Sendable {
         case starting
     }
 
-    package let path: String
+    package let path: String = "/run/tern-fence"
+    package let kubeletDirectory: String = Files.realPath("/var/lib/kubelet") ?? "/var/lib/kubelet"
 
-    package init(_ path: String = "/run/tern-fence") { self.path = path }
+    package init() {}
 
     /// The text of a `FencePermit`.
     package var permit: String { "\(path)/permit" }
-    /// An empty file for each fenced pod that may have processes or mounts, named by its UID.
+    /// A `FenceMark` for each fenced pod that may have processes or mounts, named by its UID.
     package var pods: String { "\(path)/pods" }
+
+    package func mark(of uid: String) throws(FileError) -> FenceMark {
+        var mark: FenceMark = FenceMark(text: try Files.text("\(pods)/\(uid)"))
+        // Housekeeping removes the directory of a pod that was deleted while no worker ran.
+        if !Files.exists("\(kubeletDirectory)/pods/\(uid)") { mark.isReleased = true }
+        return mark
+    }
+
+    package func volumes(of uid: String) throws(FileError) -> FencedVolumes {
+        FencedVolumes(
+            pod: uid, try mark(of: uid), root: kubeletDirectory, mountinfo: try Files.text("/proc/self/mountinfo"))
+    }
+
+    /// Notes the volumes that a pod has mounted now. The guard removes a released mark when the last of them has gone.
+    package func update(_ uid: String, isReleased: Bool) throws(FileError) {
+        guard Files.exists("\(pods)/\(uid)") else { return }
+        var mark: FenceMark = FenceMark(text: "")
+        (mark.devices, mark.isReleased) = (try volumes(of: uid).devices, isReleased)
+        try Files.writeInPlace(Array(mark.text.utf8), to: "\(path)/\(uid)")
+        try Files.rename("\(path)/\(uid)", to: "\(pods)/\(uid)")
+    }
 
     /// Takes a lock until the result is released. `mode` is that of flock(2); nil if `LOCK_NB` finds it taken.
     package func lock(_ lock: Lock, _ mode: Int32) throws(FileError) -> OpenFile? {

@@ -27,16 +27,19 @@ package struct FenceGate: Sendable {
     }
 
     /// While the result lives, the guard does not take the pod for stopped. nil for a pod that has not opted in.
-    func enter(_ pod: JSON) async throws -> OpenFile? {
+    func enter(_ pod: JSON, _ client: any ObjectClient) async throws -> OpenFile? {
         guard FenceTerms.applies(to: pod) else { return nil }
         guard let agent else {
             throw Refusal(description: "the pod selects \(FenceTerms.label), but this worker has no --fencing-watchdog")
         }
         for _ in 0..<Self.attemptsMax {
-            if let pass = try folder.lock(.starting, LOCK_SH | LOCK_NB), agent.allows(pod.uid),
+            if try await agent.confirm(pod, client), let pass = try folder.lock(.starting, LOCK_SH | LOCK_NB),
+                agent.allows(pod.uid),
                 try folder.lock(.guarding, LOCK_SH | LOCK_NB) == nil
             {
-                try Files.writeInPlace([], to: "\(folder.pods)/\(pod.uid)")
+                if !Files.exists("\(folder.pods)/\(pod.uid)") {
+                    try Files.writeInPlace([], to: "\(folder.pods)/\(pod.uid)")
+                }
                 // The guard may have listed the pods just before.
                 if agent.allows(pod.uid) { return pass }
             }
@@ -48,8 +51,11 @@ package struct FenceGate: Sendable {
                 : "fencing: the masters have not confirmed that the pod is still this node's")
     }
 
-    /// The pod has neither processes nor mounts any more.
+    func didMount(_ uid: String) throws(FileError) { try folder.update(uid, isReleased: false) }
+
+    /// The pod has no processes, and its volumes were unmounted as far as possible.
     func leave(_ uid: String) throws(FileError) {
-        if agent != nil { try Files.remove("\(folder.pods)/\(uid)") }
+        agent?.forget(uid)
+        try folder.update(uid, isReleased: true)
     }
 }

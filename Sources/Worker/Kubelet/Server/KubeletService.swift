@@ -91,6 +91,8 @@ package final class KubeletService: HTTPService {
             guard let control = executor.configuration.control else {
                 return response.plain(404, "404 page not found\n")
             }
+            // So that each action is in a master's audit log.
+            guard Self.isMaster(request) else { return response.plain(403, "only masters may ask\n") }
             control.respond(to: request, response)
         case .pods: await servePods(response, runningOnly: false)
         case .runningPods: await servePods(response, runningOnly: true)

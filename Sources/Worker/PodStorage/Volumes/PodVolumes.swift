@@ -37,7 +37,7 @@ package struct PodVolumes: Sendable {
 
     /// Prepares the pod's volumes and returns them by name. Image volumes are skipped; they are prepared per container.
     /// `facts` has the values for the downward API, and the node's allocatable amounts.
-    /// Volumes outside `names` are skipped too.
+    /// Volumes outside `names` are skipped too. One that fails does not hold back the others.
     package func prepare(
         _ pod: JSON, _ facts: PodFacts, only names: Set<String>? = nil
     ) async throws(VolumeError) -> [String: ReadyVolume] {
@@ -45,6 +45,7 @@ package struct PodVolumes: Sendable {
             throw VolumeError("invalid pod UID \(pod.uid)")
         }
         var ready: [String: ReadyVolume] = [:]
+        var failures: [String] = []
         for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
             let name = volume["name"]?.string ?? ""
             if names?.contains(name) == false { continue }
@@ -59,14 +60,13 @@ package struct PodVolumes: Sendable {
                 try Self.checkMode(of: prepared, name, pod)
                 ready[name] = prepared
                 didSucceed = true
-            } catch let error as FileError {
-                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
-            } catch let error as VolumeError {
-                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error.message)")
             } catch {
-                throw VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(error)")
+                failures.append(
+                    "MountVolume.SetUp failed for volume \"\(name)\" : \((error as? VolumeError)?.message ?? "\(error)")"
+                )
             }
         }
+        if let failure = failures.first { throw VolumeError(failure) }
         return ready
     }
 
@@ -104,6 +104,8 @@ package struct PodVolumes: Sendable {
         guard let kind = VolumeFiles.kind(of: volume) else {
             throw VolumeError("this kind of volume is not supported: \(Self.sourceFieldNames(volume))")
         }
+        // First, so that a volume whose source is missing leaves nothing on the node.
+        let content: [String: ProjectedFile] = try await files.content(of: volume, pod, facts)
         let path = directory(pod.uid, kind, name)
         try Files.makeDirectory(path)
         // Keep secrets and tokens in memory, so that they are not written to the disk.
@@ -112,14 +114,13 @@ package struct PodVolumes: Sendable {
         if (kind == "secret" || kind == "projected" || isNewDownward) && !Files.isMountPoint(path) {
             try Files.mountTmpfs(at: path, sizeBytes: nil)
         }
-        try await project(volume, at: path, pod, facts, group)
+        try project(content, at: path, group)
         return ReadyVolume(path: path, isReadOnly: true)
     }
 
     /// Writes the volume's files. With an `fsGroup` (`group`), they are also made readable for that group.
-    private func project(_ volume: JSON, at path: String, _ pod: JSON, _ facts: PodFacts, _ group: gid_t?) async throws
-    {
-        let content = AtomicWriter.withCleanPaths(try await files.content(of: volume, pod, facts))
+    private func project(_ given: [String: ProjectedFile], at path: String, _ group: gid_t?) throws {
+        let content = AtomicWriter.withCleanPaths(given)
         let readableFiles =
             group == nil
             ? content
@@ -141,7 +142,7 @@ package struct PodVolumes: Sendable {
             guard let kind = VolumeFiles.kind(of: volume), let name = volume["name"]?.string else { continue }
             let path = directory(pod.uid, kind, name)
             guard Files.isDirectory(path) else { continue }
-            do { try await project(volume, at: path, pod, facts, group) } catch {
+            do { try project(try await files.content(of: volume, pod, facts), at: path, group) } catch {
                 errors.append(VolumeError("volume \"\(name)\": \(error)"))
             }
         }

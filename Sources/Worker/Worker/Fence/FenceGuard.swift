@@ -15,7 +15,6 @@ import System
 package struct FenceGuard {
     /// Stands for the device on machines that have no watchdog.
     package static let noWatchdog: String = "none"
-    private static let kubeletDirectory: String = "/var/lib/kubelet"
 
     private let folder: FenceFolder = FenceFolder()
     private let cgroups: Cgroups = Cgroups()
@@ -71,6 +70,10 @@ package struct FenceGuard {
 
     /// Returns why a pod without a permit may still write; nil if none can.
     private mutating func enforce(_ permit: FencePermit, holdsGate: Bool) throws -> String? {
+        for uid in try Files.list(folder.pods)
+        where try folder.mark(of: uid).isReleased && folder.volumes(of: uid).devices.isEmpty {
+            try Files.remove("\(folder.pods)/\(uid)")
+        }
         let now: Int64 = Clock.sinceBoot()
         let doomed: [String] = try Files.list(folder.pods).filter { !permit.allows($0, now: now) }
         quiet.formIntersection(doomed)
@@ -100,14 +103,21 @@ package struct FenceGuard {
 
     /// The kernel would write a dead pod's cached data when the network returns.
     private func flush(_ uid: String) throws -> String? {
-        let root: String = Files.realPath(Self.kubeletDirectory) ?? Self.kubeletDirectory
-        let volumes: FencedVolumes = FencedVolumes(
-            pod: uid, root: root, mountinfo: try Files.text("/proc/self/mountinfo"))
-        if volumes.hasAttachedDisk || Files.exists("\(root)/pods/\(uid)/volumeDevices") {
-            return "the pod \(uid) has an attached disk, which only a reset releases"
+        let volumes: FencedVolumes = try folder.volumes(of: uid)
+        let hasRawDisk: Bool = Files.exists("\(folder.kubeletDirectory)/pods/\(uid)/volumeDevices")
+        if let obstacle = volumes.obstacle ?? (hasRawDisk ? "has a raw disk" : nil) {
+            return "the pod \(uid) \(obstacle), which only a reset releases"
         }
         for path in volumes.remote {
-            let descriptor: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+            // The owner may not pass the directories above.
+            let pinned: OpenFile = OpenFile(open(path, OpenFile.pathOnly | O_CLOEXEC), path)
+            defer { withExtendedLifetime(pinned) {} }
+            var descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+            // With `root_squash` only the owner may open a database's directory.
+            if descriptor < 0, errno == EACCES, let owner = Files.status(path)?.user, seteuid(owner) == 0 {
+                descriptor = openat(pinned.descriptor, ".", O_RDONLY | O_CLOEXEC)
+                guard seteuid(0) == 0 else { throw FileError("become root after", path) }
+            }
             guard descriptor >= 0 else { throw FileError("open", path) }
             defer { close(descriptor) }
             guard tern_sync_file_system(descriptor) == 0 else { throw FileError("sync", path) }

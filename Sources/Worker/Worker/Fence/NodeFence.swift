@@ -22,8 +22,17 @@ package struct NodeFence: Sendable {
 
     var labels: [String: String] { command == nil ? [:] : [FenceTerms.label: "true"] }
 
+    @Sendable func isCutOff() -> Bool { gate.agent?.isCutOff == true }
+
     /// Asks the guard to stop the fenced pods and to disarm the watchdog. Returns whether it has ended.
     package static func dismissGuard() -> Bool { endGuard(SIGTERM) }
+
+    package static var hasPods: Bool { !Files.names(in: FenceFolder().pods).isEmpty }
+
+    /// Tells the guard that all pods were stopped and unmounted without the worker.
+    package static func releasePods() throws {
+        for uid in Files.names(in: FenceFolder().pods) { try FenceFolder().update(uid, isReleased: true) }
+    }
 
     private static func endGuard(_ signal: Int32) -> Bool {
         let process: TrackedProcess = TrackedProcess(pidFile: pidFile)
@@ -37,7 +46,12 @@ package struct NodeFence: Sendable {
     func run(_ client: any ObjectClient, _ http: HTTPClient) async {
         guard let agent = gate.agent, let command else { return }
         // After an upgrade the new guard takes over the armed watchdog, and the pods go on.
-        if !TrackedProcess(pidFile: Self.pidFile).runs(command) { _ = Self.endGuard(SIGKILL) }
+        // Another device must be disarmed instead, which `SupervisedProcess` asks for.
+        if case let process = TrackedProcess(pidFile: Self.pidFile), !process.runs(command), let pid = process.pid,
+            ProcessTable.read().entries.first(where: { $0.pid == pid })?.arguments.last == command.last
+        {
+            _ = Self.endGuard(SIGKILL)
+        }
         async let guarding: Void = SupervisedProcess("fencing guard", command, pidFile: Self.pidFile, logger: logger)
             .keepRunning()
         await agent.run(client) { witness in
