@@ -82,9 +82,12 @@ import Testing
         }
     }
 
-@Test(.enabled(if: Shell.run("uname -m; getconf GNU_LIBC_VERSION") == "x86_64\nglibc 2.36\n", "needs Debian 12 on x86-64"))
-func `the program needs no library that is newer than those of RHEL 9`() {
-let versions = run("objdump -p \(TernProgram.command) | grep -o 'GLIBC.*'")
-#expect(versions.contains("GLIBC_2.34") && !versions.contains(/GLIBC_2\.3[5-9]|GLIBCXX_3\.4\.3\d/), "\(versions)")
-}
+    @Test(
+        .enabled(
+            if: Shell.run("uname -m; getconf GNU_LIBC_VERSION") == "x86_64\nglibc 2.36\n", "needs Debian 12 on x86-64"))
+    func `the program needs no library that is newer than those of RHEL 9`() {
+        let versions = run("objdump -p \(TernProgram.command) | grep -o 'GLIBC.*'")
+        #expect(
+            versions.contains("GLIBC_2.34") && !versions.contains(/GLIBC_2\.3[5-9]|GLIBCXX_3\.4\.3\d/), "\(versions)")
+    }
 }

@@ -1,5 +1,6 @@
 # `make test-install WHAT=fencing`: PostgreSQL on NFS loses its worker in several ways, moves, and never has two writers.
 # The two workers and the NFS server are emulated machines with Debian's kernel and a watchdog device.
+# WATCHDOG=softdog FAULTS=paused-machine pauses a whole machine, which decision 0042 does not cover.
 # shellcheck shell=sh disable=SC2154 # run.sh sources this after machines.sh
 . Tests/Install/cluster.sh
 command -v qemu-system-x86_64 >/dev/null || apt-get install -y --no-install-recommends --no-remove qemu-system-x86
@@ -21,12 +22,13 @@ make_disk() {
   # The test's way in, on a switch that nothing else reaches.
   cat >"$guest/etc/rc.local" <<SCRIPT
 #!/bin/sh
-modprobe -a virtio_net i6300esb
+modprobe -a virtio_net ${WATCHDOG:-i6300esb}
 ip address add 10.99.0.\$(hostname | tr -d v)/24 dev eth0; ip link set eth0 up; ip route add default via $client
 busybox nc -ll -p 23 -e /bin/sh &
 SCRIPT
   chmod +x "$guest/etc/rc.local"; rm -f "$guest/etc/hostname"
   echo '/export 10.99.0.0/24(rw,sync,root_squash,no_subtree_check)' >"$guest/etc/exports"
+  echo blacklist i6300esb >"$guest/etc/modprobe.d/watchdog.conf"
   cp "$work/postgres.tar" "$guest/opt/"
   for vm in v11 v12 v13; do rm -f "$work/$vm.img" "$work/$vm.log"; mkfs.ext4 -q -d "$guest" "$work/$vm.img" 8G; done
 }

@@ -23,6 +23,7 @@ package struct FenceGuard {
     /// The pods without a permit that can write no more.
     private var quiet: Set<String> = []
     private var lastTrouble: String?
+    private var fedAt: Int64 = Clock.sinceBoot()
 
     package init(watchdog device: String, logger: Logger) throws {
         self.logger = logger
@@ -56,6 +57,7 @@ package struct FenceGuard {
             if trouble == nil {
                 if gate != nil { return try watchdog.map(Self.disarm) ?? () }
                 try watchdog?.append([0])
+                fedAt = Clock.sinceBoot()
             }
             usleep(100_000)
         }
@@ -77,6 +79,7 @@ package struct FenceGuard {
         let now: Int64 = Clock.sinceBoot()
         let doomed: [String] = try Files.list(folder.pods).filter { !permit.allows($0, now: now) }
         quiet.formIntersection(doomed)
+        if quiet.count < doomed.count { resetIfOverdue(now) }
         let isStarting: Bool =
             try !holdsGate && quiet.count < doomed.count && folder.lock(.starting, LOCK_EX | LOCK_NB) == nil
         let living: [String] = try doomed.filter(kill)
@@ -89,6 +92,15 @@ package struct FenceGuard {
             logger.notice("fencing: the pod \(uid) has stopped")
         }
         return nil
+    }
+
+    /// A watchdog that was paused with its virtual machine has not fired, and it is too late to write cached data.
+    private func resetIfOverdue(_ now: Int64) {
+        guard watchdog != nil, now - fedAt > Int64(FenceTerms.watchdogSeconds) * .second else { return }
+        // The kernel reboots without a sync.
+        do { try Files.set("/proc/sysrq-trigger", "b") } catch {
+            logger.error("fencing: cannot reset the machine: \(error)")
+        }
     }
 
     /// Returns whether the pod had processes.
