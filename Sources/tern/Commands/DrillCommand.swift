@@ -176,16 +176,14 @@ struct DrillCommand: AsyncParsableCommand {
         if let trouble = try await machines.waitUntilWhole(seconds: Self.healSeconds) {
             throw CommandFailure("the cluster could not bear the next fault: \(trouble)")
         }
-        let leader: String? = try await machines.connection.fetchJSON("/tern/status", "its state")["leader"]?.string
-        guard let member = fault.member ?? masters.first(where: { $0.name == leader }) else {
-            throw CommandFailure("no master leads")
-        }
+        let member: MemberVersion =
+            if let named = fault.member { named } else { try await leader(among: masters, machines) }
         let start: JSON? = try await machines.facts(of: member)?["start"]
         return try await run.strike(fault.name, member.name, touchesWorkers: member.role == .worker) {
             if let action = fault.action {
                 try await machines.ask(member, to: action, seconds: fault.seconds)
             } else {
-                _ = try await machines.send("POST", "/tern/transfer", to: member)
+                try await moveLeadership(from: member, machines)
             }
             try await Task.sleep(for: .milliseconds(1000 * fault.seconds + 300))
         } heal: {
@@ -197,6 +195,25 @@ struct DrillCommand: AsyncParsableCommand {
             }
             guard fault.action != nil else { return nil }
             return try await machines.facts(of: member)?["failure"]?.string.map { "the fault did not strike: \($0)" }
+        }
+    }
+
+    private func leader(among masters: [MemberVersion], _ machines: ClusterMachines) async throws -> MemberVersion {
+        for _ in 0..<20 {
+            let name: String? = try await machines.connection.fetchJSON("/tern/status", "its state")["leader"]?.string
+            if let leader = masters.first(where: { $0.name == name }) { return leader }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+        throw CommandFailure("no master leads")
+    }
+
+    /// A successor on a busy machine can miss its turn.
+    private func moveLeadership(from member: MemberVersion, _ machines: ClusterMachines, attempts: Int = 3) async throws
+    {
+        do { _ = try await machines.send("POST", "/tern/transfer", to: member) } catch  where attempts > 1 {
+            printError("trying again: \(error)")
+            try await Task.sleep(for: .seconds(1))
+            try await moveLeadership(from: member, machines, attempts: attempts - 1)
         }
     }
 

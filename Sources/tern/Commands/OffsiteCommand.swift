@@ -65,7 +65,7 @@ struct OffsiteCommand: ParsableCommand {
             let scratch: OpenFile = try master.lockScratch()
             do { try await master.backUp(settings, scratch) } catch {
                 var result: OffsiteResult = OffsiteResult(try await master.read(OffsiteResult.key).value ?? [:])
-                result.failure = "on \(try MachineAddress.name(nil)): \(error)"
+                result.failure = "on \(try Files.text("/proc/sys/kernel/hostname").dropLast()): \(error)"
                 try await master.write(OffsiteResult.key, result.tree)
                 throw error
             }

@@ -35,7 +35,7 @@ struct MachineControl: HTTPService {
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
         NIOThreadPool.singleton.submit { _ in
             var (code, body): (Int, JSON)
-            do { (code, body) = (200, try serve(request)) } catch {
+            do { (code, body) = (200, try serve(request, response)) } catch {
                 let refusal: StatusError = error as? StatusError ?? Status.internalError("\(error)")
                 (code, body) = (refusal.code, refusal.status)
             }
@@ -45,7 +45,7 @@ struct MachineControl: HTTPService {
         }
     }
 
-    private func serve(_ request: HTTPRequest) throws -> JSON {
+    private func serve(_ request: HTTPRequest, _ response: HTTPResponseWriter) throws -> JSON {
         if request.method == "GET", request.path == Self.path { return try facts(request) }
         guard request.method == "POST",
             let action = Action(rawValue: String(request.path.trimmingPrefix(Self.path + "/")))
@@ -64,10 +64,12 @@ struct MachineControl: HTTPService {
         Self.failure.withLock { $0 = nil }
         logger.warning("on request: \(action.rawValue)")
         // The answer and its audit event leave first.
-        MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: .milliseconds(200)) {
-            do { try perform(action, seconds) } catch {
-                logger.error("\(action.rawValue) failed: \(error)")
-                Self.failure.withLock { $0 = "\(error)" }
+        response.onSent {
+            MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: .milliseconds(200)) {
+                do { try perform(action, seconds) } catch {
+                    logger.error("\(action.rawValue) failed: \(error)")
+                    Self.failure.withLock { $0 = "\(error)" }
+                }
             }
         }
         return [:]
