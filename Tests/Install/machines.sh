@@ -17,7 +17,8 @@ cgroups() { # the place of machine $1 in each hierarchy
 switch_on() {
   ip netns add "$tag"
   ip -n "$tag" link set lo up
-  ip -n "$tag" link add switch type bridge forward_delay 0
+  # Without an address of its own, the switch would change it with its ports.
+  ip -n "$tag" link add switch address 02:54:00:00:00:fe type bridge forward_delay 0
   ip -n "$tag" address add "$client/24" dev switch
   ip -n "$tag" link set switch up
 }
