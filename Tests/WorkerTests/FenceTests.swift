@@ -1,7 +1,9 @@
-// The pure parts of fencing. `WholeClusterTests` has them in a cluster, and `make test-install` on real kernels.
+// The parts of fencing. `WholeClusterTests` has them in a cluster, and `make test-install` on real kernels.
 import Kubelet
 import API
 import Fencing
+import Glibc
+import System
 import Testing
 import Worker
 
@@ -41,6 +43,22 @@ import Worker
         #expect(permit.allows("y", now: 9) && !permit.allows("y", now: 10) && !permit.allows("x", now: 9))
         for text in ["", "\n", "x\n10", "99999999999999999999"] {
             #expect(!FencePermit(text: text).allows("y", now: 0))
+        }
+    }
+
+    @Test func `a strange entry of a permit does not hide the next fenced pod`() {
+        #expect(!FencePermit(text: "10\na\r\nx").allows("x", now: 0))
+    }
+
+    @Test func `a pod stays guarded while its directory gives an error`() async throws {
+        try await inScratch { directory in
+            let folder = FenceFolder(path: "\(directory)/fence", kubeletDirectory: directory)
+            try Files.makeDirectory(folder.pods, mode: 0o700)
+            try Files.write("", to: "\(folder.pods)/u", mode: 0o600)
+            let gone = try folder.mark(of: "u")
+            try #require(symlink("pods", "\(directory)/pods") == 0)
+            let unknown = try folder.mark(of: "u")
+            #expect(gone.isReleased && !unknown.isReleased)
         }
     }
 

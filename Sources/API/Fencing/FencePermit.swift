@@ -1,4 +1,5 @@
-// Until when a worker's fenced pods may run, and which of them never again.
+// A permit says how long a worker's fenced pods may run, and which of them must never run again.
+import API
 
 package struct FencePermit: Sendable, Hashable {
     /// Nanoseconds since the machine's boot.
@@ -9,7 +10,7 @@ package struct FencePermit: Sendable, Hashable {
 
     /// Any other text than that of `text` permits nothing.
     package init(text: String) {
-        let words: [String] = text.split(separator: "\n").map(String.init)
+        let words: [String] = text.split(byte: "\n").map(String.init)
         end = words.first.flatMap { Int64($0) } ?? 0
         fenced = Set(words.dropFirst())
     }

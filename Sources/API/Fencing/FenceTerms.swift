@@ -1,5 +1,5 @@
-// What workers and masters agree on, so that a pod can leave a silent node and never runs twice: the label, the times,
-// and the annotations of a node's Lease. Decision 0042 has the reasoning. Times are nanoseconds.
+// Workers and masters share this label, these times and these annotations of a node's Lease, so that a pod can leave a
+// silent node and never runs twice. Decision 0042 has the reasoning. Times are nanoseconds.
 import API
 
 package enum FenceTerms {

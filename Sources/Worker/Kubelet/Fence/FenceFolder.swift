@@ -10,10 +10,12 @@ package struct FenceFolder: Sendable {
         case starting
     }
 
-    package let path: String = "/run/tern-fence"
-    package let kubeletDirectory: String = Files.realPath("/var/lib/kubelet") ?? "/var/lib/kubelet"
+    package let path: String
+    package let kubeletDirectory: String
 
-    package init() {}
+    package init(path: String = "/run/tern-fence", kubeletDirectory: String = "/var/lib/kubelet") {
+        (self.path, self.kubeletDirectory) = (path, Files.realPath(kubeletDirectory) ?? kubeletDirectory)
+    }
 
     /// The text of a `FencePermit`.
     package var permit: String { "\(path)/permit" }
@@ -22,8 +24,8 @@ package struct FenceFolder: Sendable {
 
     package func mark(of uid: String) throws(FileError) -> FenceMark {
         var mark: FenceMark = FenceMark(text: try Files.text("\(pods)/\(uid)"))
-        // Housekeeping removes the directory of a pod that was deleted while no worker ran.
-        if !Files.exists("\(kubeletDirectory)/pods/\(uid)") { mark.isReleased = true }
+        // Housekeeping removes the directory of a pod that was deleted while no worker ran. Other errors prove nothing.
+        if access("\(kubeletDirectory)/pods/\(uid)", F_OK) != 0, errno == ENOENT { mark.isReleased = true }
         return mark
     }
 
