@@ -12,6 +12,10 @@ refused 'answers for 10.99.0.2 already' on one tern init --api-address 10.99.0.2
 found
 add_workers ""
 everywhere grep "https://$api:6443" /etc/tern/kubeconfig
+on one sed -i "s|//$api:|//10.99.0.2:|" /etc/tern/kubeconfig
+on one tern init >/dev/null
+on one grep -q //10.99.0.2: /etc/tern/kubeconfig || fail "a repeated init replaced the operator's server"
+on one sed -i "s|//10.99.0.2:|//$api:|" /etc/tern/kubeconfig
 everywhere tern doctor
 kubectl create deployment hello --image=example.com/hello:1 --replicas=3
 
@@ -89,4 +93,12 @@ eventually 120 kubectl exec deployment/hello -- /bin/busybox true
 refused 'tern offsite resume' on one tern doctor
 on one tern offsite resume
 eventually 120 on one tern doctor
+
+step "backups and the shared address are switched off"
+on one tern offsite disable
+refused 'not set up' on one tern offsite run
+on one tern init --api-address '' >/dev/null
+on one grep -q //10.99.0.1: /etc/tern/kubeconfig
+is_released() { for each in one two three; do on $each ip -o address; done >"$work/addresses" && ! grep " $api/" "$work/addresses"; }
+eventually 30 is_released
 step "everything passed"

@@ -105,7 +105,9 @@ struct InitCommand: AsyncParsableCommand {
         if names.isAnySet { try await connection.saveControlPlaneNames(wanted) }
         let sharedServer: String? = try await APIAddress.server(wanted, port: port, identity: identity, seconds: 15)
         try machine.writeKubeconfig(server: ownServer)
-        guard sharedServer != nil || names.apiAddress != nil else { return }
+        // Without the flag, a server that the operator has chosen stays.
+        let isUnedited: Bool = try Files.text("\(machine.configDir)/kubeconfig").contains("server: \(ownServer)")
+        guard (sharedServer != nil && isUnedited) || names.apiAddress != nil else { return }
         try machine.redirectKubeconfig(to: sharedServer ?? ownServer)
         guard sharedServer != nil || wanted.sharedAddress == nil else {
             throw CommandFailure("the shared address does not work")
