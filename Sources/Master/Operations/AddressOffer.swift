@@ -1,4 +1,4 @@
-// What a master tells `tern address`, through a file, since the master itself may not change the network. No I/O.
+// A master may not change the network, so it writes this offer to a file for `tern address`. No I/O.
 import API
 
 package struct AddressOffer: Hashable, Sendable {

@@ -87,7 +87,7 @@ package enum OffsiteName {
     /// The verified backups among the names, the oldest first.
     package static func backups(_ names: [String]) -> [String] { matching(names, suffix) }
 
-    /// What to delete after `newest` was verified: old backups, and uploads that were broken off before it.
+    /// Lists the old backups and the broken uploads before `newest`. The caller deletes them once it is verified.
     package static func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
         backups(names).filter { $0 < newest }.dropLast(keep - 1)
             + matching(names, suffix + unverified).filter { $0 < newest }

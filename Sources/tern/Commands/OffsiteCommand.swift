@@ -64,11 +64,15 @@ struct OffsiteCommand: ParsableCommand {
             }
             let scratch: OpenFile = try master.lockScratch()
             do { try await master.backUp(settings, scratch) } catch {
-                var result: OffsiteResult = OffsiteResult(try await master.read(OffsiteResult.key).value ?? [:])
-                result.failure = "on \(try Files.text("/proc/sys/kernel/hostname").dropLast()): \(error)"
-                try await master.write(OffsiteResult.key, result.tree)
+                do { try await record(error) } catch { printError("cannot record the failure: \(error)") }
                 throw error
             }
+        }
+
+        private func record(_ failure: any Error) async throws {
+            var result: OffsiteResult = OffsiteResult(try await master.read(OffsiteResult.key).value ?? [:])
+            result.failure = "on \(try Files.text("/proc/sys/kernel/hostname").dropLast()): \(failure)"
+            try await master.write(OffsiteResult.key, result.tree)
         }
     }
 

@@ -28,7 +28,7 @@ struct OffsiteRemote {
     }
 
     func names(in folder: String) throws -> [String] {
-        try rclone(["lsf", "--files-only", "--include", "tern-*"], folder).split(separator: "\n").map(String.init)
+        try rclone(["lsf", "--files-only", "--include", "tern-*"], folder).split(byte: "\n").map(String.init)
     }
 
     func newest(in folder: String) throws -> String {

@@ -1,4 +1,4 @@
-// What a master needs of the process and the machine around it, which only the executable knows.
+// The executable gives a master these hooks into its process and its machine.
 import API
 import KVReplica
 import NetHTTP

@@ -41,7 +41,7 @@ final class OffsiteTask: LeaderTask {
                 let output: String = try await thread.runIfActive {
                     try Subprocess.run(self.command, timeoutSeconds: Self.secondsMax)
                 }
-                logger.notice("offsite backup: \(output.split(separator: "\n").joined(separator: "; "))")
+                logger.notice("offsite backup: \(output.split(byte: "\n").joined(separator: "; "))")
                 pauseSeconds = 5
             } catch {
                 logger.error("offsite backup: \(error)")
