@@ -66,6 +66,28 @@ private let maps = "/api/v1/namespaces/default/configmaps"
         await server.stop()
     }
 
+    @Test func `webhooks see the new managedFields and can change them, but not break them`() async throws {
+        let services = LoopbackServices()
+        let server = try await server(services)
+        let hook = try await TestWebhook(server) { _, request in
+            let field = request["name"] == "broken" ? "operation" : "manager"
+            return patched([["op": "replace", "path": .string("/metadata/managedFields/0/\(field)"), "value": "hook"]])
+        }
+        services.lead(to: hook.port)
+        try await server.configure("Mutating", "a", [hook.hook("owners", ["configmaps"], path: "/owners")])
+        func managers(_ method: String, _ path: String, _ body: JSON) throws -> [JSON?] {
+            let written = try server.json(method, "\(maps)\(path)", body: body).body
+            return (written["metadata", "managedFields"]?.elements ?? []).map { $0["manager"] }
+        }
+        #expect(try managers("POST", "?fieldManager=maker", configMap("x")) == ["hook"])
+        #expect(try managers("PUT", "/x?fieldManager=editor", configMap("x", ["b": "1"])).contains("hook"))
+        let seen = hook.requests("/owners").map { $0["object", "metadata", "managedFields"]?.elements ?? [] }
+        #expect(seen.count == 2 && seen[1].contains { $0["manager"] == "editor" })
+        #expect(try managers("POST", "?fieldManager=maker", configMap("broken")) == ["maker"])
+        try await hook.stop()
+        await server.stop()
+    }
+
     @Test func `validating webhooks refuse every way to change an object`() async throws {
         let services = LoopbackServices()
         let server = try await server(services)

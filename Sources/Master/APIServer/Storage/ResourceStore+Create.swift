@@ -90,6 +90,7 @@ extension ResourceStore {
         write.bringsLabels = call.bringsLabels
         write.warnings = call.warnings + duplicateWarnings
         var admission = admission(call, .create, view)
+        admission.owners = owners
         _ = try admission.admit(&write)
         behavior.prepareForCreate(&write)
         try throwIfInvalid(behavior.validateCreate(write), call, write)
@@ -106,7 +107,7 @@ extension ResourceStore {
         write.warnings += behavior.warnings(write) + policy.admission.warnings(write, reader: reader)
         write.object = schema.withZeroFields(write.object, as: call.resource.kind)
         var outcome = WriteOutcome.of(write.object, call.resource.kind, write.warnings)
-        outcome.object["metadata", "managedFields"] = owners.tree
+        outcome.object["metadata", "managedFields"] = admission.owners.tree
         try Self.checkDepth(outcome.object, replacing: nil)
         let value = encodedWithinLimit(&outcome.object, call, view)
         outcome.isCreated = true

@@ -74,6 +74,8 @@ extension ResourceStore {
         let isServerBuilt = ["binding", "eviction"].contains(call.subresource)
         if !isServerBuilt { behavior.prepareForUpdate(&write, subresource: call.subresource) }
         var admission = admission(call, .update, view)
+        // A binding or an eviction leaves `managedFields` unchanged.
+        admission.owners = owners(after: call, from: old, to: isServerBuilt ? old : object)
         // If admission has changed the object, the system fields and the kind's rules are applied again.
         let prepared: JSON = write.object
         if try admission.admit(&write) || write.object != prepared, !isServerBuilt {
@@ -92,10 +94,8 @@ extension ResourceStore {
         try behavior.allocate(&write, reader: reader, view: view)
         if call.subresource.isEmpty { write.warnings += behavior.warnings(write) }
         write.warnings += policy.admission.warnings(write, reader: reader)
-        // A binding or an eviction leaves `managedFields` unchanged.
-        let owners = owners(after: call, from: old, to: isServerBuilt ? old : object)
         let charge = try quotaCharge(write, view)
-        var plan = planSave(call, old: old, kv: kv, write, owners, behavior, view)
+        var plan = planSave(call, old: old, kv: kv, write, admission.owners, behavior, view)
         try Self.checkDepth(plan.outcome.object, replacing: old)
         plan.charge = charge
         plan.annotations = admission.annotations

@@ -10,6 +10,8 @@ package struct WriteAdmission {
     /// The request's CreateOptions, UpdateOptions or DeleteOptions.
     private let options: JSON
     private var dynamic: DynamicAdmission?
+    /// The `managedFields` after the write. Webhooks and policies see them in the object, and may change them.
+    package var owners: ManagedFields = ManagedFields()
 
     /// `dynamic` is nil if no webhook and no policy matches.
     package init(
@@ -78,7 +80,11 @@ extension WriteAdmission {
         }
         let isScale = isScale(write)
         // A write to `scale` holds the whole object, but webhooks and policies expect a Scale.
-        if isScale { object = Scale.of(object, resource) }
+        if isScale {
+            object = Scale.of(object, resource)
+        } else if !owners.isEmpty {
+            object["metadata", "managedFields"] = owners.tree
+        }
         let name = isMutating && write.hasGeneratedName ? "" : write.objectName
         var subject = AdmissionSubject(
             operation: write.operation, resource: write.resource, kind: isScale ? Scale.kind : write.kind,
@@ -95,7 +101,7 @@ extension WriteAdmission {
     }
 
     /// Copies the mutated object into the write, but keeps the fields that the server sets.
-    private func copyBack(_ subject: AdmissionSubject, into write: inout WriteRequest) throws(StatusError) {
+    private mutating func copyBack(_ subject: AdmissionSubject, into write: inout WriteRequest) throws(StatusError) {
         if isScale(write) {
             let replicas = subject.object["spec", "replicas"]?.int ?? 0
             return write.object.setValue(.int(replicas), at: Scale.replicas(resource))
@@ -113,6 +119,14 @@ extension WriteAdmission {
         for member in ["name", "namespace", "uid", "creationTimestamp"] {
             mutated["metadata", member] = write.object["metadata", member]
         }
+        if let changed = ManagedFields(mutated["metadata", "managedFields"]) {
+            owners = changed
+        } else {
+            write.warnings.append(
+                ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated "
+                    + "mutating admission controller; please fix your requests: an entry is malformed")
+        }
+        mutated["metadata", "managedFields"] = nil
         write.object = mutated
     }
 }
