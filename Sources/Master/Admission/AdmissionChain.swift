@@ -34,6 +34,7 @@ package struct AdmissionChain: Sendable {
         plugins += choice.plugin(.storageObjectInUseProtection, StorageProtection())
         if choice.enabled.contains(.ownerReferences) { plugins.append(OwnerReferenceRights(authorizer: authorizer)) }
         plugins += [ClaimResize(), ResizeAdmission(), RuntimeClassAdmission()]
+        plugins += choice.plugin(.declaredFeatures, DeclaredFeatureAdmission())
         plugins += choice.plugin(.podSecurity, security)
         plugins += [
             CertificateAdmission(authorizer: authorizer), RoleEscalationAdmission(authorizer: authorizer),

@@ -37,6 +37,7 @@ struct NodeKind: StoredKind {
     private func check(_ object: JSON, oldRanges: [JSON], _ issues: inout Issues) {
         validateTaints(object["spec", "taints"], &issues)
         validateResources(object, &issues)
+        validateFeatures(object, &issues)
         let path: FieldPath = "spec.podCIDRs"
         let ranges = object["spec", "podCIDRs"]?.elements ?? []
         // `Names.cidrText` is the message "must be a valid CIDR value ...".
@@ -80,6 +81,34 @@ struct NodeKind: StoredKind {
         }
     }
 
+    private func validateFeatures(_ node: JSON, _ issues: inout Issues) {
+        let path: FieldPath = "status.declaredFeatures"
+        let names: [String] = node["status", "declaredFeatures"]?.elements.compactMap(\.string) ?? []
+        for (i, name) in names.enumerated() {
+            if let problem = Self.featureProblem(name) {
+                issues.invalid(path[i], .string(name), "invalid feature name \(Go.quote(name)): \(problem)")
+            }
+            guard i > 0 else { continue }
+            if name == names[i - 1] { issues.duplicate(path[i], .string(name)) }
+            if name.utf8.lexicographicallyPrecedes(names[i - 1].utf8) {
+                issues.invalid(path[i], .string(name), "list must be sorted alphabetically")
+            }
+        }
+    }
+
+    private static func featureProblem(_ name: String) -> String? {
+        if name.utf8.count > 253 { return "must be no more than 253 characters" }
+        let capitals: ClosedRange<UInt8> = UInt8(ascii: "A")...UInt8(ascii: "Z")
+        func isLetter(_ byte: UInt8) -> Bool { capitals.contains(byte & ~0x20) }
+        let hasWords: Bool = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).allSatisfy
+        {
+            isLetter($0.first ?? 0) && $0.allSatisfy { isLetter($0) || (0x30...0x39).contains($0) }
+        }
+        if hasWords, capitals.contains(name.utf8.first ?? 0) { return nil }
+        return "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature "
+            + "or MyFeature/mySubFeature), and contain only alphanumeric characters and slashes"
+    }
+
     /// Checks the taints. As in upstream, errors are reported under `metadata`, not `spec`.
     private func validateTaints(_ taints: JSON?, _ issues: inout Issues) {
         let path: FieldPath = "metadata.taints"
@@ -111,6 +140,7 @@ struct NodeKind: StoredKind {
         let oldRanges = old["spec", "podCIDRs"]?.elements ?? []
         if subresource == "status" {
             validateResources(new, &issues)
+            validateFeatures(new, &issues)
         } else {
             check(new, oldRanges: oldRanges, &issues)
         }

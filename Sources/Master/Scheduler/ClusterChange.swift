@@ -71,7 +71,7 @@ extension SchedulingNode {
     func canRunWhenEmpty(_ pod: SchedulingPod) -> Bool {
         guard !unschedulable || pod.tolerates(SchedulingCycle.cordonTaint),
             taints.allSatisfy({ $0.effect == "PreferNoSchedule" || pod.tolerates($0) }),
-            pod.constraints?.accepts(self) ?? true
+            pod.constraints?.accepts(self) ?? true, pod.neededFeatures.isSubset(of: features)
         else { return false }
         let needed = pod.requests
         return allocatable.pods > 0 && needed.milliCPU <= allocatable.milliCPU && needed.memory <= allocatable.memory

@@ -54,6 +54,13 @@ package struct SchedulerCore: Sendable {
     /// Records a PodDisruptionBudget; nil removes it.
     package mutating func apply(budget key: String, _ budget: SchedulingBudget?) { snapshot.budgets[key] = budget }
 
+    /// Records the selector of the Service `namespace/name`; nil removes it.
+    package mutating func apply(service key: String, selector: [String: String]?) {
+        let namespace: String = key.split(byte: "/").first.map(String.init) ?? ""
+        snapshot.serviceSelectors[namespace, default: [:]][key] = selector?.isEmpty == false ? selector : nil
+        if snapshot.serviceSelectors[namespace]?.isEmpty == true { snapshot.serviceSelectors[namespace] = nil }
+    }
+
     /// Records a pod that was added or changed.
     package mutating func apply(pod: SchedulingPod, now: Int64) {
         // A pod uses resources if it is bound and has not finished.

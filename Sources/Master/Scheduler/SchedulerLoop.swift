@@ -49,6 +49,8 @@ package final class SchedulerLoop: Sendable {
     /// The labels of each namespace.
     private let namespaces: Informer<[String: String]>
     private let budgets: Informer<SchedulingBudget>
+    /// The selector of each Service.
+    private let services: Informer<[String: String]>
     private let storage: StorageInformers
     private let devices: DeviceInformers
     private let recorder: EventRecorder
@@ -63,6 +65,7 @@ package final class SchedulerLoop: Sendable {
         nodes = Informer(client, InformerScope(.nodes)) { SchedulingNode($0) }
         namespaces = Informer(client, InformerScope(.namespaces)) { $0.labels }
         budgets = Informer(client, InformerScope(.podDisruptionBudgets)) { SchedulingBudget($0) }
+        services = Informer(client, InformerScope(.services)) { $0["spec", "selector"]?.stringMap ?? [:] }
         storage = StorageInformers(client)
         devices = DeviceInformers(client)
         let name: String = SchedulerConfiguration.defaultName
@@ -79,12 +82,15 @@ package final class SchedulerLoop: Sendable {
         nodes.start()
         namespaces.start()
         budgets.start()
+        services.start()
         storage.start()
         devices.start()
         pods.start()
     }
 
-    private var caches: [any InformerCache] { [nodes, namespaces, budgets, pods] + storage.caches + devices.caches }
+    private var caches: [any InformerCache] {
+        [nodes, namespaces, budgets, services, pods] + storage.caches + devices.caches
+    }
 
     /// Returns once the caches are filled, or the loop was stopped.
     package func waitForCaches() async { for cache in caches { await cache.waitForSync() } }
@@ -96,6 +102,7 @@ package final class SchedulerLoop: Sendable {
         nodes.stop()
         namespaces.stop()
         budgets.stop()
+        services.stop()
         storage.stop()
         devices.stop()
     }
@@ -144,7 +151,7 @@ package final class SchedulerLoop: Sendable {
     /// Monotonic milliseconds for the queue's back-offs, which must not grow when the wall clock is set back.
     private static let monotonicNow: @Sendable () -> Int64 = { Int64((ContinuousClock.now - epoch) / .milliseconds(1)) }
 
-    /// Forwards the changes of nodes, namespaces, budgets and pods to the core.
+    /// Forwards the changes of nodes, namespaces, budgets, Services and pods to the core.
     private func connect() {
         let now = Self.monotonicNow
         nodes.onChange { [weak self] change in
@@ -165,6 +172,9 @@ package final class SchedulerLoop: Sendable {
             }
         }
         budgets.onChange { [weak self] change in self?.updateCore { $0.apply(budget: change.key, change.value) } }
+        services.onChange { [weak self] change in
+            self?.updateCore { $0.apply(service: change.key, selector: change.value) }
+        }
         pods.onChange { [weak self] change in
             self?.trackWaitingTime(change)
             self?.updateCore { core in

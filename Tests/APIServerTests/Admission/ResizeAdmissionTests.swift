@@ -39,6 +39,33 @@ import Testing
         } catch { return error }
     }
 
+    @Test func `a resize of the whole pod needs a kubelet that declares it`() async throws {
+        let server = try await TestServer()
+        let (core, patchType) = ("/api/v1/namespaces/default", "application/merge-patch+json")
+        var node = Self.node("stock", system: "linux")
+        node["status", "nodeInfo", "kubeletVersion"] = "v1.34.3"
+        var pod = Self.pod(on: "stock")
+        pod["spec", "resources"] = ["requests": ["cpu": "1"]]
+        #expect(
+            try server.json("POST", "\(core)/serviceaccounts", body: ["metadata": ["name": "default"]]).status == 201)
+        #expect(try server.json("POST", "/api/v1/nodes", body: node).status == 201)
+        #expect(try server.json("POST", "\(core)/pods", body: pod).status == 201)
+        func declare(_ features: JSON) throws -> Int {
+            let patch: JSON = ["status": ["declaredFeatures": features]]
+            return try server.json("PATCH", "/api/v1/nodes/stock/status", body: patch, contentType: patchType).status
+        }
+        func resize() throws -> JSON {
+            let patch: JSON = ["spec": ["resources": ["requests": ["cpu": "2"]]]]
+            return try server.json("PATCH", "\(core)/pods/on-stock/resize", body: patch, contentType: patchType).body
+        }
+        let feature = "InPlacePodLevelResourcesVerticalScaling"
+        #expect(try resize()["message"]?.string?.contains("requires features \(feature) which") == true)
+        #expect(try [["a"], ["A/"], ["B", "A"], ["A", "A"]].map(declare) == [422, 422, 422, 422])
+        #expect(try declare(["A/b1", .string(feature)]) == 200)
+        #expect(try resize()["spec", "resources", "requests", "cpu"] == "2")
+        await server.stop()
+    }
+
     @Test func `a resize beyond the node, or on a node without Linux, is refused`() async throws {
         let server = try await TestServer()
         let client = server.client

@@ -17,6 +17,7 @@ package struct PluginChoice: Sendable, Equatable {
 
     /// The plugins that are enabled by default and can be disabled.
     package enum DefaultOn: String, Sendable, CaseIterable {
+        case declaredFeatures = "NodeDeclaredFeatureValidator"
         case defaultIngressClass = "DefaultIngressClass"
         case defaultStorageClass = "DefaultStorageClass"
         case defaultTolerationSeconds = "DefaultTolerationSeconds"

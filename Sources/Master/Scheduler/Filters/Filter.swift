@@ -36,6 +36,7 @@ extension Refusal {
     static let unschedulable = Refusal("node(s) were unschedulable", isUnresolvable: true)
     static let untolerated = Refusal("node(s) had untolerated taint(s)", isUnresolvable: true)
     static let selector = Refusal("node(s) didn't match Pod's node affinity/selector", isUnresolvable: true)
+    static let features = Refusal("node(s) didn't match Pod's required features", isUnresolvable: true)
     static let ports = Refusal("node(s) didn't have free ports for the requested pod ports")
     static let spread = Refusal("node(s) didn't match pod topology spread constraints")
     static let spreadLabel = Refusal(
@@ -109,10 +110,12 @@ package struct SchedulingCycle: Sendable {
 
     /// Returns the first refusal. `node` includes the node's pods; `node.view` has only the Node's own fields.
     private func runFilters(_ node: NodeState) -> Refusal? {
-        checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node)
+        let refusal: Refusal? =
+            checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node)
             ?? checkResources(node)
             ?? volumes.refusal(of: node) ?? checkTopologySpread(node) ?? checkPodAffinity(node)
             ?? devices?.refusal(of: node.view)
+        return refusal == nil && !pod.neededFeatures.isSubset(of: node.view.features) ? Refusal.features : refusal
     }
 
     /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.

@@ -10,6 +10,7 @@ package struct SchedulingNode: Sendable, Hashable {
     package var taints: [Taint]
     package var unschedulable: Bool
     var isStock: Bool = false
+    var features: Set<DeclaredFeature> = []
     package var allocatable: Resources
     /// The size of each image in bytes, by name.
     package var images: [String: Int64]
@@ -27,6 +28,7 @@ package struct SchedulingNode: Sendable, Hashable {
     package init(_ json: JSON) {
         name = json.name
         isStock = json.isStockNode
+        features = DeclaredFeature.declared(by: json)
         labels = json.labels
         taints = (json["spec", "taints"]?.elements ?? []).map(Taint.init)
         unschedulable = json["spec", "unschedulable"]?.bool ?? false

@@ -32,7 +32,7 @@ final class SchedulerProfile: Sendable {
     /// 0 for a plugin that is disabled.
     func weight(_ plugin: ScorePlugin) -> Int64 { weights[plugin] ?? plugin.defaultWeight }
 
-    private static let spreadingOwners: Set<String> = ["ReplicaSet", "ReplicationController", "StatefulSet"]
+    static let spreadingOwners: Set<String> = ["ReplicaSet", "ReplicationController", "StatefulSet"]
     /// The labels in which the pods of one StatefulSet differ.
     private static let ownLabels: Set<String> = [
         "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index", "controller-revision-hash"

@@ -3,8 +3,8 @@
 import API
 
 extension Scores {
-    /// Scores nodes by the pod's soft spread constraints. Without any constraints, pods of one controller spread over
-    /// hosts and zones (Kubernetes' default).
+    /// Scores nodes by the pod's soft spread constraints. Without any constraints, pods of one controller or
+    /// Service spread over hosts and zones (Kubernetes' default).
     func topologySpreadScores() -> [Int64]? {
         // Like all scores, the result has one value for each of `nodes`, or is nil if it does not apply. `nodes` holds
         // slots, which are indexes into `snapshot.slots`.
@@ -42,13 +42,31 @@ extension Scores {
         return Self.scoresFromPenalties(penalties, isEligible)
     }
 
-    /// Scores nodes by the pods of the same controller, with a maximum skew of 3 for hosts and 5 for zones.
+    /// The number of pods that all Services of this pod select too, by slot; nil if no Service selects the pod.
+    private func servicePodCounts() -> [Int: Int64]? {
+        var shared: [String: String] = [:]
+        for selector in (snapshot.serviceSelectors[pod.namespace] ?? [:]).values
+        where selector.allSatisfy({ pod.labels[$0.key] == $0.value }) {
+            shared.merge(selector) { same, _ in same }
+        }
+        if shared.isEmpty { return nil }
+        var counts: [Int: Int64] = [:]
+        snapshot.groups.forEach(in: [pod.namespace]) { group in
+            guard !group.sample.isBeingDeleted, shared.allSatisfy({ group.sample.labels[$0.key] == $0.value }) else {
+                return
+            }
+            for (slot, count) in group.podCountBySlot { counts[slot, default: 0] += Int64(count) }
+        }
+        return counts
+    }
+
+    /// Scores nodes by the pods of the same controller or Services, with a maximum skew of 3 for hosts and 5 for zones.
     private func defaultSpreadScores() -> [Int64]? {
-        guard !pod.controllerUID.isEmpty, let controllerPodCounts = snapshot.controllerPodCounts[pod.controllerUID]
-        else { return nil }
-        // `controllerPodCounts` is keyed by slot. Zones are numbered, and -1 stands for a node without a zone.
+        let ofServices: [Int: Int64]? = pod.isSpreadByController ? nil : servicePodCounts()
+        guard let podCounts = ofServices ?? snapshot.controllerPodCounts[pod.controllerUID] else { return nil }
+        // `podCounts` is keyed by slot. Zones are numbered, and -1 stands for a node without a zone.
         var byZone: [Int: Int64] = [:]
-        for (slot, count) in controllerPodCounts { byZone[snapshot.totals[slot].zone, default: 0] += count }
+        for (slot, count) in podCounts { byZone[snapshot.totals[slot].zone, default: 0] += count }
         let zones = Set(nodes.map { snapshot.totals[$0].zone }).count
         let hostWeight = Self.logarithm(nodes.count + 2)
         let zoneWeight = Self.logarithm(zones + 2)
@@ -56,7 +74,7 @@ extension Scores {
             let zone = snapshot.totals[slot].zone
             // As in `topologySpreadScores`, each penalty includes `maxSkew - 1`: 4 for zones and 2 for hosts.
             let inZone = zone < 0 ? 0 : Double(byZone[zone] ?? 0) * zoneWeight + 4
-            return Double(controllerPodCounts[slot] ?? 0) * hostWeight + 2 + inZone
+            return Double(podCounts[slot] ?? 0) * hostWeight + 2 + inZone
         }
         return Self.scoresFromPenalties(penalties, nil)
     }

@@ -40,6 +40,10 @@ package final class SchedulingPod: Sendable {
     package let constraints: Constraints?
     /// The UID of the pod's controlling owner; "" if it has none.
     package let controllerUID: String
+    /// Whether the selector of the pod's controller narrows the default spreading.
+    let isSpreadByController: Bool
+    /// The features that the pod's node must declare.
+    let neededFeatures: Set<DeclaredFeature>
     package let images: [String]
     /// The creation time in RFC 3339, which sorts chronologically as text.
     package let createdAt: String
@@ -49,8 +53,8 @@ package final class SchedulingPod: Sendable {
     package let isGated: Bool
     /// Whether the pod is terminating because the scheduler preempted it.
     package let isPreempted: Bool
-    /// Whether the pod needs only CPU, memory and ephemeral storage: no host ports, extended resources, volume claims
-    /// or device claims. The filters have a fast path for such pods.
+    /// Whether the pod needs only CPU, memory and ephemeral storage: no host ports, extended resources, volume claims,
+    /// device claims or features. The filters have a fast path for such pods.
     let hasOnlyBasicRequests: Bool
     /// The key by which the snapshot groups pods with the same namespace, labels and affinity.
     let profile: PodProfile
@@ -81,6 +85,8 @@ package final class SchedulingPod: Sendable {
         let constrained: JSON = (nodeName.isEmpty ? scheduler : nil).map { $0.specWithDefaults(of: json) } ?? spec
         constraints = Constraints(constrained, namespace: json.namespace, labels: json.labels)
         controllerUID = json.controllerReference?["uid"]?.string ?? ""
+        isSpreadByController = SchedulerProfile.spreadingOwners.contains(json.controllerReference?.kind ?? "")
+        neededFeatures = DeclaredFeature.needed(toRun: spec)
         images = ["initContainers", "containers"].flatMap { spec[$0]?.elements ?? [] }
             .compactMap { $0["image"]?.string }.map(Self.withDefaultTag)
         createdAt = json["metadata", "creationTimestamp"]?.string ?? ""
@@ -90,7 +96,9 @@ package final class SchedulingPod: Sendable {
         isGated = !(spec["schedulingGates"]?.elements.isEmpty ?? true)
         claims = PodClaim.all(of: json)
         deviceClaims = PodDeviceClaim.all(of: json)
-        hasOnlyBasicRequests = ports.isEmpty && requests.extended.isEmpty && claims.isEmpty && deviceClaims.isEmpty
+        hasOnlyBasicRequests =
+            ports.isEmpty && requests.extended.isEmpty && claims.isEmpty && deviceClaims.isEmpty
+            && neededFeatures.isEmpty
         profile = PodProfile(
             json.namespace, labels, isBeingDeleted: isBeingDeleted,
             affinity: constraints?.hasPodAffinity == true ? spec["affinity"] : nil)

@@ -16,6 +16,8 @@ package struct Snapshot: Sendable {
     package var devices = DeviceInventory()
     /// The PodDisruptionBudgets, by `namespace/name`.
     package var budgets: [String: SchedulingBudget] = [:]
+    /// The selectors of the Services, by namespace and name.
+    var serviceSelectors: [String: [String: [String: String]]] = [:]
     /// The slot of each node, by name.
     private var slotByNode: [String: Int] = [:]
     private var freeSlots: [Int] = []

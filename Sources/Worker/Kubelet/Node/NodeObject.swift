@@ -116,6 +116,7 @@ package enum NodeObject {
                 ]
             })
         status["features"] = ["supplementalGroupsPolicy": .bool(report.abilities.hasStrictGroups)]
+        status["declaredFeatures"] = .array(DeclaredFeature.allCases.map { .string($0.rawValue) })
         // Keep `volumesAttached`, which belongs to the attach/detach controller.
         status["volumesAttached"] = old["volumesAttached"]
         if !report.volumesInUse.isEmpty || old["volumesInUse"] != nil {
