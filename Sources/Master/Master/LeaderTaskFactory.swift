@@ -55,6 +55,10 @@ struct LeaderTaskFactory {
         case .handover: makeHandover(scheduler)
         case .strikes: StrikeTask(replica, logger)
         case .offsite: configuration.machine.offsiteCommand.map { OffsiteTask(command: $0, replica, logger) }
+        case .identityLeases:
+            IdentityLeaseTask(logger) { [peers, ownName = configuration.name] in
+                await [ownName] + peers.query("/tern/status").keys.sorted()
+            }
         }
     }
 }

@@ -23,6 +23,7 @@ package struct LeaderTerm: Sendable {
 /// All leader tasks, in starting order. A new case does not compile until `LeaderTaskFactory.make` handles it.
 package enum LeaderTaskName: String, CaseIterable, Sendable {
     case controllers, scheduler, remoteAPIs, bootstrap, components, encryption, handover, strikes, offsite
+    case identityLeases
 }
 
 /// Work that only the leading master does.
