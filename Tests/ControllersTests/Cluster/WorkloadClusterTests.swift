@@ -116,6 +116,34 @@ struct WorkloadClusterTests {
         }
     }
 
+    @Test func `a changed schedule starts no job for its past times`() async throws {
+        try await withCluster { cluster in
+            func patch(_ name: String, _ subresource: String?, _ body: JSON) async throws {
+                _ = try await cluster.client.patch(
+                    .cronJobs, namespace: "default", name: name, subresource: subresource, type: .merge, body)
+            }
+            func jobs() async throws -> [String] {
+                try await cluster.client.list(.jobs, namespace: "default", ListOptions()).items.map(\.name)
+            }
+            let job: JSON = ["spec": ["template": template("tick", image: "done", restart: "Never")]]
+            let late: JSON = ["status": ["lastScheduleTime": "2020-01-01T00:00:00Z"]]
+            for name in ["edited", "before", "after"] {
+                let spec: JSON = ["schedule": "0 0 1 1 *", "jobTemplate": job, "suspend": .bool(name == "edited")]
+                _ = try await cluster.make(
+                    .cronJobs,
+                    ["apiVersion": "batch/v1", "kind": "CronJob", "metadata": ["name": .string(name)], "spec": spec])
+            }
+            try await patch("edited", "status", late)
+            // The jobs of the two others show that the controller has seen the changes before theirs.
+            try await patch("before", "status", late)
+            try await cluster.until("the first job") { try await !jobs().isEmpty }
+            try await patch("edited", nil, ["spec": ["schedule": "0 0 1 2 *", "suspend": false]])
+            try await patch("after", "status", late)
+            try await cluster.until("the second job") { try await jobs().contains { $0.hasPrefix("after") } }
+            #expect(try await jobs().count == 2)
+        }
+    }
+
     @Test func `a stateful set starts, rolls and shrinks in order`() async throws {
         try await withCluster { cluster in
             _ = try await cluster.make(.statefulSets, statefulSet("db", replicas: 3))

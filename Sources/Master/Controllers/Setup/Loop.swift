@@ -77,6 +77,10 @@ package final class Loop: Sendable {
         }
     }
 
+    func enqueue(_ key: String, afterMilliseconds delay: Int64) {
+        state.withLock { if $0.leader != nil { scheduleRequeue(key, delay, &$0, $0.term) } }
+    }
+
     package func activate(_ leader: ActingLeader) {
         guard isEnabled else { return }
         let term = state.withLock { state in

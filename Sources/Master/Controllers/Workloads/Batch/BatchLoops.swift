@@ -10,9 +10,11 @@ struct BatchLoops: ControllerArea {
     private let strays: Loop
     private let expired: Loop
     private let cronJobs: Loop
+    private let now: @Sendable () -> Int64
 
     init(_ setup: ControllerSetup) {
         caches = setup.caches
+        now = setup.options.now
         jobs = Self.jobs(setup)
         strays = Self.strays(setup)
         expired = Self.expired(setup)
@@ -32,7 +34,13 @@ struct BatchLoops: ControllerArea {
             guard let job = new ?? old, new == nil || job.isFinishedJob else { return }
             for pod in caches.pods.values("owner:\(job.uid)") where pod.isTracked { strays.enqueue(pod.key) }
         }
-        caches.cronJobs.onChange { [cronJobs] key, _, new in if new != nil { cronJobs.enqueue(key) } }
+        caches.cronJobs.onChange { [self] key, old, new in
+            guard let new else { return }
+            guard let old, let delay = CronPlan.delay(afterChanging: old, to: new, now: now()) else {
+                return cronJobs.enqueue(key)
+            }
+            cronJobs.enqueue(key, afterMilliseconds: delay)
+        }
         caches.pods.onChange { [self] _, old, new in
             if let new, Self.mayBeStray(new, caches) { strays.enqueue(new.key) }
             for pod in [old, new].compactMap({ $0 }) { enqueueJobs(of: pod) }

@@ -130,6 +130,21 @@ package struct CronPlan: Sendable {
 
 // The schedule.
 extension CronPlan {
+    /// The milliseconds until the first time of a changed schedule. A plan before then would take the new schedule's
+    /// past times for missed ones, and start a Job. Nil if the CronJob needs a plan at once.
+    static func delay(afterChanging old: JSON, to new: JSON, now: Int64) -> Int64? {
+        guard old.uid == new.uid, ["schedule", "timeZone"].contains(where: { old["spec", $0] != new["spec", $0] }),
+            let zone = new["spec", "timeZone"]?.string.map(ZoneFiles.zone) ?? ZoneRules.utc
+        else { return nil }
+        do throws(CronError) {
+            let schedule: CronSchedule = try CronSchedule(
+                new["spec", "schedule"]?.string ?? "", in: zone, zones: ZoneFiles.zone)
+            return schedule.next(after: now / 1000).map { $0 * 1000 + delayMilliseconds - now }
+        } catch {
+            return nil  // The plan reports the error.
+        }
+    }
+
     private mutating func applySchedule(_ zones: (String) -> ZoneRules?) {
         let name = cron["spec", "timeZone"]?.string
         let text = cron["spec", "schedule"]?.string ?? ""
