@@ -170,7 +170,10 @@ struct TypeCheck {
             currentPath.append(.key(member.key))
             var value =
                 member.value.isNull ? Self.zeroValue(element) : try checkValue(member.value, element, field, owner)
-            if element == .quantity, let amount = Quantity(value) { value = .string(amount.roundedUpToMilli.text) }
+            // Only the core group's defaults round a list of resources.
+            if element == .quantity, owner.name.hasPrefix("io.k8s.api.core."), let amount = Quantity(value) {
+                value = .string(amount.roundedUpToMilli.text)
+            }
             members.append(.init(key: member.key, value: value))
             currentPath.removeLast()
         }

@@ -275,8 +275,8 @@ extension Status {
 
     /// The error for a patch whose result does not decode.
     /// Upstream leaves the kind and the name empty in this message.
-    package static func patchInvalid(_ object: JSON, _ why: String) -> StatusError {
-        let message = "Invalid value: \(Go.quote(object.text)): \(why)"
+    package static func patchInvalid(_ shown: String, _ why: String) -> StatusError {
+        let message = "Invalid value: \(Go.quote(shown)): \(why)"
         let cause = StatusCause(reason: "FieldValueInvalid", message: message, field: "patch")
         return failure(
             "Invalid", " \"\" is invalid: patch: \(message)", details: details(group: "", kind: "", causes: [cause]))

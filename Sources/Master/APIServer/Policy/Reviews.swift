@@ -67,6 +67,18 @@ package struct Reviews: Sendable {
         ]
     }
 
+    /// Kubernetes clears these before it looks at a review.
+    private static let clearedMetadata: Set<String> = [
+        "namespace", "managedFields", "uid", "selfLink", "creationTimestamp", "deletionTimestamp",
+        "deletionGracePeriodSeconds"
+    ]
+
+    private static func echoedMetadata(_ review: JSON) -> JSON {
+        var metadata: JSON = review["metadata"] ?? [:]
+        for field in clearedMetadata { metadata[field] = nil }
+        return metadata
+    }
+
     private func tokenReview(_ object: JSON, _ reader: any ObjectReader, _ now: Double) throws(StatusError) -> JSON {
         let token = object["spec", "token"]?.string ?? ""
         if token.isEmpty { throw Status.badRequest("token is required for TokenReview in authentication") }
@@ -82,7 +94,7 @@ package struct Reviews: Sendable {
             status = ["user": [:], "error": .string(RoleAuthorizer.aggregateMessage(reasons))]
         }
         return [
-            "kind": "TokenReview", "apiVersion": "authentication.k8s.io/v1", "metadata": [:],
+            "kind": "TokenReview", "apiVersion": "authentication.k8s.io/v1", "metadata": Self.echoedMetadata(object),
             "spec": object["spec"] ?? [:], "status": status
         ]
     }
@@ -137,12 +149,7 @@ extension Reviews {
         if needsUser && (spec["user"]?.string ?? "").isEmpty && (spec["groups"]?.elements ?? []).isEmpty {
             issues.invalid("spec.user", "", "at least one of user or group must be specified")
         }
-        // Kubernetes clears these before it looks.
-        let cleared: Set<String> = [
-            "namespace", "managedFields", "uid", "selfLink", "creationTimestamp", "deletionTimestamp",
-            "deletionGracePeriodSeconds"
-        ]
-        if !cleared.isSuperset(of: metadata?.object?.keys ?? []) {
+        if !Self.clearedMetadata.isSuperset(of: metadata?.object?.keys ?? []) {
             issues.invalid(
                 "metadata", metadata, namespace == nil ? "must be empty" : "must be empty except for namespace")
         }

@@ -54,7 +54,8 @@ extension ResourceStore {
         var decoder = decoder
         decoder.problems = patchProblems + decoder.problems
         // As upstream does, sorts the keys of free-form fields (a ControllerRevision's `data`) that the patch changed.
-        return try decodePatched(decoder.sortingFreeForm(result, kind, unlessSameAs: stored), kind, decoder)
+        let sorted: JSON = decoder.sortingFreeForm(result, kind, unlessSameAs: stored)
+        return try decodePatched(sorted, kind, decoder, showing: type == .strategic ? patch : nil)
     }
 
     private static func apply(
@@ -70,9 +71,9 @@ extension ResourceStore {
     }
 
     /// Decodes a patched object. A failure is reported as 422 instead of 400, because the request's own body was
-    /// well-formed.
+    /// well-formed. The error shows the `patch`, or without one the whole object.
     static func decodePatched(
-        _ patched: JSON, _ kind: GroupVersionKind, _ decoder: BodyDecoder
+        _ patched: JSON, _ kind: GroupVersionKind, _ decoder: BodyDecoder, showing patch: JSON? = nil
     )
         throws(StatusError) -> BodyDecoder.Decoded
     {
@@ -81,7 +82,7 @@ extension ResourceStore {
             // Keeps only the cause from the decoder's message.
             let marker = "cannot be handled as a \(kind.kind): "
             let message = error.message.suffix(after: marker) ?? error.message
-            throw Status.patchInvalid(sortedMembers(patched), message)
+            throw Status.patchInvalid(patch.map(Go.value) ?? sortedMembers(patched).text, message)
         }
     }
 
