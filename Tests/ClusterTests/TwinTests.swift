@@ -13,7 +13,11 @@ struct TwinTests {
         #expect(output.hasSuffix("OK\n"), "\(output)")
     }
 
-    @Test(.serialized, arguments: ["--mode answers --steps 400", "--mode states --steps 80"])
+    /// The walks of CronJobs depend on the date.
+    private static let scenes =
+        "Deployment,StatefulSet,DaemonSet,Job,ReplicaSet,ReplicationController,Pod,PersistentVolume,Thing"
+
+    @Test(.serialized, arguments: ["--mode answers --steps 400", "--mode states --steps 80 --kinds \(scenes)"])
     func `Tern and Kubernetes agree`(options: String) { compare(options) }
 
     @Test(.enabled(if: TestCluster.isPossible, "needs root and kubectl"))

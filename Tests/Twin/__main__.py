@@ -74,8 +74,6 @@ def _mode(options: argparse.Namespace, planes: list[ControlPlane]) -> Tally:
     limits = Limits(options.steps, options.seconds, options.shrink_seconds, options.keep_going)
     listed = [] if options.itself else accepted.read()
     if options.mode == "states":
-        for plane in planes:
-            plane.start_controllers()
         return Settled(planes, list(filter(None, options.kinds.split(","))), listed, limits)
     if options.mode == "charts":
         return Charts(planes, options.charts, listed, limits)

@@ -158,7 +158,7 @@ def _owned(entry: JSON) -> set[str]:
 
 
 def _step(key: str) -> str:
-    return ".(itself)" if key == "." else f".{key[2:]}" if key.startswith("f:") else f"[{key}]"
+    return "" if key == "." else f".{key[2:]}" if key.startswith("f:") else f"[{key}]"
 
 
 def nodes(aspect: Aspect, ours: JSON, theirs: JSON, at: str) -> Iterator[Difference]:

@@ -4,6 +4,7 @@ Each walk has a namespace, nodes and volumes of its own, so that many run at onc
 becomes the name of the walk's namespace when a move is carried out.
 """
 import json
+import re
 from dataclasses import dataclass
 from enum import StrEnum
 from shlex import quote
@@ -12,13 +13,16 @@ from client import Client
 from tree import JSON, text
 
 HERE = "walk0"
+# Followed by KIND/NAME, this stands for the UID that such an object has when a move is carried out.
+UID_OF = "uid-of:"
 # The kinds that the walks touch, with their API versions.
 VERSIONS = {
     "Pod": "v1", "Service": "v1", "Endpoints": "v1", "ReplicationController": "v1", "ResourceQuota": "v1",
     "ConfigMap": "v1", "PersistentVolumeClaim": "v1", "PersistentVolume": "v1", "Node": "v1", "Namespace": "v1",
     "Deployment": "apps/v1", "ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "DaemonSet": "apps/v1",
     "ControllerRevision": "apps/v1", "Job": "batch/v1", "PodDisruptionBudget": "policy/v1",
-    "EndpointSlice": "discovery.k8s.io/v1", "StorageClass": "storage.k8s.io/v1", "ServiceAccount": "v1"}
+    "EndpointSlice": "discovery.k8s.io/v1", "StorageClass": "storage.k8s.io/v1", "ServiceAccount": "v1",
+    "CronJob": "batch/v1", "HorizontalPodAutoscaler": "autoscaling/v2", "Thing": "example.com/v1"}
 GLOBAL = {"PersistentVolume", "Node", "Namespace", "StorageClass"}
 PLURALS = {"Endpoints": "endpoints", "StorageClass": "storageclasses"}
 
@@ -53,12 +57,13 @@ class Move:
         metadata = {"name": self.name, **self.body.get("metadata", {})}
         return {"apiVersion": VERSIONS[self.kind], "kind": self.kind, **self.body, "metadata": metadata}
 
-    def perform(self, client: Client, namespace: str, pods: list[str]) -> int:
+    def perform(self, client: Client, namespace: str, pods: list[str], uids: dict[str, str]) -> int:
         """Returns the status of the answer, or 0 if there is no pod to choose."""
         if isinstance(self.name, int) and not pods:
             return 0
         name = pods[self.name % len(pods)] if isinstance(self.name, int) else self.name.replace(HERE, namespace)
-        at, body = path(self.kind, namespace, name), json.loads(text(self.content).replace(HERE, namespace))
+        content = re.sub(rf'{UID_OF}([^"]*)', lambda found: uids.get(found[1], "absent"), text(self.content))
+        at, body = path(self.kind, namespace, name), json.loads(content.replace(HERE, namespace))
         match self.deed:
             case Deed.APPLY:
                 return client.send("PATCH", f"{at}?fieldManager=kubectl&force=true", body, "apply-patch+yaml").code

@@ -51,7 +51,7 @@ def measure(client):
 
 
 def main(reference):
-    servers.NODE_OPTIONS.clear()
+    servers.CONTROLLER_OPTIONS.clear()
     with tempfile.TemporaryDirectory() as folder:
         cluster = servers.Kubernetes(Path(reference).resolve(), Path(folder, "cluster"), "127.0.0.1")
         try:

@@ -3,7 +3,7 @@ from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from moves import HERE, Deed, Move
+from moves import HERE, UID_OF, VERSIONS, Deed, Move
 from stage import PROVISIONER
 from tree import JSON
 
@@ -11,6 +11,8 @@ MOVE_COUNT = 9
 NODES = [f"{HERE}-a", f"{HERE}-b"]
 PRIORITIES = {"low": 1, "middle": 2, "high": 3}
 LABELS = {"app": "a"}
+HOLD = "example.com/hold"
+RELEASE = {"metadata": {"finalizers": None}}
 Maker = Callable[[Random], Move]
 
 
@@ -122,10 +124,11 @@ def _pod_trouble(chance: Random) -> Move:
 
 def _node_trouble(chance: Random) -> Move:
     is_bad, taint = chance.random() < 0.65, {"key": "broken", "effect": chance.choice(["NoSchedule", "NoExecute"])}
+    readiness = chance.choice(["False", "Unknown"]) if is_bad else "True"
     deed, body = chance.choice([
         (Deed.PATCH, {"spec": {"unschedulable": is_bad}}), (Deed.PATCH, {"spec": {"taints": [taint] * is_bad}}),
         (Deed.PATCH, {"metadata": {"labels": {"slow": "yes" if is_bad else None}}}),
-        (Deed.REPORT, {"status": {"conditions": [{"type": "Ready", "status": str(not is_bad)}]}})])
+        (Deed.REPORT, {"status": {"conditions": [{"type": "Ready", "status": readiness}]}})])
     return Move(deed, "Node", chance.choice([NODES[0], *NODES]), body)
 
 
@@ -176,6 +179,69 @@ def _volumes(chance: Random) -> list[Move]:
                                    partial(_deletion, "PersistentVolume", volumes): 1}, 6)
 
 
+def _cron_job(chance: Random) -> Move:
+    job = {"metadata": _some(chance, labels=[{"x": "1"}], annotations=[{"n": "1"}]),
+           "spec": {"template": _template(chance, restartPolicy="Never"), "backoffLimit": 0}}
+    return Move(Deed.APPLY, "CronJob", "a", {"spec": {
+        "schedule": f"0 0 1 {chance.randint(1, 12)} *", "jobTemplate": job,
+        **_some(chance, 0.6, concurrencyPolicy=["Forbid", "Replace"]),
+        **_some(chance, successfulJobsHistoryLimit=[0, 1], failedJobsHistoryLimit=[0], timeZone=["Asia/Tokyo"]),
+        **_some(chance, 0.1, suspend=[True], startingDeadlineSeconds=[60, 10**8])}})
+
+
+def _missed_run(_: Random) -> Move:
+    """A run is due at once if the last one was long ago."""
+    return Move(Deed.REPORT, "CronJob", "a", {"status": {"lastScheduleTime": "2020-01-01T00:00:00Z"}})
+
+
+def _schedules(chance: Random) -> list[Move]:
+    return [_cron_job(chance), _missed_run(chance), *_drawn(chance, {
+        _cron_job: 4, _missed_run: 3, _pod_trouble: 3, partial(_deletion, "CronJob", ["a"]): 0.5}, 8)]
+
+
+def _autoscaler(kind: str, chance: Random) -> Move:
+    """No metric is available, so only the limits move the number of replicas."""
+    least = chance.randint(1, 3)
+    target = {"apiVersion": VERSIONS[kind], "kind": kind, "name": chance.choice("aaaaab")}
+    return Move(Deed.APPLY, "HorizontalPodAutoscaler", chance.choice("aaaab"), {"spec": {
+        "scaleTargetRef": target, "minReplicas": least, "maxReplicas": least + chance.randint(0, 1)}})
+
+
+def _autoscaling(chance: Random) -> list[Move]:
+    """The autoscaler sets the replicas of a workload whose pods never start, so that no choice among them is left."""
+    kind = chance.choice(["Deployment", "StatefulSet", "ReplicaSet"])
+
+    def edit(chance: Random) -> Move:
+        template = {"metadata": {"labels": LABELS}, "spec": _pod("a", schedulerName="none")}
+        return Move(Deed.APPLY, kind, "a", {"spec": {
+            "selector": {"matchLabels": LABELS}, "template": template, "replicas": chance.randint(0, 5)}})
+
+    return [edit(chance), *_drawn(chance, {partial(_autoscaler, kind): 2, edit: 1}, 4)]
+
+
+# An object has owners only among those before it.
+FAMILY = [("Thing", "t1"), ("ConfigMap", "c1"), ("ConfigMap", "c2"), ("Thing", "t2"), ("ConfigMap", "c3")]
+
+
+def _relative(index: int, chance: Random) -> Move:
+    owners = [{"apiVersion": VERSIONS[kind], "kind": kind, "name": name, "uid": f"{UID_OF}{kind}/{name}",
+               **_some(chance, 0.6, blockOwnerDeletion=[True])}
+              for kind, name in chance.sample(FAMILY[:index], min(index, chance.choice([1, 1, 2])))]
+    return Move(Deed.APPLY, *FAMILY[index], {"metadata": {
+        "ownerReferences": owners, **_some(chance, 0.25, finalizers=[[HOLD]])}})
+
+
+def _ownership(chance: Random) -> list[Move]:
+    def deletion(chance: Random) -> Move:
+        kind, name = chance.choice(FAMILY[:4] * 2 + [
+            ("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"), ("Namespace", HERE)])
+        return _deletion(kind, [name], chance)
+
+    return [*(_relative(index, chance) for index in range(len(FAMILY))), *_drawn(chance, {
+        deletion: 4, lambda chance: Move(Deed.PATCH, *chance.choice(FAMILY), RELEASE): 2}, 5)]
+
+
 WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet", "Job", "ReplicaSet", "ReplicationController"]
 SCENES: dict[str, Callable[[Random], list[Move]]] = {
-    **{kind: partial(_workloads, kind) for kind in WORKLOADS}, "Pod": _scarcity, "PersistentVolume": _volumes}
+    **{kind: partial(_workloads, kind) for kind in WORKLOADS}, "Pod": _scarcity, "PersistentVolume": _volumes,
+    "CronJob": _schedules, "HorizontalPodAutoscaler": _autoscaling, "Thing": _ownership}

@@ -12,8 +12,8 @@ from client import Client, Credentials
 USER = "twin"
 START_SECONDS_MAX = 180
 # The simulated nodes send no heartbeats, and the failed nodes of one walk must not hold back those of another.
-NODE_OPTIONS = ["--node-monitor-grace-period=24h", "--node-monitor-period=1s", "--node-eviction-rate=100",
-                "--unhealthy-zone-threshold=1"]
+CONTROLLER_OPTIONS = ["--node-monitor-grace-period=24h", "--node-monitor-period=1s", "--node-eviction-rate=100",
+                      "--unhealthy-zone-threshold=1", "--horizontal-pod-autoscaler-sync-period=1s"]
 # Features that are off by default in the reference's version, and on in the version that Tern serves.
 GATES = """ClearingNominatedNodeNameAfterBinding
     ContainerRestartRules DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource
@@ -100,7 +100,7 @@ class Tern(ControlPlane):
             f"--advertise-address={self.address}", f"--initial-cluster=m1=https://{self.address}:2380",
             "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
             "--default-unreachable-toleration-seconds=300",
-            *(option for option in NODE_OPTIONS if option.partition("=")[0] in known))
+            *(option for option in CONTROLLER_OPTIONS if option.partition("=")[0] in known))
         self.wait("it has an identity", lambda: self._kubeconfig() != "")
         config = self._kubeconfig()
         files = [self.folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
@@ -153,7 +153,7 @@ class Kubernetes(ControlPlane):
                   "--kube-api-burst=1000", "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true"]
         self.spawn(self.reference / "kube-scheduler", *shared)
         self.spawn(
-            self.reference / "kube-controller-manager", *shared, *NODE_OPTIONS, "--root-ca-file=certificate.pem",
+            self.reference / "kube-controller-manager", *shared, *CONTROLLER_OPTIONS, "--root-ca-file=certificate.pem",
             "--service-account-private-key-file=key.pem", "--allocate-node-cidrs", "--cluster-cidr=10.244.0.0/16",
             "--pvclaimbinder-sync-period=2s", f"--flex-volume-plugin-dir={self.folder}/plugins")
         super().start_controllers()

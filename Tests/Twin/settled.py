@@ -11,9 +11,10 @@ from random import Random
 
 import sight
 from accepted import Accepted
+from answers import DEFINITIONS
 from compare import Aspect, Difference
 from moves import GLOBAL, HERE, Move, path
-from scenes import NODES, PRIORITIES, SCENES
+from scenes import HOLD, NODES, PRIORITIES, RELEASE, SCENES
 from search import Finding, Limits, Tally, report
 from servers import ControlPlane
 from stage import Key, Stage, node
@@ -58,11 +59,14 @@ class Play:
         return found
 
     def _make(self, move: Move) -> list[Difference]:
-        ours, theirs = (move.perform(stage.client, self.namespace, sight.running_pods(self._view(stage)))
-                        for stage in self.stages)
+        ours, theirs = (self._perform(move, stage) for stage in self.stages)
         self.codes.append(theirs)
         place = f"{ours}, not {theirs}: {move.deed} {move.kind}"
         return [Difference(Aspect.STATUS, place, str(ours), str(theirs))] * (ours != theirs)
+
+    def _perform(self, move: Move, stage: Stage) -> int:
+        uids = {"/".join(key): each["metadata"]["uid"] for key, each in stage.state(self.namespace)[0].items()}
+        return move.perform(stage.client, self.namespace, sight.running_pods(self._view(stage)), uids)
 
     def _view(self, stage: Stage) -> dict[Key, JSON]:
         view = {}
@@ -75,7 +79,7 @@ class Play:
 
     def _settle(self) -> list[Difference]:
         began, compared, found = time.monotonic(), 0.0, []
-        found_since, patience = began, JOB_DIFFERENT_SECONDS if self.kind == "Job" else DIFFERENT_SECONDS
+        found_since, patience = began, JOB_DIFFERENT_SECONDS if self.kind.endswith("Job") else DIFFERENT_SECONDS
         while time.monotonic() < began + MOVE_SECONDS_MAX:
             time.sleep(0.2)
             changed = max(began, *(stage.state(self.namespace)[1] for stage in self.stages))
@@ -100,7 +104,10 @@ class Play:
         return found
 
     def _clear(self, stage: Stage) -> None:
-        stage.client.require("DELETE", path("Namespace", name=self.namespace))
+        for (kind, name), document in stage.state(self.namespace)[0].items():
+            if HOLD in document["metadata"].get("finalizers", []):
+                stage.client.send("PATCH", path(kind, self.namespace, name), RELEASE, "merge-patch+json")
+        stage.client.send("DELETE", path("Namespace", name=self.namespace))  # The walk may have deleted it.
         stage.client.require("DELETE", path("Pod", self.namespace), {"gracePeriodSeconds": 0})
         for kind, name in stage.state(self.namespace)[0]:
             if kind in GLOBAL - {"Namespace"}:
@@ -113,11 +120,11 @@ class Settled(Tally):
         if unknown := set(kinds) - set(SCENES):
             raise RuntimeError(f"no such kind: {', '.join(sorted(unknown))}. The kinds are {', '.join(SCENES)}")
         self.kinds, self.accepted = kinds or list(SCENES), accepted
+        for plane in planes:
+            _prepare(plane)
         self.stages = [Stage(plane.client) for plane in planes]
         self.lock, self.numbers, self.is_stopped = threading.Lock(), itertools.count(1), False
         self.planned = 0
-        for plane in planes:
-            _prepare(plane)
 
     def run(self, seed: int) -> None:
         with ThreadPoolExecutor(WALKS_AT_ONCE) as pool:
@@ -181,6 +188,13 @@ class Settled(Tally):
 
 
 def _prepare(plane: ControlPlane) -> None:
+    # The definition comes first, because Kubernetes' collector looks for new kinds only every 30 s.
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    plane.client.require("POST", DEFINITIONS, {"metadata": {"name": "things.example.com"}, "spec": {
+        "group": "example.com", "scope": "Namespaced", "names": {"plural": "things", "kind": "Thing"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}})
+    plane.wait("it serves the custom kind", lambda: plane.client.send("GET", path("Thing")).code == 200)
+    plane.start_controllers()
     for name, value in PRIORITIES.items():
         plane.client.require(
             "POST", "/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": name}, "value": value})

@@ -57,7 +57,7 @@ class Comparing(unittest.TestCase):
 
     def test_an_owned_parent_is_a_difference(self) -> None:
         found = signatures(owners(("a", {"f:x": {"f:y": {}}})), owners(("a", {"f:x": {".": {}, "f:y": {}}})))
-        self.assertEqual(found, ["managedFields: Apply lacks x.(itself)"])
+        self.assertEqual(found, ["managedFields: Apply lacks x"])
 
     def test_each_accepted_difference_has_a_reason_and_a_signature(self) -> None:
         self.assertTrue(all(entry.reason and entry.signature for entry in accepted.read()))
