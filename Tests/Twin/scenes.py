@@ -179,24 +179,24 @@ def _volumes(chance: Random) -> list[Move]:
                                    partial(_deletion, "PersistentVolume", volumes): 1}, 6)
 
 
-def _cron_job(chance: Random) -> Move:
+def _cron_job(month: int, chance: Random) -> Move:
     job = {"metadata": _some(chance, labels=[{"x": "1"}], annotations=[{"n": "1"}]),
            "spec": {"template": _template(chance, restartPolicy="Never"), "backoffLimit": 0}}
     return Move(Deed.APPLY, "CronJob", "a", {"spec": {
-        "schedule": f"0 0 1 {chance.randint(1, 12)} *", "jobTemplate": job,
+        "schedule": f"0 0 1 {month} *", "jobTemplate": job,
         **_some(chance, 0.6, concurrencyPolicy=["Forbid", "Replace"]),
         **_some(chance, successfulJobsHistoryLimit=[0, 1], failedJobsHistoryLimit=[0], timeZone=["Asia/Tokyo"]),
         **_some(chance, 0.1, suspend=[True], startingDeadlineSeconds=[60, 10**8])}})
 
 
-def _missed_run(_: Random) -> Move:
-    """A run is due at once if the last one was long ago."""
-    return Move(Deed.REPORT, "CronJob", "a", {"status": {"lastScheduleTime": "2020-01-01T00:00:00Z"}})
-
-
 def _schedules(chance: Random) -> list[Move]:
-    return [_cron_job(chance), _missed_run(chance), *_drawn(chance, {
-        _cron_job: 4, _missed_run: 3, _pod_trouble: 3, partial(_deletion, "CronJob", ["a"]): 0.5}, 8)]
+    """A run is due at once if the last one was long ago. Each has a month of its own, so that none is due twice."""
+    moves = []
+    for month in chance.sample(range(1, 13), 3):
+        edit, missed = partial(_cron_job, month), {"status": {"lastScheduleTime": f"2020-{month:02}-02T00:00:00Z"}}
+        moves += [edit(chance), Move(Deed.REPORT, "CronJob", "a", missed), *_drawn(chance, {
+            edit: 2, _pod_trouble: 4, partial(_deletion, "CronJob", ["a"]): 0.3}, chance.randint(1, 2))]
+    return moves
 
 
 def _autoscaler(kind: str, chance: Random) -> Move:
