@@ -15,7 +15,7 @@ let strict: [SwiftSetting] = [
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing"
+    "Drill", "Fencing", "Adoption"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -206,6 +206,7 @@ let package = Package(
         module("Sources/Master/Scheduler", uses: "API CEL Logging"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
         module("Sources/Master/Operations", uses: "API Fencing System Crypto"),
+        module("Sources/Master/Adoption", uses: "API KVCore KVEtcd Objects Operations"),
         module(
             "Sources/Master/Master",
             uses: """
@@ -241,10 +242,10 @@ let package = Package(
         program(
             "Sources/tern",
             uses: """
-                API APIClient APIServer Access Admission CBuild CLinux ChaosCore Controllers DNSServer Drill KVCore
-                KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects Operations
-                ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging NIOCore
-                NIOPosix
+                API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
+                KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
+                Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
+                NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
@@ -307,6 +308,7 @@ let package = Package(
                 NodeHost PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging
                 NIOCore NIOPosix
                 """),
+        tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
         tests("ChaosTests", uses: "ChaosCore"),
         tests("SimulationTests", uses: "KVCore KVDisk Raft Simulation TestSupport"),
         tests(

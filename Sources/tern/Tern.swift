@@ -19,7 +19,7 @@ struct Tern: AsyncParsableCommand {
                     InitCommand.self, JoinCommand.self, StatusCommand.self, LeaderCommand.self, TokenCommand.self,
                     KubeconfigCommand.self, DashboardCommand.self, ImageCommand.self, UpgradeCommand.self,
                     KeysCommand.self, EncryptionCommand.self, StopCommand.self, MasterCommand.self, WorkerCommand.self,
-                    VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self
+                    AdoptCommand.self, VersionCommand.self, AddressCommand.self, GuardCommand.self, CanaryCommand.self
                 ]),
             CommandGroup(
                 name: "Backup and repair",

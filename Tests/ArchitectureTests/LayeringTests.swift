@@ -62,6 +62,7 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
         ),
+        ("Sources/Master/Adoption", ["API", "KVCore", "KVEtcd", "Objects", "Operations"]),
         ("Sources/Master/Kinds", ["Objects", "System", "API", "CEL", "KVCore", "NetPKI"]),
         ("Sources/Master/Access", ["Kinds", "System", "Objects", "API", "CEL", "NetHTTP", "NetPKI"]),
         (
@@ -106,7 +107,7 @@ func imports(_ text: String) -> Set<String> {
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill"
+        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

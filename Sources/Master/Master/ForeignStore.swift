@@ -5,7 +5,7 @@ import KVCore
 package enum ForeignStore {
     package static let explanation =
         "the keys are those of kube-apiserver, which Tern's masters cannot read. 'tern kv' can serve them to "
-        + "kube-apiserver; to move the objects to Tern, copy them through the API (docs/start/moving.md)"
+        + "kube-apiserver; 'tern restore --kubeadm-pki' converts them (docs/start/moving.md)"
 
     /// Whether a store holds kube-apiserver's data: it has namespaces under kube-apiserver's key prefix, but none under
     /// Tern's. `count` returns the number of keys in a range.

@@ -3,6 +3,7 @@
 // aside, not deleted. The new data is built in a temporary directory and then renamed, so that an interrupted command
 // can be repeated.
 import API
+import Adoption
 import ArgumentParser
 import Glibc
 import KVCore
@@ -25,6 +26,8 @@ struct RestoreCommand: AsyncParsableCommand {
     var file: String
     @Option(help: "For an offsite backup: the file with the private key, from age-keygen.") var identityFile: String?
     @Option(help: "For an offsite backup: rclone's configuration. [default: rclone's own]") var rcloneConfig: String?
+    @Option(help: "If the file is a snapshot of kubeadm's etcd: that cluster's pki directory.") var kubeadmPki: String?
+    @Option(help: "With --kubeadm-pki: kube-apiserver's EncryptionConfiguration.") var encryptionProviderConfig: String?
     @Option(help: "Restore the state at this time: 2026-01-31T13:00:00Z, or seconds since 1970.") var at: String?
     @Option(help: "Restore the state at this revision of the store.") var revision: Int64?
     @Option(
@@ -43,6 +46,12 @@ struct RestoreCommand: AsyncParsableCommand {
     /// The directory with the cluster's CAs and keys.
     private var identity: String { "\(machine.dataDir)/pki" }
 
+    func validate() throws {
+        guard encryptionProviderConfig == nil || kubeadmPki != nil else {
+            throw ValidationError("--encryption-provider-config needs --kubeadm-pki")
+        }
+    }
+
     func run() async throws {
         try requireRoot("to restore a master")
         let isOffsite: Bool = file.hasSuffix(OffsiteName.suffix) || (file.contains(":") && !Files.exists(file))
@@ -50,6 +59,10 @@ struct RestoreCommand: AsyncParsableCommand {
             throw CommandFailure("an offsite backup needs its private key: --identity-file FILE")
         }
         guard identityFile != nil || Files.exists(file) else { throw CommandFailure("\(file): no such file") }
+        let manifest: String = KubeadmMachine(directory: KubeadmMachine.defaultDirectory).manifest(.apiServer)
+        guard kubeadmPki == nil || !Files.exists(manifest) else {
+            throw CommandFailure("\(manifest) exists: move the control plane's manifests away on every machine first")
+        }
         try machine.requireStoppedMaster()
         let workDirectory = "\(machine.dataDir)/restoring"
         let lockDescriptor = try createLockedDirectory(workDirectory)
@@ -76,8 +89,15 @@ struct RestoreCommand: AsyncParsableCommand {
         rmdir(machine.dataDir)
     }
 
-    /// Unpacks the backup in `workDirectory`, then puts it in the place of the data.
-    private func replaceData(using workDirectory: String) throws {
+    /// Unpacks the backup in `workDirectory`. Only a backup of kubeadm gives its settings here.
+    private func unpack(in workDirectory: String) throws -> (contents: SnapshotContents, settings: ServiceFlags?) {
+        let target: SnapshotTarget = try SnapshotTarget(at: at, revision: revision)
+        if let kubeadmPki {
+            let backup: KubeadmBackup = try KubeadmBackup(
+                try SnapshotContents(path: file, target: target), pki: KubeadmPKI(path: kubeadmPki),
+                encryptionFile: encryptionProviderConfig, identity: "\(workDirectory)/pki")
+            return (backup.contents, backup.settings)
+        }
         let names = ["./\(BackupName.store)", "./pki"]
         let unpacked = try Subprocess.attempt(
             ["tar", "-C", workDirectory, "--no-same-owner", "-xzf", file] + names, timeoutSeconds: 3600)
@@ -85,10 +105,14 @@ struct RestoreCommand: AsyncParsableCommand {
             let reason = unpacked.output.split(whereSeparator: \.isNewline).first ?? ""
             throw CommandFailure("\(file) is no backup of 'tern backup': \(reason)")
         }
-        let contents = try SnapshotContents(
-            path: "\(workDirectory)/\(BackupName.store)", target: try SnapshotTarget(at: at, revision: revision))
+        return (try SnapshotContents(path: "\(workDirectory)/\(BackupName.store)", target: target), nil)
+    }
+
+    /// Unpacks the backup in `workDirectory`, then puts it in the place of the data.
+    private func replaceData(using workDirectory: String) throws {
+        let (contents, saved): (SnapshotContents, ServiceFlags?) = try unpack(in: workDirectory)
         _ = try ClusterIdentity(existing: "\(workDirectory)/pki")
-        let settings = try self.settings()
+        let settings = try self.settings(ofKubeadm: saved)
         try write(contents, settings, to: "\(workDirectory)/store")
         for (path, restored) in [(store, "\(workDirectory)/store"), (identity, "\(workDirectory)/pki")] {
             if let movedPath = try MachineServices.moveAside(path, "restore") {
@@ -127,9 +151,12 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Returns this machine's settings, or else those in the backup, changed to a cluster with one member.
-    private func settings() throws -> ServiceFlags {
+    private func settings(ofKubeadm: ServiceFlags?) throws -> ServiceFlags {
         var settings: ServiceFlags
-        if let existing = try machine.settings(.master) {
+        if let ofKubeadm {
+            settings = ofKubeadm
+            if advertiseAddress == nil { try replaceAddress(&settings) }
+        } else if let existing = try machine.settings(.master) {
             settings = existing
         } else {
             let extracted = try Subprocess.attempt(["tar", "-xzOf", file, "./master.env"])

@@ -1,0 +1,41 @@
+// The built-in kinds and fields that the adopted kube-apiserver has, from its OpenAPI document. A master is newer, so it
+// may store what kube-apiserver would drop without a word. No I/O.
+import API
+
+package struct KnownKinds: Hashable, Sendable, Codable {
+    /// For each type, its fields, each with the type of its value or of its elements; "" if that has no fields.
+    private var types: [String: [String: String]] = [:]
+    /// The type of each `apiVersion kind`.
+    private var kinds: [String: String] = [:]
+
+    package init() {}
+
+    /// `document` is the answer to `/openapi/v2`.
+    package init(openAPI document: JSON) {
+        for definition in document["definitions"]?.object ?? [:] where definition.key.hasPrefix("io.k8s.") {
+            for kind in definition.value["x-kubernetes-group-version-kind"]?.elements ?? [] {
+                let name: GroupVersionKind = GroupVersionKind(
+                    kind["group"]?.string ?? "", kind["version"]?.string ?? "", kind.kind)
+                kinds["\(name.apiVersion) \(name.kind)"] = definition.key
+            }
+            for field in definition.value["properties"]?.object ?? [:] {
+                let reference: String = (field.value["items"] ?? field.value)["$ref"]?.string ?? ""
+                types[definition.key, default: [:]][field.key] = String(reference.split(separator: "/").last ?? "")
+            }
+        }
+    }
+
+    /// The paths of the fields that kube-apiserver lacks; nil if it lacks the kind.
+    package func unknownFields(_ object: JSON) -> [String]? {
+        kinds["\(object.apiVersion) \(object.kind)"].map { unknownFields(object, type: $0, at: "") }
+    }
+
+    private func unknownFields(_ value: JSON, type: String, at path: String) -> [String] {
+        guard let fields = types[type] else { return [] }
+        if let elements = value.array { return elements.flatMap { unknownFields($0, type: type, at: path) } }
+        return (value.object ?? [:]).members.flatMap { member -> [String] in
+            guard let inner = fields[member.key] else { return member.value.isNull ? [] : [path + member.key] }
+            return inner.isEmpty ? [] : unknownFields(member.value, type: inner, at: "\(path)\(member.key).")
+        }
+    }
+}

@@ -1,0 +1,101 @@
+// One of the four manifests in which kubeadm describes a control plane: its command, flags and mounts. No I/O.
+import API
+
+/// In the order in which they start.
+package enum KubeadmComponent: String, CaseIterable, Sendable {
+    case etcd
+    case apiServer = "kube-apiserver"
+    case controllerManager = "kube-controller-manager"
+    case scheduler = "kube-scheduler"
+
+    package var fileName: String { "\(rawValue).yaml" }
+}
+
+package struct StaticPod: Sendable {
+    package struct Flag: Hashable, Sendable {
+        /// Without the dashes.
+        package var name: String
+        package var value: String
+    }
+
+    package let component: KubeadmComponent
+    /// The arguments of the process, beginning with the program.
+    package let command: [String]
+    package let flags: [Flag]
+    private let pod: JSON
+
+    /// Throws unless the pod has one container that runs the component with flags of the form `--name=value`.
+    package init(_ component: KubeadmComponent, manifest: [UInt8]) throws(AdoptionError) {
+        let pod: JSON
+        do { pod = try YAML.parse(manifest) } catch { throw AdoptionError("\(component.fileName): \(error.message)") }
+        try self.init(component, pod: pod)
+    }
+
+    init(_ component: KubeadmComponent, pod: JSON) throws(AdoptionError) {
+        let file: String = component.fileName
+        self.pod = pod
+        let containers: [JSON] = pod["spec", "containers"]?.elements ?? []
+        guard containers.count == 1, pod["spec", "hostNetwork"] == true else {
+            throw AdoptionError("\(file) is not a pod with one container in the machine's network")
+        }
+        let words: [JSON] = (containers[0]["command"]?.elements ?? []) + (containers[0]["args"]?.elements ?? [])
+        command = words.map { $0.string ?? $0.text }
+        guard command.first?.split(separator: "/").last == component.rawValue[...] else {
+            throw AdoptionError("\(file) does not run \(component.rawValue)")
+        }
+        var flags: [Flag] = []
+        for word in command.dropFirst() {
+            guard word.hasPrefix("--"), !word.contains("$(") else {
+                throw AdoptionError("\(file): write '\(word)' as --name=value, without variables")
+            }
+            let name: Substring = word.dropFirst(2).prefix { $0 != "=" }
+            let rest: Substring = word[name.endIndex...]
+            flags.append(Flag(name: String(name), value: rest.isEmpty ? "true" : String(rest.dropFirst())))
+        }
+        self.component = component
+        self.flags = flags
+    }
+
+    /// The last value of a flag.
+    package subscript(name: String) -> String? { flags.last { $0.name == name }?.value }
+
+    private var container: JSON { pod["spec", "containers"]?[0] ?? .null }
+
+    /// The names of the container's environment variables.
+    package var variables: [String] { (container["env"]?.elements ?? []).compactMap { $0["name"]?.string } }
+
+    /// The machine's path for a path in the container; nil if no directory or file of the machine is mounted there.
+    package func hostPath(_ path: String) -> String? {
+        let mounts: [(JSON, [Substring])] = (container["volumeMounts"]?.elements ?? []).map {
+            ($0, ($0["mountPath"]?.string ?? "").split(separator: "/"))
+        }
+        let parts: [Substring] = path.split(separator: "/")
+        guard path.hasPrefix("/"),
+            let (mount, root) = mounts.filter({ parts.starts(with: $0.1) }).max(by: { $0.1.count < $1.1.count }),
+            let volume = pod["spec", "volumes"]?.elements.first(where: { $0["name"] == mount["name"] }),
+            let source = volume["hostPath", "path"]?.string
+        else { return nil }
+        let below: [Substring] = (mount["subPath"]?.string ?? "").split(separator: "/") + parts.dropFirst(root.count)
+        return "/" + (source.split(separator: "/") + below).joined(separator: "/")
+    }
+
+    /// The manifest with these values in place of the flags of the same names.
+    package func manifest(setting replacements: [Flag]) -> [UInt8] {
+        let kept: [Flag] = flags.filter { flag in !replacements.contains { $0.name == flag.name } }
+        var changed: JSON = container
+        let words: [String] = command.prefix(1) + (kept + replacements).map { "--\($0.name)=\($0.value)" }
+        changed["command"] = .array(words.map { .string($0) })
+        changed["args"] = nil
+        var result: JSON = pod
+        result["spec", "containers"] = [changed]
+        return YAML.write(result)
+    }
+
+    /// The manifest of an etcd that joins the cluster of `members`, each `name=peerURL`.
+    package func manifest(joining members: [String]) -> [UInt8] {
+        manifest(setting: [
+            Flag(name: "initial-cluster", value: members.joined(separator: ",")),
+            Flag(name: "initial-cluster-state", value: "existing")
+        ])
+    }
+}

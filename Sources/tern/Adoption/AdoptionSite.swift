@@ -1,0 +1,165 @@
+// This machine during `tern adopt`: its record, its working files, its master's service, and the steps that both
+// directions share. Only one command at a time has it.
+import API
+import APIClient
+import Adoption
+import FoundationEssentials
+import Glibc
+import Master
+import Operations
+import Worker
+
+final class AdoptionSite {
+    /// Added to the revision at each swap. Watchers list again, because the history before it counts as compacted.
+    static let revisionBump: Int64 = 1_000_000
+    private static let backupTimer: String = "tern-backup.timer"
+
+    let kubeadm: KubeadmMachine
+    let services: MachineServices
+    let patience: Patience
+    let dataDirectory: String
+    private let lock: Int32
+    private var clients: [ControlMachine: PlaneClient] = [:]
+
+    var store: String { "\(dataDirectory)/store" }
+    var identity: String { "\(dataDirectory)/pki" }
+    /// Emptied at the start and at the end of each command.
+    var scratch: String { "\(dataDirectory)/adoption.scratch" }
+    /// A complete import that no master has opened yet.
+    var importedStore: String { "\(dataDirectory)/store.imported" }
+    var settingsFile: String { services.settingsFile(.master) }
+    /// The master's settings while it must not start.
+    var disabledSettingsFile: String { "\(settingsFile).disabled" }
+    /// It stands beside kubeadm's files, because it also says what may be done with them.
+    private var recordFile: String { "\(kubeadm.directory)/tern-adoption.json" }
+
+    init(kubeadm: KubeadmMachine, services: MachineServices, patience: Patience) throws {
+        (self.kubeadm, self.services, self.patience) = (kubeadm, services, patience)
+        dataDirectory = services.dataDir
+        lock = open(kubeadm.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard lock >= 0 else { throw FileError("open", kubeadm.directory) }
+        guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+            throw CommandFailure("another 'tern adopt' runs on this machine")
+        }
+        try Files.removeTree(scratch)
+        try Files.makeDirectory(scratch, mode: 0o700)
+    }
+
+    func finish() async {
+        for client in clients.values { await client.api.shutdown() }
+        do { try Files.removeTree(scratch) } catch { printError("\(error)") }
+        // Removes the data directory if this command has created it for nothing else.
+        rmdir(dataDirectory)
+        close(lock)
+    }
+
+    func client(_ machine: ControlMachine, port: Int) throws -> PlaneClient {
+        let client: PlaneClient = try clients[machine] ?? PlaneClient(machine, port: port, pki: kubeadm.pki.path)
+        clients[machine] = client
+        return client
+    }
+
+    /// Nil if this machine is neither adopted nor on its way.
+    func record() throws -> AdoptionRecord? {
+        guard Files.exists(recordFile) else { return nil }
+        do { return try JSONDecoder().decode(AdoptionRecord.self, from: Data(try Files.read(recordFile))) } catch {
+            throw CommandFailure("\(recordFile) cannot be read: \(error)")
+        }
+    }
+
+    func enter(_ phase: AdoptionRecord.Phase, _ record: inout AdoptionRecord) throws {
+        record.phase = phase
+        try Files.write(Array(try JSONEncoder().encode(record)), to: recordFile, mode: 0o600, isDurable: true)
+    }
+
+    func removeRecord() throws { try Files.remove(recordFile, isDurable: true) }
+
+    // MARK: - The roster
+
+    /// Enters this machine as ready, and waits until it may stop. The first machine then also marks itself as stopped.
+    func agree(_ direction: Roster.Direction, _ record: AdoptionRecord, digest: String) async throws {
+        guard !record.others.isEmpty else { return }
+        let first: PlaneClient = try client(record.first, port: record.apiPort)
+        let names: String = record.others.map(\.name).joined(separator: " and ")
+        try await patience.wait(until: "'tern adopt \(direction.rawValue)' also runs on \(names)") { () -> Bool? in
+            try await first.changeRoster(direction) { $0.enter(record.own, digest: digest) }
+            return try await first.changeRoster(direction) { roster -> Bool? in
+                try Refusal.require(none: roster.disagreements(with: record))
+                guard roster.awaited(by: record).isEmpty else { return nil }
+                if record.isFirst { roster.stop(record.own) }
+                return true
+            }
+        }
+    }
+
+    func announceStop(_ direction: Roster.Direction, _ record: AdoptionRecord) async throws {
+        let first: PlaneClient = try client(record.first, port: record.apiPort)
+        try await patience.wait(until: "\(record.first.name) knows that this machine has stopped") { () -> Bool? in
+            try await first.changeRoster(direction) { $0.stop(record.own) }
+            return true
+        }
+    }
+
+    /// Takes the first machine out of the roster, through its own API.
+    func withdrawFirst(_ direction: Roster.Direction, _ record: AdoptionRecord) async throws {
+        let own: PlaneClient = try client(record.own, port: record.apiPort)
+        try await patience.wait(until: "the other machines know that this one stays") { () -> Bool? in
+            try await own.changeRoster(direction) { try $0.withdraw(record) }
+            return true
+        }
+    }
+
+    // MARK: - The master
+
+    func requireService() throws {
+        guard MachineServices.hasSystemd,
+            try Subprocess.attempt(["systemctl", "cat", MachineServices.unit(.master)]).status == 0
+        else { throw Refusal(["systemd has no unit \(MachineServices.unit(.master)): install Tern's package"]) }
+    }
+
+    /// The flags of a master that never founds an empty cluster. `members` are its `--initial-cluster`.
+    static func masterFlags(_ record: AdoptionRecord, directory: String, members: [String]) -> [String] {
+        [
+            "--name", record.own.name, "--data-dir", directory, "--advertise-address", record.own.address,
+            "--initial-cluster", members.joined(separator: ","), "--initial-cluster-state", "existing"
+        ] + record.flags
+    }
+
+    /// Makes a complete import the master's store.
+    func placeImport(_ record: AdoptionRecord) throws {
+        try kubeadm.pki.copyIdentity(to: identity, encryptionFile: record.encryptionFile)
+        if Files.exists(importedStore) { try Files.moveDurably(importedStore, to: store) }
+    }
+
+    /// Starts the master, with the settings that it had before if there are any, and waits until it is ready.
+    func startMaster(_ record: AdoptionRecord, members: [String]) async throws {
+        if Files.exists(disabledSettingsFile) { try Files.moveDurably(disabledSettingsFile, to: settingsFile) }
+        if !Files.exists(settingsFile) {
+            let flags: [String] = Self.masterFlags(record, directory: dataDirectory, members: members)
+            try services.write(ServiceFlags(.master, flags: flags))
+        }
+        guard try services.startUnlessActive(.master, alsoStarting: [Self.backupTimer]) else {
+            throw CommandFailure("systemd cannot start the master")
+        }
+        do { try await client(record.own, port: record.apiPort).waitUntilReady(as: .tern, patience) } catch {
+            throw CommandFailure("\(error)\n\(services.logTail(.master))")
+        }
+    }
+
+    /// Stops the master so that it stays stopped after a reboot: its unit does not start without the settings.
+    func stopMaster() throws {
+        if Files.exists(settingsFile) { try Files.moveDurably(settingsFile, to: disabledSettingsFile) }
+        try Subprocess.run(["systemctl", "disable", "--quiet", "--now", MachineServices.unit(.master), Self.backupTimer]
+        )
+        try services.requireStoppedMaster()
+    }
+
+    /// Renames files and directories that must not be used again. Nothing is deleted.
+    func setAside(_ paths: [String], before reason: String) throws {
+        for path in paths {
+            guard let moved = try MachineServices.moveAside(path, reason) else { continue }
+            try Files.flushDirectory(Files.parent(of: path))
+            printLine("\(path) is now \(moved)")
+        }
+    }
+}

@@ -1,0 +1,100 @@
+// kubeadm's files and processes on this machine. A component is stopped by moving its manifest out of the kubelet's
+// sight ("parking"), so that it stays stopped after a reboot.
+import API
+import Adoption
+import Glibc
+import Worker
+
+struct KubeadmMachine {
+    private static let stopSecondsMax: Int = 120
+    static let defaultDirectory: String = "/etc/kubernetes"
+    let directory: String
+
+    var pki: KubeadmPKI { KubeadmPKI(path: "\(directory)/pki") }
+    var parking: String { "\(directory)/manifests.before-tern" }
+    func manifest(_ component: KubeadmComponent) -> String { "\(directory)/manifests/\(component.fileName)" }
+    func parked(_ component: KubeadmComponent) -> String { "\(parking)/\(component.fileName)" }
+    var hasParked: Bool { KubeadmComponent.allCases.contains { Files.exists(parked($0)) } }
+
+    func pod(_ component: KubeadmComponent) throws -> StaticPod {
+        guard let path = [manifest(component), parked(component)].first(where: Files.exists) else {
+            throw CommandFailure(
+                "there is no \(manifest(component)): only kubeadm's control-plane machines with their own etcd are adopted"
+            )
+        }
+        return try StaticPod(component, manifest: try Files.read(path))
+    }
+
+    /// Parks the components, and waits until their processes have ended.
+    func stop(_ components: [KubeadmComponent], apiPort: Int) async throws {
+        try Files.makeDirectory(parking, mode: 0o700, isDurable: true)
+        for component in components where Files.exists(manifest(component)) {
+            try Files.moveDurably(manifest(component), to: parked(component))
+        }
+        for component in components {
+            let command: [String] = try pod(component).command
+            let name: String = "the kubelet stops \(component.rawValue)"
+            try await Patience(seconds: Self.stopSecondsMax).wait(until: name) { () -> Bool? in
+                let running: [pid_t] = try Self.processes(command)
+                // kube-apiserver closes its port on the kubelet's SIGTERM, but then waits for its watchers to leave.
+                if component == .apiServer, try !Self.isListening(apiPort) {
+                    for process in running { kill(process, SIGKILL) }
+                }
+                return running.isEmpty ? true : nil
+            }
+        }
+    }
+
+    /// Throws if kube-apiserver runs on this machine, or may start.
+    func requireStoppedAPIServer() throws {
+        guard !Files.exists(manifest(.apiServer)), try Self.processes(try pod(.apiServer).command).isEmpty else {
+            throw CommandFailure("kube-apiserver has started again on this machine")
+        }
+    }
+
+    /// Gives the parked manifests back to the kubelet.
+    func start(_ components: [KubeadmComponent]) throws {
+        for component in components where Files.exists(parked(component)) {
+            try Files.moveDurably(parked(component), to: manifest(component))
+        }
+        if !hasParked { rmdir(parking) }
+    }
+
+    /// The processes in this machine's network that have the arguments of `command`.
+    private static func processes(_ command: [String]) throws -> [pid_t] {
+        let wanted: [UInt8] = command.flatMap { Array($0.utf8) + [0] }
+        let network: String? = Files.readLink("/proc/self/ns/net")
+        return try Files.list("/proc").compactMap { pid_t($0) }.filter { process in
+            do { return try Files.read("/proc/\(process)/cmdline", limit: wanted.count + 1) == wanted } catch {
+                guard Files.exists("/proc/\(process)") else { return false }
+                throw error
+            }
+        }.filter { Files.readLink("/proc/\($0)/ns/net") == network }
+    }
+
+    private static func isListening(_ port: Int) throws -> Bool {
+        let listening: Substring = "0A"
+        return try ["/proc/net/tcp", "/proc/net/tcp6"].filter(Files.exists).contains { table in
+            try Files.text(table).split(separator: "\n").contains { line in
+                let fields: [Substring] = line.split(separator: " ")
+                return fields.count > 3 && fields[3] == listening
+                    && fields[1].split(separator: ":").last.flatMap { Int($0, radix: 16) } == port
+            }
+        }
+    }
+}
+
+extension Files {
+    /// Renames a file or directory, and syncs both parents.
+    static func moveDurably(_ path: String, to target: String) throws {
+        try rename(path, to: target)
+        for directory in Set([parent(of: target), parent(of: path)]) { try flushDirectory(directory) }
+    }
+
+    static func flushDirectory(_ path: String) throws {
+        let descriptor: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw FileError("open", path) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw FileError("fsync", path) }
+    }
+}

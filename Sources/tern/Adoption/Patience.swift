@@ -1,0 +1,45 @@
+// Repeats a step of `tern adopt` until it succeeds, and tells the operator what a long wait is for.
+import Worker
+
+struct Patience {
+    private static let quietMilliseconds: Int = 3000
+    private static let pause: Duration = .milliseconds(200)
+    let seconds: Int
+
+    /// Repeats `attempt` while it returns nil or throws an error that may pass. A `Refusal` ends the wait.
+    @discardableResult
+    func wait<Value>(until condition: String, _ attempt: () async throws -> Value?) async throws -> Value {
+        let began: Int = monotonicMilliseconds()
+        var (isAnnounced, problem): (Bool, String) = (false, "")
+        while true {
+            do {
+                if let value = try await attempt() { return value }
+                problem = ""
+            } catch let refusal as Refusal { throw refusal } catch { problem = ": \(error)" }
+            let waited: Int = monotonicMilliseconds() - began
+            guard waited < seconds * 1000 else {
+                throw CommandFailure(
+                    "waited \(seconds) s in vain until \(condition)\(problem)\nRepeat the command to go on. "
+                        + "'tern adopt run' and 'tern adopt revert' undo each other.")
+            }
+            if !isAnnounced, waited > Self.quietMilliseconds {
+                printLine("waiting until \(condition)")
+                isAnnounced = true
+            }
+            try await Task.sleep(for: Self.pause)
+        }
+    }
+}
+
+/// A reason not to go on that no waiting removes.
+struct Refusal: Error, CustomStringConvertible {
+    private static let reasonsMax: Int = 50
+    let description: String
+
+    init(_ reasons: [String]) {
+        let more: [String] = reasons.count > Self.reasonsMax ? ["and \(reasons.count - Self.reasonsMax) more"] : []
+        description = "refused:" + (reasons.prefix(Self.reasonsMax) + more).map { "\n  \($0)" }.joined()
+    }
+
+    static func require(none reasons: [String]) throws { if !reasons.isEmpty { throw Refusal(reasons) } }
+}

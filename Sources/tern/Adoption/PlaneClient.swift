@@ -1,0 +1,189 @@
+// Reaches the API and the store of one control-plane machine, whether kubeadm's components or a master run there. Both
+// have the same ports and trust the same CAs.
+import API
+import APIClient
+import Adoption
+import KVCore
+import KVEtcd
+import Logging
+import NIOCore
+import NIOPosix
+import NetGRPC
+import NetHTTP
+import NetPKI
+import Worker
+
+final class PlaneClient {
+    enum Plane: String { case kubernetes = "kubeadm's control plane", tern = "Tern" }
+
+    struct Member {
+        var id: UInt64 = 0
+        /// Empty until the member has started.
+        var name: String = ""
+        var peerURL: String = ""
+        var isLearner: Bool = false
+    }
+
+    let machine: ControlMachine
+    let api: RESTClient
+    private let storeTLS: ClientTLS
+
+    /// `pki` is kubeadm's directory.
+    init(_ machine: ControlMachine, port: Int, pki: String) throws {
+        func tls(_ name: String, _ groups: [String], alpn: [String]) throws -> ClientTLS {
+            let authority: CertificateAuthority = try CertificateAuthority(
+                certificatePEM: try Files.text("\(pki)/\(name).crt"), keyPEM: try Files.text("\(pki)/\(name).key"))
+            let issued: IssuedCertificate = try authority.issue(
+                CertificateSpec(commonName: "tern-adopt", organizations: groups, usages: [.client]))
+            return try ClientTLS(trustRootsPEM: authority.certificatePEM, identity: try TLSIdentity(issued), alpn: alpn)
+        }
+        var logger: Logger = Logger(label: "tern", factory: { StreamLogHandler.standardError(label: $0) })
+        logger.logLevel = .error
+        self.machine = machine
+        storeTLS = try tls("etcd/ca", [], alpn: ["h2"])
+        api = try RESTClient(
+            RESTClientConfiguration(
+                servers: ["https://\(machine.address.bracketed):\(port)"],
+                tls: try tls("ca", ["system:masters"], alpn: ["h2", "http/1.1"])),
+            group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+    }
+
+    func json(_ path: String) async throws -> JSON {
+        let response = try await api.raw("GET", path, headers: [("accept", "application/json")])
+        guard response.status == 200 else {
+            throw CommandFailure("\(machine.name) answers \(response.status) to \(path)")
+        }
+        return try JSON.parse(Array(response.body.readableBytesView))
+    }
+
+    /// Nil if the object does not exist.
+    func find(_ resource: GroupVersionResource, _ name: String) async throws -> JSON? {
+        do throws(StatusError) { return try await api.get(resource, namespace: "kube-system", name: name) } catch {
+            guard error.isNotFound else { throw error }
+            return nil
+        }
+    }
+
+    /// The control plane that answers on the API's port. Throws if none does.
+    func plane() async throws -> Plane {
+        try await json("/version")["gitVersion"]?.string?.contains("+tern.") == true ? .tern : .kubernetes
+    }
+
+    func waitUntilReady(as wanted: Plane, _ patience: Patience) async throws {
+        try await patience.wait(until: "\(wanted.rawValue) is ready on \(machine.name)") { () -> Bool? in
+            guard try await plane() == wanted else { return nil }
+            return try await api.raw("GET", "/readyz").status == 200 ? true : nil
+        }
+    }
+
+    /// Reads the roster, and stores it if `change` has changed it. Throws if another machine has written meanwhile.
+    func changeRoster<Value>(
+        _ direction: Roster.Direction, _ change: (inout Roster) throws -> Value
+    ) async throws -> Value {
+        let (name, namespace): (String, String) = (direction.objectName, "kube-system")
+        let stored: JSON? = try await find(.configMaps, name)
+        var roster: Roster = Roster(direction, stored)
+        let before: JSON = roster.object
+        let result: Value = try change(&roster)
+        guard roster.object != before else { return result }
+        if stored == nil {
+            _ = try await api.create(.configMaps, namespace: namespace, roster.object)
+        } else if roster.object["data"] == [:] {
+            _ = try await api.delete(
+                .configMaps, namespace: namespace, name: name, DeleteOptions(resourceVersion: before.resourceVersion))
+        } else {
+            _ = try await api.update(.configMaps, namespace: namespace, name: name, roster.object)
+        }
+        return result
+    }
+
+    private func withChannel<Value>(_ body: (GRPCChannel) async throws -> Value) async throws -> Value {
+        let channel: GRPCChannel = GRPCChannel(
+            target: .tcp(host: machine.address, port: ControlMachine.storePort, tls: storeTLS),
+            group: MultiThreadedEventLoopGroup.singleton)
+        do {
+            let value: Value = try await body(channel)
+            await channel.close()
+            return value
+        } catch {
+            await channel.close()
+            throw CommandFailure("the store on \(machine.name): \(error)")
+        }
+    }
+
+    /// Makes one call of etcd's API, such as `Cluster/MemberAdd`.
+    @discardableResult
+    func call(_ method: String, _ build: (inout ProtobufWriter) -> Void) async throws -> ProtobufReader {
+        var request: ProtobufWriter = ProtobufWriter()
+        build(&request)
+        return try await withChannel {
+            ProtobufReader(try await $0.unary("/etcdserverpb.\(method)", request.bytes, timeout: .seconds(20)))
+        }
+    }
+
+    /// The store's cluster ID and revision, as confirmed by a majority.
+    func position() async throws -> (cluster: UInt64, revision: Revision) {
+        var response: ProtobufReader = try await call("KV/Range") { $0.string(1, "/") }
+        var result: (cluster: UInt64, revision: Revision) = (0, .zero)
+        while try response.next() {
+            guard response.field == 1 else { continue }
+            var header: ProtobufReader = try response.message()
+            while try header.next() {
+                if header.field == 1 { result.cluster = try header.uint64() }
+                if header.field == 3 { result.revision = Revision(try header.int64()) }
+            }
+        }
+        return result
+    }
+
+    func members() async throws -> [Member] {
+        // etcd 3.4 lists its members without asking the majority.
+        _ = try await position()
+        var response: ProtobufReader = try await call("Cluster/MemberList") { $0.bool(1, true) }
+        var members: [Member] = []
+        while try response.next() {
+            guard response.field == 2 else { continue }
+            var (fields, member): (ProtobufReader, Member) = (try response.message(), Member())
+            while try fields.next() {
+                switch fields.field {
+                case 1: member.id = try fields.uint64()
+                case 2: member.name = try fields.string()
+                case 3: member.peerURL = try fields.string()
+                case 5: member.isLearner = try fields.bool()
+                default: break
+                }
+            }
+            members.append(member)
+        }
+        return members
+    }
+
+    /// The store's keys with every write that was acknowledged before the call. `file` is removed afterwards.
+    func snapshot(through file: String) async throws -> SnapshotContents {
+        let revision: Revision = try await position().revision
+        try await withChannel { channel in
+            let call = try await channel.serverStream("/etcdserverpb.Maintenance/Snapshot", [])
+            let partial: PartialFile = try PartialFile(file)
+            while let message = try await call.next() {
+                var reader: ProtobufReader = ProtobufReader(message)
+                while try reader.next() { if reader.field == 3 { try partial.append(try reader.byteArray()) } }
+            }
+            try partial.finish()
+        }
+        let contents: SnapshotContents = try SnapshotContents(path: file)
+        try Files.remove(file)
+        guard contents.revision >= revision else {
+            throw CommandFailure("the snapshot ends at revision \(contents.revision), the store at \(revision)")
+        }
+        return contents
+    }
+}
+
+extension PlaneClient.Member {
+    /// Nil if the member's URL is not that of a kubeadm machine.
+    var machine: ControlMachine? {
+        let host: Substring = peerURL.split(separator: "/").last?.dropLast(":2380".count) ?? ""
+        let machine: ControlMachine = ControlMachine(name: name, address: host.filter { !"[]".contains($0) })
+        return machine.peerURL == peerURL ? machine : nil
+    }
+}

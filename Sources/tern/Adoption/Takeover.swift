@@ -1,0 +1,128 @@
+// `tern adopt run` on one machine. All machines but the first stop their API servers; the first stops its own, imports
+// etcd's keys and starts a master alone; the others then join it. Each step finds out from files and from the cluster
+// whether it is done, so the command can be repeated. etcd's data directory is never opened.
+import API
+import Adoption
+import Objects
+import Operations
+import Worker
+
+struct Takeover {
+    let site: AdoptionSite
+    let check: AdoptionCheck
+
+    func run() async throws {
+        var record: AdoptionRecord
+        if let known = try site.record(), known.phase != .leavingKubeadm || site.kubeadm.hasParked {
+            record = known
+        } else {
+            record = try await check.run()
+            try site.enter(.leavingKubeadm, &record)
+        }
+        switch record.phase {
+        case .leavingKubeadm where record.isFirst: try await importKeys(&record)
+        case .leavingKubeadm: try await standBack(&record)
+        case .tern: break
+        case .leavingTern: try await Handback(site: site).cancel(&record)
+        case .returning: throw Refusal(["etcd may have newer data than the master: finish 'tern adopt revert' first"])
+        }
+        try await site.kubeadm.stop([.etcd], apiPort: record.apiPort)
+        try site.placeImport(record)
+        if record.isFirst {
+            try await site.startMaster(record, members: [record.own.entry])
+        } else {
+            try await join(record)
+        }
+        printLine("Tern serves the cluster on \(record.own.name). 'tern adopt revert' gives it back to kubeadm.")
+    }
+
+    /// Equal on machines whose masters would behave alike. It is made of nothing secret.
+    private func digest(_ record: AdoptionRecord) throws -> String {
+        let files: [String] = try ["ca.crt", "etcd/ca.crt", "front-proxy-ca.crt", "sa.pub"].map {
+            try Files.text("\(site.kubeadm.pki.path)/\($0)")
+        }
+        let keys: [String] = try KubeadmPKI.keys(record.encryptionFile).ring?.fingerprints.sorted() ?? []
+        let flags: [String] = record.flags.filter { !$0.hasPrefix("--bind-address=") }.sorted()
+        return String(FNV.hash((files + keys + flags + record.extraNames).joined(separator: "\n").utf8), radix: 16)
+    }
+
+    private func stopServers(_ record: AdoptionRecord) async throws {
+        try await site.kubeadm.stop([.scheduler, .controllerManager], apiPort: record.apiPort)
+        if Files.exists(site.kubeadm.manifest(.apiServer)) {
+            printLine("Stopping kube-apiserver on \(record.own.name).")
+        }
+        try await site.kubeadm.stop([.apiServer], apiPort: record.apiPort)
+    }
+
+    private func importKeys(_ record: inout AdoptionRecord) async throws {
+        if Files.exists(site.kubeadm.manifest(.apiServer)) {
+            try Files.removeTree(site.importedStore)
+            try await site.agree(.run, record, digest: try digest(record))
+        }
+        do {
+            try await requireOthersStopped(record)
+            try await stopServers(record)
+            let directory: String = "\(site.scratch)/store"
+            try await AdoptionCheck.imported(record, site).writeMasterStore(record.own, to: directory)
+            try site.kubeadm.requireStoppedAPIServer()
+            try Files.removeTree(site.importedStore)
+            try Files.moveDurably(directory, to: site.importedStore)
+        } catch {
+            printError("The import has failed, so kubeadm's control plane starts again: \(error)")
+            try await cancel(record)
+            throw error
+        }
+        try site.enter(.tern, &record)
+    }
+
+    /// The roster says that they have stopped. This notices a manifest that somebody has put back.
+    private func requireOthersStopped(_ record: AdoptionRecord) async throws {
+        for other in record.others {
+            do { _ = try await site.client(other, port: record.apiPort).plane() } catch { continue }
+            throw Refusal(["the API server on \(other.name) has started again"])
+        }
+    }
+
+    /// Stops this machine's API server, and waits until the first machine's master serves.
+    private func standBack(_ record: inout AdoptionRecord) async throws {
+        let first: PlaneClient = try site.client(record.first, port: record.apiPort)
+        if try await site.patience.wait(until: "\(record.first.name) answers", first.plane) == .kubernetes {
+            guard try await first.position().cluster == record.etcdCluster else {
+                throw Refusal(["the cluster was adopted and given back without this machine: run 'tern adopt revert'"])
+            }
+            try await site.agree(.run, record, digest: try digest(record))
+            try await stopServers(record)
+            try await site.announceStop(.run, record)
+        }
+        try await first.waitUntilReady(as: .tern, site.patience)
+        try await stopServers(record)
+        try site.enter(.tern, &record)
+    }
+
+    private func join(_ record: AdoptionRecord) async throws {
+        let first: PlaneClient = try site.client(record.first, port: record.apiPort)
+        let members: [PlaneClient.Member] = try await site.patience.wait(until: "\(record.first.name) adds this master")
+        {
+            guard try await first.plane() == .tern else {
+                throw Refusal(["\(record.first.name) has gone back to kubeadm: run 'tern adopt revert'"])
+            }
+            let members: [PlaneClient.Member] = try await first.members()
+            if members.contains(where: { $0.peerURL == record.own.peerURL }) { return members }
+            try site.stopMaster()
+            try site.setAside([site.store], before: "join")
+            try await first.call("Cluster/MemberAdd") { $0.strings(1, [record.own.peerURL]) }
+            return nil
+        }
+        let others: [ControlMachine] = members.compactMap(\.machine).filter { !$0.name.isEmpty && $0 != record.own }
+        try await site.startMaster(record, members: (others + [record.own]).map(\.entry))
+    }
+
+    /// Undoes a run that has started no master. A machine other than the first must have left the roster before.
+    func cancel(_ record: AdoptionRecord) async throws {
+        try Files.removeTree(site.importedStore)
+        try site.kubeadm.start(KubeadmComponent.allCases)
+        try await site.client(record.own, port: record.apiPort).waitUntilReady(as: .kubernetes, site.patience)
+        if record.isFirst { try await site.withdrawFirst(.run, record) }
+        try site.removeRecord()
+    }
+}
