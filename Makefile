@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade lint format flags sim chaos chaos-check bench fuzz twin
+.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade test-adopt lint format flags sim chaos chaos-check bench fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -72,6 +72,10 @@ test-compose: ## start the cluster of docker-compose.yml with an engine of its o
 
 test-upgrade: ## upgrade a cluster of the oldest supported build under load; compiles that build once
 	@sh Tests/Released/upgrade.sh
+
+test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: OPTIONS=--help
+	$(call program,tern)
+	@sh Tests/Adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
 
 lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff and mypy
 	@sh scripts/lint.sh

@@ -4,6 +4,7 @@
 #   packages.sh compile   for the compiler: `make build`, `make deb`, `make tarball`
 #   packages.sh build     both: `make up`
 #   packages.sh lint      for `make lint`
+#   packages.sh adopt     for `make test-adopt`
 #   packages.sh test      all of these, and the programs that tests run: `make test`
 set -eu
 fail() { echo "$*" >&2; exit 1; }
@@ -12,7 +13,7 @@ purpose=${1:-cluster}
 want=
 need() { PATH="$PATH:/usr/sbin:/sbin" command -v "$1" >/dev/null 2>&1 || want="$want $2"; }
 is() { for each in "$@"; do [ "$purpose" != "$each" ] || return 0; done; return 1; }
-if is cluster build test; then
+if is cluster build test adopt; then
   need containerd containerd; need ctr containerd; need runc runc; need conntrack conntrack; need ip iproute2
   need nsenter util-linux; need mount mount; need wget wget
   [ -e /usr/lib/cni/bridge ] || [ -e /opt/cni/bin/bridge ] || want="$want containernetworking-plugins"
@@ -21,7 +22,8 @@ if is cluster build test; then
   [ -e /etc/ssl/certs/ca-certificates.crt ] || want="$want ca-certificates"
   [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || want="$want busybox-static"
 fi
-if is build test; then need nft nftables; fi
+if is build test adopt; then need nft nftables; fi
+if is adopt; then need systemctl systemd; need curl curl; need openssl openssl; need /usr/bin/python3 python3; fi
 if is lint test; then need shellcheck shellcheck; fi
 if is test; then
   need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables

@@ -1,7 +1,9 @@
 #!/bin/sh
 # `make test-long`: all seeds of the simulations, and REPEAT runs of each test that waits for servers in its own process.
-# The simulations and the many processes at a time are the load under which a race shows.
+# The simulations and the many processes at a time are the load under which a race shows. Then the test of
+# `tern adopt`.
 set -eu
 cd "$(dirname "$0")/.."
 export TERN_TEST_LONG=1
-exec sh scripts/test.sh --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"
+sh scripts/test.sh --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"
+[ -n "${FILTER:-}" ] || sh Tests/Adopt/run.sh

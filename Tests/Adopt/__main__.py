@@ -1,0 +1,44 @@
+"""Adopts a cluster that kubeadm has made, kills its leader, changes things, and gives it back."""
+
+import argparse
+import signal
+import sys
+import time
+from pathlib import Path
+
+import kubeadm
+from machines import HERE, Lab
+from steps import STEPS, crowd
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--program", type=Path, default=HERE.parents[1] / ".build/release/tern")
+    parser.add_argument("--reference", required=True, help="folders with Kubernetes' programs: A:B")
+    parser.add_argument("--folder", type=Path, default=HERE.parents[1] / ".build/adopt", help="for the machines' files")
+    parser.add_argument("--machines", type=int, choices=[1, 3], default=3)
+    parser.add_argument("--keep", action="store_true", help="leave the machines running, for further steps")
+    parser.add_argument("steps", nargs="*", help=f"default: {' '.join(step.__name__ for step in STEPS)}; also: crowd")
+    options = parser.parse_args()
+    named = {step.__name__: step for step in [*STEPS, crowd]}
+    steps = [named[name] for name in options.steps] or STEPS
+    lab = Lab(options.folder.resolve(), options.machines)
+    sys.stdout.reconfigure(line_buffering=True)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    try:
+        if kubeadm.create in steps:
+            lab.end()
+            lab.boot(options.program, options.reference)
+        for step in steps:
+            began = time.monotonic()
+            step(lab)
+            print(f"ok {step.__doc__ or step.__name__} ({time.monotonic() - began:.0f} s)")
+    except BaseException:
+        print(f"failed; the machines' logs are in {lab.folder}/*/adopt.log and */var/log")
+        raise
+    finally:
+        if not options.keep:
+            lab.end()
+
+
+main()

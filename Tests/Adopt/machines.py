@@ -1,0 +1,274 @@
+"""Machines for kubeadm: namespaces with systemd and containerd, on a switch that has no way out.
+
+Containers see the machine's /usr, so one small image stands for all of Kubernetes' images.
+"""
+
+import hashlib
+import io
+import json
+import os
+import shutil
+import signal
+import subprocess
+import tarfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+PROGRAMS = [
+    "kubeadm",
+    "kubelet",
+    "kubectl",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kube-proxy",
+    "etcd",
+    "etcdctl",
+    "helm",
+    "coredns",
+]
+PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
+SECONDS_MAX = 900
+UNITS = {
+    **dict.fromkeys(["sysinit.target", "basic.target", "multi-user.target", "timers.target"], "[Unit]\n"),
+    "lab.target": "[Unit]\nWants=containerd.service cgroups.service\n",
+    # With cgroup v1, systemd empties each hierarchy that no unit uses.
+    "cgroups.service": "[Service]\nExecStart=/bin/sleep infinity\nDevicePolicy=closed\nCPUWeight=100\nIOWeight=100\n",
+    "service.d/log.conf": "[Service]\nStandardOutput=append:/var/log/%N.log\nStandardError=inherit\n",
+    "containerd.service": "[Service]\nType=notify\nExecStart=/usr/bin/containerd\nKillMode=process\nDelegate=yes\n",
+    "kubelet.service": """[Service]
+EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
+ExecStart=/usr/local/bin/kubelet --config=/var/lib/kubelet/config.yaml --kubeconfig=/etc/kubernetes/kubelet.conf \\
+  --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS
+Restart=always
+RestartSec=2
+""",
+}
+RUNTIME = """version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "lab.test/pause:1"
+restrict_oom_score_adj = true
+disable_apparmor = true
+cni.bin_dir = "/usr/lib/cni"
+containerd.runtimes.runc = {runtime_type = "io.containerd.runc.v2", base_runtime_spec = "/etc/containerd/spec.json"}
+"""
+
+
+def run(*words: object, stdin: str = "") -> str:
+    result = subprocess.run(list(map(str, words)), input=stdin, capture_output=True, text=True, timeout=SECONDS_MAX)
+    if result.returncode:
+        raise RuntimeError(f"{' '.join(map(str, words))}:\n{result.stdout[-3000:]}{result.stderr[-3000:]}")
+    return result.stdout
+
+
+def wait(condition: str, holds: Callable[[], object], seconds: int = 300) -> None:
+    deadline, problem = time.monotonic() + seconds, None
+    while time.monotonic() < deadline:
+        try:
+            if holds():
+                return
+        except (RuntimeError, OSError) as error:
+            problem = error
+        time.sleep(2)
+    raise RuntimeError(f"waited in vain until {condition}: {problem}")
+
+
+def archive(files: dict[str, bytes | str]) -> bytes:
+    """A text is the target of a link."""
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as tar:
+        for name, content in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.mode = 0o755
+            if isinstance(content, str):
+                entry.type, entry.linkname, content = tarfile.SYMTYPE, content, b""
+            entry.size = len(content)
+            tar.addfile(entry, io.BytesIO(content))
+    return buffer.getvalue()
+
+
+def images(names: list[str]) -> bytes:
+    layer = archive(
+        {
+            "busybox": Path("/bin/busybox").read_bytes(),
+            "etc/protocols": b"tcp 6\nudp 17\nsctp 132\n",
+            **{name: f"usr/{name}" for name in ["bin", "sbin", "lib", "lib64"]},
+        }
+    )
+    files: dict[str, bytes | str] = {"layer.tar": layer}
+    manifest = []
+    for index, (tags, entry) in enumerate(
+        [
+            (names, []),
+            (["lab.test/coredns:1"], ["coredns"]),
+            (["lab.test/pause:1"], ["/busybox", "sh", "-c", "trap exit TERM; /busybox sleep 999999 & wait"]),
+        ]
+    ):
+        files[f"{index}.json"] = json.dumps(
+            {
+                "architecture": "amd64",
+                "os": "linux",
+                "config": {"Env": [f"PATH={PATH}"], "Entrypoint": entry},
+                "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
+            }
+        ).encode()
+        manifest.append({"Config": f"{index}.json", "RepoTags": tags, "Layers": ["layer.tar"]})
+    return archive({**files, "manifest.json": json.dumps(manifest).encode()})
+
+
+def cgroup_roots() -> list[Path]:
+    mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
+    return [Path(each[1]) for each in mounts if each[2] == "cgroup" or each[1:3] == ["/sys/fs/cgroup", "cgroup2"]]
+
+
+class Machine:
+    def __init__(self, lab: "Lab", number: int) -> None:
+        self.lab, self.name, self.address = lab, f"cp{number}", f"10.77.0.1{number}"
+        self.folder, self.namespace = lab.folder / self.name, f"{lab.switch}-{number}"
+
+    def _first_process(self) -> str:
+        parent = (self.folder / "pid").read_text()
+        return Path(f"/proc/{parent}/task/{parent}/children").read_text().strip()
+
+    def command(self, *words: object) -> list[str]:
+        return [
+            "nsenter",
+            "-t",
+            self._first_process(),
+            "-n",
+            "-m",
+            "-p",
+            "-u",
+            "-i",
+            "-C",
+            "env",
+            "-i",
+            f"PATH={PATH}",
+            f"HOME={self.folder}",
+            "KUBECONFIG=/etc/kubernetes/admin.conf",
+            *map(str, words),
+        ]
+
+    def sh(self, script: str, stdin: str = "") -> str:
+        return run(*self.command("sh", "-ec", script), stdin=stdin)
+
+    def write(self, path: str, text: str) -> None:
+        self.sh(f"mkdir -p $(dirname {path}); cat >{path}", text)
+
+    def boot(self, mounted: set[str]) -> None:
+        run("ip", "netns", "add", self.namespace)
+        run(
+            "sh",
+            "-ec",
+            f"""
+            ip -n {self.lab.switch} link add {self.name} up master br0 type veth peer eth0 netns {self.namespace}
+            ip="ip -n {self.namespace}"; $ip address add {self.address}/24 dev eth0
+            $ip link set eth0 up; $ip link set lo up; $ip route add default via 10.77.0.1""",
+        )
+        spec = json.loads(run("ctr", "oci", "spec"))
+        spec["process"].pop("rlimits")
+        spec["mounts"] += [
+            {"destination": path, "source": path, "type": "bind", "options": ["rbind", "ro"]}
+            for path in sorted(mounted)
+        ]
+        packaged = {
+            path.name: path.read_text().replace("@BINDIR@", "/usr/local/bin")
+            for path in (HERE.parents[1] / "packaging/systemd").iterdir()
+        }
+        files = {f"lab/{name}": text for name, text in {**UNITS, **packaged}.items()} | {
+            "containerd/config.toml": RUNTIME,
+            "containerd/spec.json": json.dumps(spec),
+            "hostname": self.name,
+            "resolv.conf": "nameserver 10.77.0.1\n",
+            "machine-id": os.urandom(16).hex() + "\n",
+            "hosts": "127.0.0.1 localhost\n" + "".join(f"{each.address} api.test\n" for each in self.lab.machines),
+        }
+        for name, text in files.items():
+            (self.folder / "etc" / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / "etc" / name).write_text(text)
+        with (self.folder / "boot.log").open("w") as log:
+            process = subprocess.Popen(
+                [
+                    "nsenter",
+                    f"--net=/run/netns/{self.namespace}",
+                    "unshare",
+                    "-pmuiC",
+                    "--fork",
+                    "--kill-child",
+                    "--mount-proc",
+                    "sh",
+                    HERE / "boot.sh",
+                    self.name,
+                    self.folder,
+                    self.lab.folder,
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                preexec_fn=self._enter_cgroups,
+            )
+        (self.folder / "pid").write_text(str(process.pid))
+        wait(
+            f"{self.name} has booted",
+            lambda: Path(f"/proc/{self._first_process()}/comm").read_text() == "systemd\n"
+            and self.sh("systemctl is-active containerd"),
+            90,
+        )
+
+    def _enter_cgroups(self) -> None:
+        for root in cgroup_roots():
+            (root / self.namespace).mkdir(exist_ok=True)
+            for name in ["cpuset.cpus", "cpuset.mems"]:
+                if (root / name).exists():
+                    (root / self.namespace / name).write_text((root / name).read_text())
+            (root / self.namespace / "cgroup.procs").write_text("0")
+
+    def end(self) -> None:
+        if (self.folder / "pid").exists():
+            process = int((self.folder / "pid").read_text())
+            arguments = Path(f"/proc/{process}/cmdline")
+            if arguments.exists() and str(self.folder) in arguments.read_text():
+                os.kill(process, signal.SIGKILL)
+            (self.folder / "pid").unlink()
+        if Path("/run/netns", self.namespace).exists():
+            run("ip", "netns", "delete", self.namespace)
+        for group in (root / self.namespace for root in cgroup_roots()):
+            wait(
+                f"{group} is empty",
+                lambda group=group: not group.exists() or not run("find", group, "-depth", "-type", "d", "-delete"),
+                60,
+            )
+
+
+class Lab:
+    def __init__(self, folder: Path, count: int) -> None:
+        self.folder = folder
+        self.switch = "adopt-" + hashlib.sha256(bytes(folder)).hexdigest()[:6]
+        self.machines = [Machine(self, number + 1) for number in range(count)]
+
+    def boot(self, program: Path, reference: str) -> None:
+        if (self.folder / "bin/kubeadm").is_symlink():
+            shutil.rmtree(self.folder)
+        (self.folder / "bin").mkdir(parents=True)
+        found = {name: Path(shutil.which(name, path=reference) or f"no {name} in {reference}") for name in PROGRAMS}
+        for name, path in found.items():
+            (self.folder / "bin" / name).symlink_to(path.resolve(strict=True))
+        shutil.copy(program, self.folder / "bin/tern")
+        run(
+            "sh",
+            "-ec",
+            f"""ip netns add {self.switch}; ip -n {self.switch} link add br0 up type bridge
+            ip -n {self.switch} address add 10.77.0.1/24 dev br0""",
+        )
+        for machine in self.machines:
+            machine.boot({"/usr", *(str(path.resolve().parents[1]) for path in found.values())})
+
+    def end(self) -> None:
+        for machine in self.machines:
+            machine.end()
+        if Path("/run/netns", self.switch).exists():
+            run("ip", "netns", "delete", self.switch)

@@ -1,0 +1,106 @@
+"""What must hold while a control plane is swapped."""
+
+import base64
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import shop
+from machines import HERE, Lab, Machine
+
+# What a control plane changes by itself. A pattern must match `Kind namespace/name.path`.
+EXPECTED = "|".join(
+    [
+        r"Pod kube-system/(etcd|kube-apiserver|kube-controller-manager|kube-scheduler)-cp\d.*",
+        r"(Endpoints|EndpointSlice) default/kubernetes\..*",
+        r"(Endpoints|EndpointSlice) .*/last-change-trigger-time",
+        r"Endpoints kube-system/kube-dns\.subsets",  # the order of the ports
+        r"(Deployment|ReplicaSet) .*\.status\.terminatingReplicas",
+        r"Secret shop/old-token\.metadata\.labels",  # the day of its last use
+        r"ClusterRole /system:.*\.rules",
+        r"ClusterRoleBinding /kubeadm:.*\.(subjects|labels|annotations)",
+        r"ConfigMap kube-system/extension-apiserver-authentication\.data\.requestheader-uid-headers",
+        r"APIService /v1\.extra\.example\.com\.status\.conditions",
+        r"Namespace /kube-system\.metadata\.annotations",
+        # Changed by Tern, and changed back
+        r"((Deployment|ReplicaSet|Endpoints|EndpointSlice) .*|Namespace /kube-system)"
+        r"\.metadata\.(resourceVersion|managedFields)",
+        # Tern's own objects
+        r"ClusterRole(Binding)? /tern:[a-z-]+|StorageClass /local|ClusterTrustBundle /kubernetes\.io:.*",
+        r"ConfigMap kube-system/(network-policy\.cp\d|tern-control-plane|tern-adopt-(run|revert).*)",
+        r"APIService /v1beta1\.certificates\.k8s\.io",
+    ]
+)
+
+
+def require_plane(lab: Lab, is_tern: bool) -> None:
+    for machine in lab.machines:
+        version = machine.sh(f"kubectl --server https://{machine.address}:6443 get --raw /version")
+        assert ("+tern." in version) == is_tern, version
+
+
+def etcdctl(machine: Machine, words: str) -> str:
+    folder = "/etc/kubernetes/pki/etcd"
+    return machine.sh(
+        f"etcdctl --cacert {folder}/ca.crt --cert {folder}/peer.crt --key {folder}/peer.key "
+        f"--endpoints https://{machine.address}:2379 --command-timeout 60s {words}"
+    )
+
+
+def require_no_plain_text(lab: Lab) -> None:
+    for machine in lab.machines:
+        found = machine.sh("grep -rlsa -e correct-horse -e Y29ycmVjdC1ob3JzZQ /var/lib/tern /var/lib/etcd || true")
+        assert not found, f"plain text in {found}"
+
+
+@contextmanager
+def undisturbed(lab: Lab, keeps_writes: bool = True) -> Iterator[None]:
+    """No container restarts, no request to the Service fails, no write is lost, and the objects stay as they are."""
+    first = lab.machines[0]
+    objects, containers = shop.objects(first), shop.containers(lab)
+    user = json.loads(first.sh("kubectl config view --raw -o json"))["users"][0]["user"]
+    (lab.folder / "user.pem").write_bytes(b"".join(map(base64.b64decode, sorted(user.values()))))
+    traffic = subprocess.Popen(
+        [
+            "ip",
+            "netns",
+            "exec",
+            lab.switch,
+            sys.executable,
+            HERE / "traffic.py",
+            lab.folder / "user.pem",
+            first.folder / "etc/kubernetes/pki/ca.crt",
+            *(each.address for each in lab.machines),
+        ],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    )
+    try:
+        yield
+        for machine in lab.machines:
+            shop.use(machine)
+        now = shop.objects(first)
+    finally:
+        seen = json.loads(traffic.communicate()[0])
+    print(
+        f"  {len(seen['failures'])} of {seen['requests']} requests failed; "
+        f"{len(seen['written'])} writes, at most {seen['gap']:.1f} s apart"
+    )
+    for machine in lab.machines if keeps_writes else []:
+        stored = machine.sh(f"kubectl --server https://{machine.address}:6443 get leases -o name").replace("/", " ")
+        assert set(seen["written"]) <= set(stored.split()), f"{machine.name} lacks writes"
+    unexpected = []
+    for name in sorted(objects):
+        paths = shop.differences(objects[name], now.get(name))
+        # Another change explains a new resourceVersion.
+        causes = [path for path in paths if path not in [".metadata.resourceVersion", ".metadata.managedFields"]]
+        unexpected += [name + path for path in causes or paths if not re.fullmatch(EXPECTED, name + path)]
+    equal = sum(objects[name] == now.get(name) for name in objects)
+    print(f"  {equal} of {len(objects)} objects are equal; {len(containers)} containers")
+    assert not seen["failures"], seen["failures"]
+    assert shop.containers(lab) == containers, shop.containers(lab) ^ containers
+    assert not unexpected, "\n".join(unexpected)
+    require_no_plain_text(lab)

@@ -1,0 +1,69 @@
+"""traffic.py USER CA ADDRESS...: requests the Service's node port, and creates Leases, on each address in turn.
+
+When its input ends, it prints the requests' failures, the acknowledged Leases, and the longest time between two.
+"""
+
+import http.client
+import itertools
+import json
+import ssl
+import sys
+import threading
+import time
+
+user, authority, *addresses = sys.argv[1:]
+tls = ssl.create_default_context(cafile=authority)
+tls.load_cert_chain(user)
+seen = {"requests": 0, "failures": [], "written": [], "gap": 0}
+has_ended = threading.Event()
+
+
+def status(connection: http.client.HTTPConnection, *request: object) -> object:
+    try:
+        connection.request(*request)
+        return connection.getresponse().status
+    except (OSError, http.client.HTTPException) as error:
+        return error
+    finally:
+        connection.close()
+
+
+def read(address: str) -> None:
+    seen["requests"] += 1
+    if (answer := status(http.client.HTTPConnection(address, 30080, timeout=10), "GET", "/")) != 200:
+        seen["failures"].append(f"{time.strftime('%T')} {address}: {answer}")
+
+
+def write(address: str) -> None:
+    global last_write
+    name = f"write-{time.time_ns()}"
+    if (
+        status(
+            http.client.HTTPSConnection(address, 6443, timeout=10, context=tls),
+            "POST",
+            "/apis/coordination.k8s.io/v1/namespaces/default/leases",
+            json.dumps({"metadata": {"name": name}}),
+            {"content-type": "application/json"},
+        )
+        == 201
+    ):
+        seen["written"].append(name)
+        seen["gap"], last_write = max(seen["gap"], time.monotonic() - last_write), time.monotonic()
+
+
+def repeat(action: object) -> None:
+    for address in itertools.cycle(addresses):
+        if has_ended.wait(0.25):
+            return
+        action(address)
+
+
+last_write = time.monotonic()
+threads = [threading.Thread(target=repeat, args=[action]) for action in [read, write]]
+for thread in threads:
+    thread.start()
+sys.stdin.read()
+has_ended.set()
+for thread in threads:
+    thread.join()
+print(json.dumps(seen))
