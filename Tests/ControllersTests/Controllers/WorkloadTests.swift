@@ -138,6 +138,18 @@ struct DeploymentTests {
         #expect(stage.round().summaries == [])
     }
 
+    @Test func `a smaller surge leaves the sets of a stuck rollout as they are`() {
+        var stage = Stage(deployment: deployment(4))
+        for _ in 0..<4 { _ = stage.round() }
+        stage.deployment["spec", "template", "spec", "containers"] = [["name": "c", "image": "web:2"]]
+        for _ in 0..<4 { _ = stage.round(ready: false) }
+        let before = stage.sets
+        #expect(stage.replicas == ["web:1": 3, "web:2": 2])
+        stage.deployment["spec", "strategy", "rollingUpdate", "maxSurge"] = 0
+        _ = stage.round(ready: false)
+        #expect(stage.sets == before)
+    }
+
     @Test func `a deployment adopts a set with its template and makes no other one`() throws {
         var stage = Stage(deployment: deployment(2))
         for _ in 0..<4 { _ = stage.round() }

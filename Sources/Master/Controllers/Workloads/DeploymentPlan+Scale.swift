@@ -55,7 +55,9 @@ extension DeploymentPlan {
         // A set without an `original` is created in this round, and already has its initial size.
         if new?.original == nil { return }
         let newReplicas = new?.replicas ?? 0
-        if newReplicas != replicas && scaleNew(to: newReplicas > replicas ? replicas : newSetReplicas()) { return }
+        // A set that keeps its size keeps `max-replicas` too, which a later scaling takes for the old total.
+        let wanted: Int64 = newReplicas > replicas ? replicas : newSetReplicas()
+        if wanted != newReplicas && scaleNew(to: wanted) { return }
         if scaleDownOldSets() { return }
         if isComplete(statusCounts()) { pruneOldSets() }
     }
