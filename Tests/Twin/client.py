@@ -85,7 +85,7 @@ class Client:
         except (OSError, http.client.HTTPException) as error:
             self.connection.close()
             # Go's server hangs up on a request whose handler panics, and serves on.
-            if self.may_panic and method == "PATCH" and isinstance(error, http.client.RemoteDisconnected):
+            if self.may_panic and method in ("PATCH", "POST") and isinstance(error, http.client.RemoteDisconnected):
                 return Answer(500, {"kind": "Status", "message": "the server hung up"})
             raise
         warnings = tuple(_warning(line) for line in response.headers.get_all("warning") or [])
