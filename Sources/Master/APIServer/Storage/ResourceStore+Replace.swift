@@ -55,7 +55,7 @@ extension ResourceStore {
         decoder.problems = patchProblems + decoder.problems
         // As upstream does, sorts the keys of free-form fields (a ControllerRevision's `data`) that the patch changed.
         let sorted: JSON = decoder.sortingFreeForm(result, kind, unlessSameAs: stored)
-        return try decodePatched(sorted, kind, decoder, showing: type == .strategic ? patch : nil)
+        return try decodePatched(sorted, kind, decoder, showing: type == .strategic ? .some(patch) : .none)
     }
 
     private static func apply(
