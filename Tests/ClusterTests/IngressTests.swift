@@ -11,11 +11,10 @@ extension ClusterTests {
     @Test(.enabled(if: traefikProgram != nil, "needs Traefik; make test fetches it"))
     func `an ingress controller serves a site at its load balancer's address, also without a worker`() async throws {
         let cluster = try cluster()
-        try Files.write(try Self.traefikImage(), to: "\(cluster.folder)/traefik.tar")
-        try cluster.tern("image", "load", "traefik.tar")
+        try cluster.load(image: try Self.traefikImage(), as: "traefik.tar")
         try cluster.kubectl("apply", "-f", "\(TestCluster.clients)/ingress/controller.yaml")
         try cluster.kubectl("apply", "-f", "\(TestCluster.clients)/ingress/site.yaml")
-        try cluster.kubectl("rollout", "status", "-n", "ingress", "daemonset/traefik", "--timeout=60s")
+        try cluster.kubectl("rollout", "status", "-n", "ingress", "daemonset/traefik", "--timeout=110s")
 
         // The controller writes its own address into the Ingress.
         var address = ""
@@ -35,7 +34,7 @@ extension ClusterTests {
         #expect(try site("other.example", at: address).contains("404"))
 
         try cluster.kubectl("set", "image", "-n", "ingress", "deployment/site", "site=tern.local/web:2")
-        try cluster.kubectl("rollout", "status", "-n", "ingress", "deployment/site", "--timeout=60s")
+        try cluster.kubectl("rollout", "status", "-n", "ingress", "deployment/site", "--timeout=110s")
         try await cluster.eventually("the site answers with the new version") {
             try site("site.example", at: address).contains("version 2")
         }

@@ -17,8 +17,7 @@ extension ClusterTests {
     @Test(.enabled(if: PostgresImage.version != nil, "needs PostgreSQL; make test installs it"))
     func `PostgreSQL keeps every acknowledged row when its worker and the leading master are killed`() async throws {
         let cluster = try cluster()
-        try Files.write(try PostgresImage.archive(), to: "\(cluster.folder)/postgres.tar")
-        try cluster.tern("image", "load", "postgres.tar")
+        try cluster.load(image: try PostgresImage.archive(), as: "postgres.tar")
         let home = try await startDatabase()
         let other = home == "w1" ? "w2" : "w1"
         let overrides = #"{"spec":{"nodeName":"\#(other)","terminationGracePeriodSeconds":0}}"#

@@ -70,6 +70,14 @@ final class TestCluster: Sendable {
         try Subprocess.run(inFolder([binary] + words), environment: environment, timeoutSeconds: timeoutSeconds)
     }
 
+    /// Loads a large image into the workers. Each needs 10 s of a processor for Traefik, and gets a tenth of one while
+    /// all lanes of the tests run.
+    func load(image: [UInt8], as file: String) throws {
+        try Files.write(image, to: "\(folder)/\(file)")
+        try tern("image", "load", file, timeoutSeconds: 900)
+        try Files.remove("\(folder)/\(file)")
+    }
+
     /// kubectl, which must succeed.
     @discardableResult
     func kubectl(_ words: String...) throws -> String {
