@@ -17,7 +17,6 @@ EXPECTED = "|".join(
         r"Pod kube-system/(etcd|kube-apiserver|kube-controller-manager|kube-scheduler)-cp\d.*",
         r"(Endpoints|EndpointSlice) default/kubernetes\..*",
         r"(Endpoints|EndpointSlice) .*/last-change-trigger-time",
-        r"Endpoints kube-system/kube-dns\.subsets",  # the order of the ports
         r"(Deployment|ReplicaSet) .*\.status\.terminatingReplicas",
         r"Secret shop/old-token\.metadata\.labels",  # the day of its last use
         r"ClusterRole /system:.*\.rules",

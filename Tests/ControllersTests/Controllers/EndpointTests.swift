@@ -47,6 +47,18 @@ struct EndpointsTests {
                 == [])
     }
 
+    @Test func `Endpoints that differ only in their order are not written`() throws {
+        let ports: JSON = [["name": "a", "port": 53, "targetPort": 53], ["name": "b", "port": 80, "targetPort": 80]]
+        let (service, pods) = (service(["ports": ports]), [backend("a", "10.244.0.9"), backend("b", "10.244.0.2")])
+        var stored = try #require(endpoints(service, pods).created(.endpoints).first)
+        var subset = try #require(stored["subsets"]?[0])
+        for list in ["addresses", "ports"] { subset[list] = .array(subset[list]?.elements.reversed() ?? []) }
+        #expect(stored["subsets"] != [subset])
+        stored["subsets"] = [subset]
+        #expect(endpoints(service, pods, existing: stored) == [])
+        #expect(endpoints(service, [pods[0]], existing: stored).updated(.endpoints) != nil)
+    }
+
     @Test func `annotations of the Service are not taken over, those of the Endpoints stay`() throws {
         var annotated = service()
         annotated["metadata", "annotations"] = ["of": "the service"]

@@ -42,8 +42,17 @@ package enum EndpointsPlan {
         return [.update(.endpoints, object)]
     }
 
+    /// The order of subsets, addresses and ports does not count: Kubernetes' controller orders them by a hash, and what
+    /// it wrote stays in an adopted cluster.
     private static func areEquivalent(_ old: JSON?, _ new: JSON) -> Bool {
-        (old ?? []).withoutEmptyFields == new.withoutEmptyFields
+        func unordered(_ subsets: JSON) -> Set<[Set<JSON>]> {
+            Set(
+                subsets.elements.map { subset in
+                    [subset["addresses"], subset["notReadyAddresses"], subset["ports"]].map { Set($0?.elements ?? []) }
+                })
+        }
+        let (old, new): (JSON, JSON) = ((old ?? []).withoutEmptyFields, new.withoutEmptyFields)
+        return old == new || unordered(old) == unordered(new)
     }
 
     private static func makeEndpoints(
