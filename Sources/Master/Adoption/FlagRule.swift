@@ -1,4 +1,4 @@
-// What becomes of each flag of kubeadm's manifests. A flag that no rule names is refused, because the operator may rely
+// Rules for the flags of kubeadm's manifests. A flag that no rule names is refused, because the operator may rely
 // on its effect. No I/O.
 
 enum FlagRule: Hashable {

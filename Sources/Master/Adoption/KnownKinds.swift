@@ -20,7 +20,7 @@ package struct KnownKinds: Hashable, Sendable, Codable {
             }
             for field in definition.value["properties"]?.object ?? [:] {
                 let reference: String = (field.value["items"] ?? field.value)["$ref"]?.string ?? ""
-                types[definition.key, default: [:]][field.key] = String(reference.split(separator: "/").last ?? "")
+                types[definition.key, default: [:]][field.key] = String(reference.split(byte: "/").last ?? "")
             }
         }
     }

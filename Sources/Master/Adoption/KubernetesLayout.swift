@@ -32,8 +32,8 @@ enum KubernetesLayout {
 
     /// Splits the key of a custom resource, which is the same in both layouts; nil for a group without a dot.
     static func customResource(_ key: String) -> (group: String, plural: String)? {
-        let parts: [Substring] = key.dropFirst(root.count).split(separator: "/", maxSplits: 2)
-        guard key.hasPrefix(root), parts.count == 3, parts[0].contains(".") else { return nil }
+        let parts: [Substring] = key.dropFirst(root.count).split(byte: "/", maxSplits: 2)
+        guard key.hasPrefix(bytes: root), parts.count == 3, parts[0].contains(byte: ".") else { return nil }
         return (String(parts[0]), String(parts[1]))
     }
 

@@ -40,7 +40,7 @@ package struct StaticPod: Sendable {
         }
         let words: [JSON] = (containers[0]["command"]?.elements ?? []) + (containers[0]["args"]?.elements ?? [])
         command = words.map { $0.string ?? $0.text }
-        guard command.first?.split(separator: "/").last == component.rawValue[...] else {
+        guard command.first?.split(byte: "/").last == component.rawValue[...] else {
             throw AdoptionError("\(file) does not run \(component.rawValue)")
         }
         var flags: [Flag] = []
@@ -67,16 +67,16 @@ package struct StaticPod: Sendable {
     /// The machine's path for a path in the container; nil if no directory or file of the machine is mounted there.
     package func hostPath(_ path: String) -> String? {
         let mounts: [(JSON, [Substring])] = (container["volumeMounts"]?.elements ?? []).map {
-            ($0, ($0["mountPath"]?.string ?? "").split(separator: "/"))
+            ($0, ($0["mountPath"]?.string ?? "").split(byte: "/"))
         }
-        let parts: [Substring] = path.split(separator: "/")
-        guard path.hasPrefix("/"),
+        let parts: [Substring] = path.split(byte: "/")
+        guard path.hasPrefix(bytes: "/"),
             let (mount, root) = mounts.filter({ parts.starts(with: $0.1) }).max(by: { $0.1.count < $1.1.count }),
             let volume = pod["spec", "volumes"]?.elements.first(where: { $0["name"] == mount["name"] }),
             let source = volume["hostPath", "path"]?.string
         else { return nil }
-        let below: [Substring] = (mount["subPath"]?.string ?? "").split(separator: "/") + parts.dropFirst(root.count)
-        return "/" + (source.split(separator: "/") + below).joined(separator: "/")
+        let below: [Substring] = (mount["subPath"]?.string ?? "").split(byte: "/") + parts.dropFirst(root.count)
+        return "/" + (source.split(byte: "/") + below).joined(separator: "/")
     }
 
     /// The manifest with these values in place of the flags of the same names.

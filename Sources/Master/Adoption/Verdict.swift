@@ -1,4 +1,4 @@
-// What a check has found: the reasons that forbid a swap of the control plane, and what the operator should know.
+// The result of a check: the reasons that forbid a swap of the control plane, and notes for the operator.
 
 /// An error whose text is for the operator.
 package struct AdoptionError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -182,7 +182,7 @@ final class PlaneClient {
 extension PlaneClient.Member {
     /// Nil if the member's URL is not that of a kubeadm machine.
     var machine: ControlMachine? {
-        let host: Substring = peerURL.split(separator: "/").last?.dropLast(":2380".count) ?? ""
+        let host: Substring = peerURL.split(byte: "/").last?.dropLast(":2380".count) ?? ""
         let machine: ControlMachine = ControlMachine(name: name, address: host.filter { !"[]".contains($0) })
         return machine.peerURL == peerURL ? machine : nil
     }

@@ -75,10 +75,12 @@ struct Takeover {
         try site.enter(.tern, &record)
     }
 
-    /// The roster says that they have stopped. This notices a manifest that somebody has put back.
+    /// The roster says that they have stopped. This notices a manifest that somebody has put back: any status counts,
+    /// since a server that is starting refuses requests.
     private func requireOthersStopped(_ record: AdoptionRecord) async throws {
         for other in record.others {
-            do { _ = try await site.client(other, port: record.apiPort).plane() } catch { continue }
+            let client: PlaneClient = try site.client(other, port: record.apiPort)
+            do { _ = try await client.api.raw("GET", "/version") } catch { continue }
             throw Refusal(["the API server on \(other.name) has started again"])
         }
     }
