@@ -33,7 +33,7 @@ package enum IdentityLeases {
             lease["spec", "leaseDurationSeconds"] = .int(durationSeconds)
             lease["metadata", "labels", label] = .string(identity)
             lease["metadata", "labels", "kubernetes.io/hostname"] =
-                Names.labelValue(master).isEmpty ? .string(master) : nil
+                Names.labelValue(master).isEmpty ? JSON?.some(.string(master)) : JSON?.none
             changes.append(old == nil ? .create(lease) : .renew(lease))
         }
         let expired: [JSON] = others.filter { isOlder($0, than: $0["spec", "leaseDurationSeconds"]?.int ?? 0) }
