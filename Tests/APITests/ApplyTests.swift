@@ -75,6 +75,23 @@ struct ApplyTests {
         #expect(try apply(web([]), shared).object["spec", "replicas"] == 2)
     }
 
+    @Test func `an applied block goes if only empty keyed lists are left of it, unless it had no more before`() throws {
+        let empty: JSON = ["finalizers": []]
+        let cases: [(before: JSON, now: JSON, left: JSON?)] = [
+            (["name": "a", "finalizers": []], [:], nil), (["name": "a"], [:], [:]), ([:], empty, empty),
+            (["finalizers": ["a"]], [:], [:]),
+            (["name": "a", "finalizers": []], ["name": "a"], ["name": "a", "finalizers": []])
+        ]
+        for (before, now, left) in cases {
+            var config = web([["name": "c"]])
+            config["spec", "template", "metadata"] = before
+            let live = try rules.apply(config, to: nil, ManagedFields(), call("m"), force: false)
+            config["spec", "template", "metadata"] = now
+            let result = try rules.apply(config, to: live.object, live.managers, call("m"), force: false)
+            #expect(result.object["spec", "template", "metadata"] == left, "\(before.text), then \(now.text)")
+        }
+    }
+
     @Test func `an ordinary write takes what it changes and leaves the rest`() throws {
         let first = try apply(web([["name": "c", "image": "i"]], replicas: 2))
         var changed = first.object

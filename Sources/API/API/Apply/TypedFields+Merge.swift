@@ -68,11 +68,26 @@ extension TypedFields {
             JSONObject(uniqueMembers: kept.map { .init(key: FieldSet.payload(of: $0.step), value: $0.value) }))
     }
 
-    /// A named field counts as owned if any path below it is. A list goes with its last owned element.
+    /// Whether pruning leaves the child. A named field stays if an owned path is left at or below it, or if it has no
+    /// path to lose. An empty keyed list has no path, so a list goes with its last owned element, and so does a struct
+    /// that has only such lists left.
     private func isOwned(_ child: Child, _ owned: FieldSet) -> Bool {
-        guard child.isNamed else { return owned.isMember }
-        guard case .list(let elements) = child.shape.form, !child.value.elements.isEmpty else { return !owned.isEmpty }
-        return child.value.elements.contains { owned[step(of: $0, elements)]?.isMember == true }
+        func hasPath(_ child: Child) -> Bool {
+            guard child.isNamed else { return true }
+            if case .list = child.shape.form, case .array(let items) = child.value { return !items.isEmpty }
+            guard let below = children(child.value, child.shape), !below.isEmpty else { return true }
+            return below.contains(where: hasPath)
+        }
+        func keepsPath(_ child: Child, _ owned: FieldSet) -> Bool {
+            guard child.isNamed else { return owned.isMember }
+            guard !owned.isEmpty else { return false }
+            guard let below = children(child.value, child.shape) else { return true }
+            if below.contains(where: { keepsPath($0, owned[$0.step] ?? FieldSet()) }) { return true }
+            // A struct or a map that loses all its members is a path itself.
+            return child.value.object != nil
+                && below.allSatisfy { hasPath($0) && !($0.isNamed && owned[$0.step] != nil) }
+        }
+        return keepsPath(child, owned) || !hasPath(child)
     }
 }
 
