@@ -187,6 +187,16 @@ struct TwinFindingTests {
         }
     }
 
+    @Test func `a refused review warns about duplicate owners`() async throws {
+        try await withServer { server in
+            let owner: JSON = ["apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "a"]
+            let review: JSON = ["metadata": ["ownerReferences": [owner, owner]]]
+            let path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+            let answer = try server.curl("POST", path, body: review.text, more: ["-i"])
+            #expect(answer.status == 422 && answer.body.contains("duplicate UID(s) observed: a"))
+        }
+    }
+
     private func define(_ schema: JSON, on server: TestServer) throws -> (status: Int, body: JSON) {
         let version: JSON = ["name": "v1", "served": true, "storage": true, "schema": ["openAPIV3Schema": schema]]
         let spec: JSON = [

@@ -33,15 +33,18 @@ extension ResourceStore {
             }
             let (unique, duplicates) = OwnerReferences.unique(object, verb: "create")
             let (posted, notes) = try admitPosted(call, .create, unique, view)
-            guard
-                let answer = try policy.reviews.create(
+            let warnings: [String] = call.warnings + duplicates + notes.warnings
+            let answer: JSON?
+            do throws(StatusError) {
+                answer = try policy.reviews.create(
                     call.attributes, posted, parent: parent, reader: reader, now: call.consultation.now(now))
-            else {
-                throw Status.methodNotAllowed()
+            } catch {
+                var refusal: StatusError = error
+                refusal.warnings = warnings
+                throw refusal
             }
-            return .answer(
-                WriteOutcome(object: answer, warnings: call.warnings + duplicates + notes.warnings, isCreated: true),
-                notes.annotations)
+            guard let answer else { throw Status.methodNotAllowed() }
+            return .answer(WriteOutcome(object: answer, warnings: warnings, isCreated: true), notes.annotations)
         }
     }
 
