@@ -68,6 +68,7 @@ extension StoredKind {
         guard let old = write.old else { return }
         // Take the UID, timestamps, generation and other server-owned metadata from the stored object.
         Metadata.carryOver(&write.object, from: old)
+        Metadata.restore(&write.object, from: old, kind: write.kind.kind, subresource: subresource)
         if hasStatus {
             if subresource == "status" {
                 restoreAllButStatusAndMetadata(&write.object, old)
@@ -111,6 +112,9 @@ extension StoredKind {
         let isStrict = requiresQualifiedFinalizers(of: write.object)
         issues.add(
             Metadata.checkUpdate(write.object, old, isNamespaced: isNamespaced, requiresQualifiedFinalizers: isStrict))
+        if subresource.isEmpty {
+            Metadata.validatePrefixUpdate(write.object, old, kind: write.kind.kind, nameRule, &issues)
+        }
         checkUpdate(write.object, old, subresource: subresource, &issues)
         return issues.list
     }
