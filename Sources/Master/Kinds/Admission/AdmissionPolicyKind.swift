@@ -19,7 +19,10 @@ struct AdmissionPolicyKind: StoredKind {
     func check(_ object: JSON, _ issues: inout Issues) { check(object, skipsConditions: false, &issues) }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource == "status" { return Self.validateStatus(new["status"] ?? [:], &issues) }
+        if subresource == "status" {
+            Self.validateStatus(new["status"] ?? [:], &issues)
+            return ConditionValidation.checkUpdate(new, old, &issues)
+        }
         let areConditionsUnchanged = ["paramKind", "matchConditions"].allSatisfy { new["spec", $0] == old["spec", $0] }
         check(new, skipsConditions: areConditionsUnchanged, &issues)
     }
@@ -113,6 +116,5 @@ struct AdmissionPolicyKind: StoredKind {
             if warning[text: "warning"].isEmpty { issues.required(path[i]["warning"]) }
             if warning[text: "fieldRef"].trimmedSpace.isEmpty { issues.required(path[i]["fieldRef"]) }
         }
-        ConditionValidation.check(status[list: "conditions"], at: "status.conditions", &issues)
     }
 }

@@ -35,7 +35,7 @@ struct DisruptionBudgetKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         guard subresource == "status" else { return check(new, &issues) }
-        ConditionValidation.check(new["status"]?[list: "conditions"] ?? [], at: "status.conditions", &issues)
+        ConditionValidation.checkUpdate(new, old, &issues)
         for field in Self.statusCounters { issues.nonNegative(FieldPath("status")[field], new["status", field]) }
     }
 }
