@@ -37,6 +37,11 @@ struct PodKind: StoredKind {
             if write.object["status", "qosClass"] == nil {
                 write.object["status", "qosClass"] = old["status", "qosClass"]
             }
+            keepObservedGenerations(&write.object, old)
+            GatedFields.dropFromStatus(&write.object, old: old)
+            // The API server asks for `warnings` only for the object itself, and may prepare a write twice.
+            let warnings: [String] = PodStatusValidation.warnings(write.object).filter { !write.warnings.contains($0) }
+            write.warnings += warnings
         case "ephemeralcontainers":
             restoreSpec(&write.object, old, except: "ephemeralContainers")
         case "resize":
@@ -48,6 +53,26 @@ struct PodKind: StoredKind {
                 write.object["spec", "ephemeralContainers"] = old["spec", "ephemeralContainers"]
             }
         default: break
+        }
+    }
+
+    /// Keeps the `observedGeneration` of the status and of its conditions where a client omits it. Conditions of one
+    /// type are paired in their order.
+    private func keepObservedGenerations(_ pod: inout JSON, _ old: JSON) {
+        func keep(_ part: inout JSON, _ stored: JSON?) {
+            guard (part["observedGeneration"]?.int ?? 0) == 0, let generation = stored?["observedGeneration"] else {
+                return
+            }
+            part["observedGeneration"] = generation
+        }
+        let conditions: [JSON] = old["status", "conditions"]?.elements ?? []
+        var unpaired: [String: [JSON]] = Dictionary(grouping: conditions.reversed()) { $0[text: "type"] }
+        pod.modify("status") { (status: inout JSON) in
+            keep(&status, old["status"])
+            status.editElements("conditions") { (condition: inout JSON) in
+                let stored: JSON? = unpaired[condition[text: "type"]]?.popLast()
+                keep(&condition, stored)
+            }
         }
     }
 

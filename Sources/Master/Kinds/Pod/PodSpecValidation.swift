@@ -38,6 +38,10 @@ struct PodSpecValidation {
     private func validateResourceClaims(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<String> {
         var names = Set<String>()
         for (i, claim) in spec[list: "resourceClaims"].enumerated() {
+            if pod?.annotations[ComponentPod.mirror] != nil {
+                issues.forbidden(.root, "static pods do not support resource claims")
+                continue
+            }
             let name = claim[text: "name"]
             if name.isEmpty {
                 issues.required(path[i]["name"])

@@ -4,6 +4,12 @@ import API
 import Objects
 
 enum PodStatusValidation {
+    /// Each list of container statuses, and the spec's list of its containers: "" for ephemeral containers.
+    static let containerLists: [(statuses: String, containers: String)] = [
+        ("containerStatuses", "containers"), ("initContainerStatuses", "initContainers"),
+        ("ephemeralContainerStatuses", "")
+    ]
+
     static func check(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         PodUpdateValidation.validateAnnotationsUpdate(new, old, &issues)
         let path: FieldPath = "status"
@@ -12,18 +18,48 @@ enum PodStatusValidation {
         validateNominatedNodeName(status, old, at: path["nominatedNodeName"], &issues)
         issues.nonNegativeGeneration(path["observedGeneration"], status["observedGeneration"])
         issues.immutable(path["qosClass"], status["qosClass"], old["status", "qosClass"])
-        for (list, containers) in [
-            ("containerStatuses", "containers"), ("initContainerStatuses", "initContainers"),
-            ("ephemeralContainerStatuses", "")
-        ] {
+        for (list, containers) in containerLists {
             validateStateTransitions(status, old, list, containers, at: path[list], &issues)
         }
+        issues.addNewFaults(of: new, since: old, PodDeviceStatusValidation.validateClaims)
         validateAddresses(status[list: "podIPs"], old["status", "podIPs"], at: path["podIPs"], &issues)
         let hosts = status[list: "hostIPs"]
         if let first = hosts.first, first["ip"] != status["hostIP"] {
             issues.invalid(path["hostIPs"][0]["ip"], first["ip"], "must be equal to `hostIP`")
         }
         validateAddresses(hosts, old["status", "hostIPs"], at: path["hostIPs"], &issues)
+        issues.addNewFaults(of: new, since: old, validateUsers)
+        issues.addNewFaults(of: new, since: old, PodDeviceStatusValidation.validateHealth)
+    }
+
+    static func warnings(_ pod: JSON) -> [String] {
+        var warnings: [String] = []
+        for list in ["podIPs", "hostIPs"] {
+            for (index, address) in (pod["status", list]?.elements ?? []).enumerated() {
+                warnings += AddressRules.warnings(address[text: "ip"], at: FieldPath("status")[list][index]["ip"])
+            }
+        }
+        return warnings
+    }
+
+    /// Checks the IDs with which the containers were started.
+    private static func validateUsers(of pod: JSON, _ issues: inout Issues) {
+        for (list, _) in containerLists {
+            for (index, status) in (pod["status", list]?.elements ?? []).enumerated() {
+                guard let user = status["user", "linux"], !user.isNull else { continue }
+                let path: FieldPath = FieldPath("status")[list][index]["user.linux"]
+                if pod["spec", "os", "name"]?.string == "windows" {
+                    issues.forbidden(path, "cannot be set for a windows pod")
+                    continue
+                }
+                for field in ["uid", "gid"] {
+                    SecurityValidation.validateUserOrGroupID(user[field], at: path[field], &issues)
+                }
+                for (place, group) in user[list: "supplementalGroups"].enumerated() {
+                    SecurityValidation.validateUserOrGroupID(group, at: path["supplementalGroups"][place], &issues)
+                }
+            }
+        }
     }
 
     private static func validateConditions(_ list: [JSON], at path: FieldPath, _ issues: inout Issues) {

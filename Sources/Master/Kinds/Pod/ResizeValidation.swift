@@ -19,6 +19,11 @@ enum ResizeValidation {
         if QualityOfService.of(new["spec"]) != qosClass {
             issues.invalid("spec", .string(qosClass.rawValue), "Pod QOS Class may not change as a result of resizing")
         }
+        // A kubelet that can resize reports the resources of each running container.
+        let running: JSON? = old["status", "containerStatuses"]?.elements.first { $0["state"]?.has("running") == true }
+        if running?.has("resources") == false {
+            issues.forbidden("spec", "Pod running on node without support for resize")
+        }
         validatePodLevelResources(new["spec", "resources"], old["spec", "resources"], &issues)
         for list in ["initContainers", "containers"] {
             validateContainers(new["spec"]?[list: list] ?? [], old["spec"]?[list: list] ?? [], list, &issues)
@@ -55,7 +60,12 @@ enum ResizeValidation {
                 issues.forbidden(path[i]["resources"][list], "resource \(list) cannot be removed")
             }
             if immutableAmounts(newResources) != immutableAmounts(oldResources) {
-                issues.forbidden("spec", "only cpu and memory resources are mutable")
+                if list == "containers" {
+                    issues.forbidden("spec", "only cpu and memory resources are mutable")
+                } else {
+                    issues.forbidden(
+                        path[i], "only cpu and memory resources for init or sidecar containers are mutable")
+                }
             }
             let restartsOnResize = container[list: "resizePolicy"].contains {
                 $0["restartPolicy"] == "RestartContainer"

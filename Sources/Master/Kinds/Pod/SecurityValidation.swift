@@ -29,7 +29,7 @@ enum SecurityValidation {
         issues.oneOf(path["seLinuxChangePolicy"], context["seLinuxChangePolicy"], ["Recursive"])
     }
 
-    private static func validateUserOrGroupID(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+    static func validateUserOrGroupID(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
         guard let number = value?.int, number < 0 || number > idMax else { return }
         issues.invalid(path, .int(number), "must be between 0 and \(idMax), inclusive")
     }
