@@ -9,6 +9,7 @@ struct DeviceClaimValidation {
     static let configurationsMax = 32
     static let selectorsMax = 32
     static let subrequestsMax = 8
+    private static let resultsMax: Int = 32
     static let expressionBytesMax = 10 * 1024
     static let parameterBytesMax = 10 * 1024
 
@@ -101,19 +102,24 @@ struct DeviceClaimValidation {
         validateRequestReferences(constraint[list: "requests"], at: path["requests"], &issues)
         let setFields = ["matchAttribute", "distinctAttribute"].filter(constraint.has)
         guard let field = setFields.first else {
+            // Kubernetes' message ends like this although no field is set.
             let detail = "exactly one of \"matchAttribute\" or \"distinctAttribute\" is required"
-            return issues.required(path, detail)
+            return issues.required(path, detail + ", but multiple fields are set")
         }
         DeviceNames.validateAttributeName(constraint[text: field], requiresDomain: true, at: path[field], &issues)
     }
 
     private func validateRequestReferences(_ values: [JSON], at path: FieldPath, _ issues: inout Issues) {
-        for (i, value) in values.enumerated() { validateRequestReference(value.string ?? "", at: path[i], &issues) }
+        Self.validateEach(values, at: path, max: Self.requestsMax, &issues) { value, itemPath, issues in
+            validateRequestReference(value.string ?? "", at: itemPath, &issues)
+        }
         Self.validateUnique(values.map { $0.string ?? "" }, at: path, &issues)
     }
 
     private func validateRequestReference(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if requestNames.contains(name) { return }
+        let parts: [String] = name.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        for part in parts where parts.count <= 2 { issues.invalid(path, .string(part), Names.label(part)) }
         let detail =
             "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
         issues.invalid(path, .string(name), detail)
@@ -122,17 +128,18 @@ struct DeviceClaimValidation {
     /// Checks the devices that a scheduler has allocated to the claim. Kubelets pass their names on to drivers.
     func validateAllocation(_ allocation: JSON, at path: FieldPath, _ issues: inout Issues) {
         let devices: JSON = allocation["devices"] ?? [:]
-        for (index, result) in devices[list: "results"].enumerated() {
-            let (place, device) = (path["devices"]["results"][index], result[text: "device"])
+        let (results, configurations): ([JSON], [JSON]) = (devices[list: "results"], devices[list: "config"])
+        Self.validateEach(results, at: path["devices"]["results"], max: Self.resultsMax, &issues) {
+            result, place, issues in
             validateRequestReference(result[text: "request"], at: place["request"], &issues)
-            DriverNames.check(result[text: "driver"], at: place["driver"], &issues)
-            DeviceNames.validatePoolName(result[text: "pool"], at: place["pool"], &issues)
-            issues.invalid(place["device"], .string(device), Names.label(device))
+            DeviceNames.validateIdentity(of: result, at: place, &issues)
             ResourceSliceKind.validateBindingConditions(result, at: place, &issues)
         }
-        for (index, configuration) in devices[list: "config"].enumerated() {
-            let place: FieldPath = path["devices"]["config"][index]
+        // The classes and the claim each add their configurations.
+        Self.validateEach(configurations, at: path["devices"]["config"], max: 2 * Self.configurationsMax, &issues) {
+            configuration, place, issues in
             issues.requireOneOf(configuration, "source", ["FromClaim", "FromClass"], at: place)
+            validateRequestReferences(configuration[list: "requests"], at: place["requests"], &issues)
             Self.validateConfiguration(configuration, at: place, &issues)
         }
         if let selector = allocation["nodeSelector"] {
@@ -181,13 +188,16 @@ extension DeviceClaimValidation {
     static func validateConfiguration(_ configuration: JSON, at path: FieldPath, _ issues: inout Issues) {
         guard let opaque = configuration["opaque"], !opaque.isNull else { return issues.required(path["opaque"]) }
         DriverNames.check(opaque[text: "driver"], at: path["opaque"]["driver"], &issues)
-        let parametersPath = path["opaque"]["parameters"]
-        switch opaque["parameters"] {
-        case nil, .null?: issues.required(parametersPath)
-        case .object?:
-            let bytes = opaque["parameters"]?.text.utf8.count ?? 0
-            if bytes > parameterBytesMax { issues.tooLong(parametersPath, bytesMax: parameterBytesMax) }
-        default: issues.invalid(parametersPath, "<value omitted>", "must be a valid JSON object")
+        validateOpaqueValue(opaque["parameters"], at: path["opaque"]["parameters"], &issues)
+    }
+
+    /// Checks JSON that only a driver understands.
+    static func validateOpaqueValue(_ value: JSON?, at path: FieldPath, _ issues: inout Issues) {
+        guard let value, !value.isNull else { return issues.required(path) }
+        if value.text.utf8.count > parameterBytesMax {
+            issues.tooLong(path, bytesMax: parameterBytesMax)
+        } else if value.object == nil {
+            issues.invalid(path, "<value omitted>", "must be a valid JSON object")
         }
     }
 
@@ -249,6 +259,33 @@ enum DeviceNames {
             let detail = "a fully qualified name must be a domain and a name separated by a slash"
             issues.invalid(path, .string(name), detail)
         }
+    }
+
+    /// Checks the fields that name an allocated device, or a share of one.
+    static func validateIdentity(of device: JSON, at path: FieldPath, _ issues: inout Issues) {
+        DriverNames.check(device[text: "driver"], at: path["driver"], &issues)
+        validatePoolName(device[text: "pool"], at: path["pool"], &issues)
+        issues.invalid(path["device"], .string(device[text: "device"]), Names.label(device[text: "device"]))
+        if let id = device["shareID"]?.string { issues.invalid(path["shareID"], .string(id), uuidProblems(id)) }
+    }
+
+    private static func uuidProblems(_ text: String) -> [String] {
+        // A UUID may be written without dashes, with dashes, in braces, or as a URN.
+        let length: Int = text.utf8.count
+        guard [32, 36, 38, 45].contains(length) else { return ["error validating uid: invalid UUID length: \(length)"] }
+        let lowercase: String = text.lowercased()
+        var bytes: ArraySlice<UInt8> = ArraySlice(lowercase.utf8)
+        if length == 38 && text.hasPrefix("{") && text.hasSuffix("}") { bytes = bytes.dropFirst().dropLast() }
+        if length == 45 && lowercase.hasPrefix("urn:uuid:") { bytes = bytes.dropFirst(9) }
+        let groups: [ArraySlice<UInt8>] = bytes.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
+        let expected: [Int] = length == 32 ? [32] : [8, 4, 4, 4, 12]
+        guard groups.map(\.count) == expected, groups.joined().allSatisfy({ "0123456789abcdef".utf8.contains($0) })
+        else { return ["error validating uid: invalid UUID format"] }
+        if length == 36 && text == lowercase { return [] }
+        return [
+            "uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase "
+                + "hexadecimal characters"
+        ]
     }
 
     static func validatePoolName(_ name: String, at path: FieldPath, _ issues: inout Issues) {

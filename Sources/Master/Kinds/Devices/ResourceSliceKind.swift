@@ -9,15 +9,51 @@ struct ResourceSliceKind: StoredKind {
     var hasGeneration: Bool { true }
     var deleteReturnsObject: Bool { true }
     static let devicesMax = 128
+    /// The limit for a slice in which a device has taints or consumes counters.
+    private static let advancedDevicesMax: Int = 64
     static let counterSetsMax = 8
+    private static let countersMax: Int = 32
+    private static let counterUsesMax: Int = 2
+    private static let bindingConditionsMax: Int = 4
     static let attributesAndCapacitiesMax = 32
     static let taintsMax = 16
     static let attributeBytesMax: Int = 64
     private static let nodeSelectionFields = ["nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"]
 
-    func prepareNewObject(_ write: inout WriteRequest) { dateTaints(&write) }
+    func prepareNewObject(_ write: inout WriteRequest) {
+        dateTaints(&write)
+        dropGatedFields(&write.object, old: nil)
+    }
 
-    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) { dateTaints(&write) }
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        dateTaints(&write)
+        dropGatedFields(&write.object, old: old)
+    }
+
+    func warnings(_ write: WriteRequest) -> [String] {
+        guard let driver = write.object["spec", "driver"]?.string, driver != driver.lowercased() else { return [] }
+        return ["spec.driver: driver names should be lowercase; \(Go.quote(driver)) contains uppercase characters"]
+    }
+
+    /// Drops the fields whose feature gate is off by default in Kubernetes, unless the stored slice has them.
+    private func dropGatedFields(_ slice: inout JSON, old: JSON?) {
+        let lists: [String] = ["bools", "ints", "strings", "versions"]
+        func withLists(_ device: JSON) -> [String] {
+            (device["attributes"]?.object?.members ?? []).filter { lists.contains(where: $0.value.has) }.map(\.key)
+        }
+        let stored: [JSON] = old?["spec", "devices"]?.elements ?? []
+        let keepsMappings: Bool = stored.contains { $0.has("nodeAllocatableResourceMappings") }
+        let keepsLists: Bool = stored.contains { !withLists($0).isEmpty }
+        guard slice.has("spec") else { return }
+        slice.modify("spec") { (spec: inout JSON) in
+            spec.editElements("devices") { (device: inout JSON) in
+                if !keepsMappings { device["nodeAllocatableResourceMappings"] = JSON?.none }
+                for name in withLists(device) where !keepsLists {
+                    for list in lists { device["attributes", name, list] = JSON?.none }
+                }
+            }
+        }
+    }
 
     /// Gives each taint a `timeAdded`, from which tolerations count.
     private func dateTaints(_ write: inout WriteRequest) {
@@ -43,9 +79,11 @@ struct ResourceSliceKind: StoredKind {
         }
         let devices = spec[list: "devices"]
         let selectsNodesPerDevice = spec["perDeviceNodeSelection"] == true
-        DeviceClaimValidation.validateEach(devices, at: path["devices"], max: Self.devicesMax, &issues) {
-            item, itemPath, issues in
-            validateDevice(item, selectsNodesPerDevice: selectsNodesPerDevice, at: itemPath, &issues)
+        let isAdvanced: Bool = devices.contains { !$0[list: "taints"].isEmpty || !$0[list: "consumesCounters"].isEmpty }
+        let limit: Int = isAdvanced ? Self.advancedDevicesMax : Self.devicesMax
+        if devices.count > limit { issues.tooMany(path["devices"], count: devices.count, max: limit) }
+        for (index, device) in devices.enumerated() where devices.count <= Self.devicesMax {
+            validateDevice(device, selectsNodesPerDevice: selectsNodesPerDevice, at: path["devices"][index], &issues)
         }
         DeviceClaimValidation.validateUnique(devices.map { $0[text: "name"] }, at: path["devices"], &issues)
         let counters = spec[list: "sharedCounters"]
@@ -59,10 +97,18 @@ struct ResourceSliceKind: StoredKind {
 
     /// Checks a set of counters, or a device's use of one.
     private func validateCounters(_ set: JSON, named field: String, at path: FieldPath, _ issues: inout Issues) {
+        let name: String = set[text: field]
         // `invalid` adds one error per problem in the list, so none for a valid value.
-        issues.invalid(path[field], .string(set[text: field]), Names.label(set[text: field]))
+        if name.isEmpty {
+            issues.required(path[field])
+        } else {
+            issues.invalid(path[field], set[field], Names.label(name))
+        }
         let names: [String] = set["counters"]?.object?.keys ?? []
         if names.isEmpty { issues.required(path["counters"]) }
+        if names.count > Self.countersMax {
+            issues.tooMany(path["counters"], count: names.count, max: Self.countersMax)
+        }
         for name in names { issues.invalid(path["counters"], .string(name), Names.label(name)) }
     }
 
@@ -79,11 +125,16 @@ struct ResourceSliceKind: StoredKind {
 
     static func validateBindingConditions(_ device: JSON, at path: FieldPath, _ issues: inout Issues) {
         let fields: [String] = ["bindingConditions", "bindingFailureConditions"]
-        var seen: Set<JSON> = []
+        let awaited: Set<JSON> = Set(device[list: fields[0]])
         for (field, other) in zip(fields, fields.reversed()) {
-            for (index, type) in device[list: field].enumerated() {
-                issues.invalid(path[field][index], type, Names.qualifiedName(type.string ?? ""))
-                if !seen.insert(type).inserted { issues.duplicate(path[field][index], type) }
+            let types: [JSON] = device[list: field]
+            DeviceClaimValidation.validateEach(types, at: path[field], max: bindingConditionsMax, &issues) {
+                type, itemPath, issues in
+                issues.invalid(itemPath, type, Names.qualifiedName(type.string ?? ""))
+            }
+            DeviceClaimValidation.validateUnique(types.map { $0.string ?? "" }, at: path[field], &issues)
+            for (index, type) in types.enumerated() where field == fields[1] && awaited.contains(type) {
+                issues.invalid(path[field][index], type, "\(field) must not overlap with \(other)")
             }
             if device.has(other) && !device.has(field) {
                 issues.invalid(path[field], nil, "\(field) are required to use \(other)")
@@ -141,11 +192,19 @@ struct ResourceSliceKind: StoredKind {
             issues.invalid(path, .int(Int64(attributes.count + capacity.count)), detail)
         }
         for entry in capacity { DeviceNames.validateAttributeName(entry.key, at: path["capacity"], &issues) }
-        for entry in capacity where entry.value.has("requestPolicy") && device["allowMultipleAllocations"] != true {
-            issues.forbidden(path["capacity"].key(entry.key)["requestPolicy"], "allowMultipleAllocations must be true")
+        for entry in capacity where entry.value.has("requestPolicy") {
+            let policyPath: FieldPath = path["capacity"].key(entry.key)["requestPolicy"]
+            if device["allowMultipleAllocations"]?.bool == true {
+                RequestPolicyValidation.check(entry.value, at: policyPath, &issues)
+            } else {
+                issues.forbidden(policyPath, "allowMultipleAllocations must be true")
+            }
         }
         Self.validateBindingConditions(device, at: path, &issues)
         let uses: [JSON] = device[list: "consumesCounters"]
+        if uses.count > Self.counterUsesMax {
+            issues.tooMany(path["consumesCounters"], count: uses.count, max: Self.counterUsesMax)
+        }
         for (index, use) in uses.enumerated() {
             validateCounters(use, named: "counterSet", at: path["consumesCounters"][index], &issues)
         }
@@ -161,22 +220,40 @@ struct ResourceSliceKind: StoredKind {
             issues.invalid(itemPath["value"], taint["value"], Names.labelValue(taint[text: "value"]))
             issues.requireOneOf(taint, "effect", DeviceNames.effects, at: itemPath)
         }
-        let setFields = ["nodeName", "nodeSelector", "allNodes"].filter(device.has)
-        if !selectsNodesPerDevice && !setFields.isEmpty {
+        if selectsNodesPerDevice {
+            validateNodeSelection(ofDevice: device, at: path, &issues)
+        } else if ["nodeName", "nodeSelector", "allNodes"].contains(where: device.has) {
             let detail =
                 "`nodeName`, `nodeSelector` and `allNodes` can only be set if `perDeviceNodeSelection` is set to true "
                 + "in the ResourceSlice spec"
             issues.invalid(path, nil, detail)
-        } else if selectsNodesPerDevice && setFields.count != 1 {
-            let detail =
-                "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is "
-                + "set to true in the ResourceSlice spec"
-            if setFields.isEmpty { issues.required(path, detail) } else { issues.invalid(path, nil, detail) }
         }
     }
 
+    private func validateNodeSelection(ofDevice device: JSON, at path: FieldPath, _ issues: inout Issues) {
+        var setFields: [String] = []
+        if let name = device["nodeName"]?.string {
+            issues.invalid(
+                path["nodeName"], .string(name), name.isEmpty ? ["must not be empty"] : Names.dnsSubdomain(name))
+            if !name.isEmpty { setFields.append("`nodeName`") }
+        }
+        if let selector = device["nodeSelector"], !selector.isNull {
+            AffinityValidation.validateNodeSelector(selector, at: path["nodeSelector"], &issues)
+            setFields.append("`nodeSelector`")
+        }
+        if device["allNodes"]?.bool == true { setFields.append("`allNodes`") }
+        if device["allNodes"]?.bool == false {
+            issues.invalid(path["allNodes"], false, "must be either unset or set to true")
+        }
+        let detail: String =
+            "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is "
+            + "set to true in the ResourceSlice spec"
+        if setFields.isEmpty { issues.required(path, detail) }
+        if setFields.count > 1 { issues.invalid(path, .string("{\(setFields.joined(separator: ", "))}"), detail) }
+    }
+
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        check(new, &issues)
+        issues.addNewFaults(of: new, since: old, check)
         for field in ["driver", "nodeName"] {
             issues.immutable(FieldPath("spec")[field], new["spec", field], old["spec", field])
         }

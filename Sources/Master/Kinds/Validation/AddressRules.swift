@@ -25,6 +25,16 @@ enum AddressRules {
         return hasHostBits ? ["must not have bits set beyond the prefix length"] : []
     }
 
+    /// Kubernetes' error messages for an interface's address with its prefix length; empty if it is valid.
+    static func interfaceProblems(_ text: String) -> [String] {
+        let lenient: String = CIDR(text) == nil ? withoutLeadingZeros(text) : text
+        guard let range = CIDR(lenient), let address = IPAddress(lenient.prefix { $0 != "/" }) else {
+            return ["must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"]
+        }
+        let canonical: String = "\(address.description)/\(range.prefix)"
+        return canonical == text ? [] : ["must be in canonical form (\(Go.quote(canonical)))"]
+    }
+
     /// The warnings about a valid address in an unusual form.
     static func warnings(_ text: String, at path: FieldPath) -> [String] {
         guard let address = IPAddress(text), !address.isV4, address.description != text else { return [] }
