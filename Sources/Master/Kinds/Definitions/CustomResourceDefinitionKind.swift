@@ -44,19 +44,40 @@ package struct CustomResourceDefinitionKind: StoredKind {
         Self.validateNames(object["status", "acceptedNames"], "status.acceptedNames", &issues)
         Self.validateStoredVersions(object, &issues)
         Self.validateApprovalAnnotation(object, nil, &issues)
+        Self.validatePruning(of: object, &issues)
+    }
+
+    private static func validatePruning(of object: JSON, _ issues: inout Issues) {
         if object["spec", "preserveUnknownFields"] == true {
             let instead = "set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
             issues.invalid("spec.preserveUnknownFields", true, "cannot set to true, \(instead)")
         }
     }
 
+    /// The fields in which a stored definition may keep a fault. A fault in the structure of a schema is not among
+    /// them, because it would hide the faults of the schema's rules.
+    private static let toleratedFields: [String] = ["conversionReviewVersions", "deprecationWarning", "optionalOldSelf"]
+
+    private func validateSpecUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
+        issues.addNewFaults(of: new, since: old) { object, issues in
+            var check = DefinitionCheck(object, old: old, language)
+            check.validateSpec()
+            let isStored: Bool = object["spec"] == old["spec"]
+            issues.add(
+                check.issues.list.filter { (fault: FieldError) in
+                    let field: Substring = fault.field.split(separator: ".").last ?? ""
+                    return !isStored || Self.toleratedFields.contains { field.hasPrefix($0) }
+                })
+        }
+        issues.addNewFaults(of: new, since: old, Self.validatePruning)
+    }
+
     package func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         Self.validateNames(new["status", "acceptedNames"], "status.acceptedNames", &issues)
+        guard subresource.isEmpty else { return }
         // An unchanged spec is not validated again.
-        guard subresource.isEmpty, new["spec"] != old["spec"] else { return }
-        var check = DefinitionCheck(new, old: old, language)
-        check.validateSpec()
-        issues.add(check.issues.list)
+        guard new["spec"] != old["spec"] else { return Self.validateApprovalAnnotation(new, old, &issues) }
+        validateSpecUpdate(new, old, &issues)
         if Definition.hasCondition("Established", old) {
             issues.immutable("spec.scope", new["spec", "scope"], old["spec", "scope"])
             issues.immutable("spec.names.kind", new["spec", "names", "kind"], old["spec", "names", "kind"])

@@ -109,12 +109,19 @@ struct DefinitionCheck {
         }
         if text.isEmpty { issues.invalid(path, .string(text), "must not be an empty string") }
         if text.utf8.count > 256 { issues.invalid(path, .string(text), "must be <= 256 characters long") }
-        // Look for an ASCII control character.
-        if let index = text.unicodeScalars.firstIndex(where: { $0.value < 0x20 || $0.value == 0x7f }) {
+        if let index = text.unicodeScalars.firstIndex(where: { !Self.isPrintable($0) }) {
             let offset = text.utf8.distance(from: text.utf8.startIndex, to: index)
             issues.invalid(
                 path, .string(text),
                 "must only contain printable UTF-8 characters; non-printable character found at index \(offset)")
+        }
+    }
+
+    private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.properties.generalCategory {
+        case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator, .paragraphSeparator: false
+        case .spaceSeparator: scalar == " "
+        default: true
         }
     }
 
@@ -160,6 +167,12 @@ struct DefinitionCheck {
             }
         } else {
             issues.required(path["webhookClientConfig"], "required when strategy is set to Webhook")
+        }
+        var seen: Set<JSON> = []
+        for (index, version) in reviewVersions.enumerated() {
+            let isFirst: Bool = seen.insert(version).inserted
+            let problems: [String] = isFirst ? Names.dns1035Label(version.string ?? "") : ["duplicate version"]
+            issues.invalid(path["conversionReviewVersions"][index], version, problems)
         }
         if reviewVersions.isEmpty {
             issues.required(path["conversionReviewVersions"])

@@ -174,15 +174,22 @@ extension SchemaCheck {
                 issues.required(listTypePath, detail)
             }
         }
+        if listType == "map" && keys.isEmpty {
+            issues.required(path[keysName], "must not be empty if x-kubernetes-list-type is map")
+        }
+        if listType == "map" && node["items"] == nil {
+            issues.required(path["items"], "must have a schema if x-kubernetes-list-type is map")
+        }
+        if listType == "map", case .array = node["items"] {
+            issues.invalid(
+                path["items"], node["items"], "must only have a single schema if x-kubernetes-list-type is map")
+        }
         guard listType == "map" || listType == "set", let items = node["items"], case .object = items else { return }
         if items["nullable"] == true {
             issues.forbidden(
                 path["items"]["nullable"], "cannot be nullable when x-kubernetes-list-type is \(listType ?? "")")
         }
         guard listType == "map" else { return }
-        if keys.isEmpty {
-            issues.required(path[keysName], "must not be empty if x-kubernetes-list-type is map")
-        }
         guard items["type"] == "object" else {
             let detail = "must be object if parent array's x-kubernetes-list-type is map"
             return issues.invalid(path["items"]["type"], items["type"] ?? "", detail)
@@ -240,6 +247,9 @@ extension SchemaCheck {
                 issues.invalid(path["message"], .string(message), "must not contain line breaks")
             } else if message.isEmpty, hasLineBreak("rule") {
                 issues.required(path["message"], "message must be specified if rule contains line breaks")
+            }
+            if !text("messageExpression").isEmpty && isBlank("messageExpression") {
+                issues.required(path["messageExpression"], "messageExpression must be non-empty if specified")
             }
             if let reason = rule["reason"]?.string, !Self.reasons.contains(reason) {
                 issues.unsupported(path["reason"], .string(reason), Self.reasons)

@@ -83,6 +83,11 @@ struct RuleEstimate {
                     let message = "Invalid value: \(displayed): \(text) \(uncorrelatablePath)"
                     causes.append(StatusCause(reason: "FieldValueInvalid", message: message, field: "\(path).rule"))
                 }
+                if !rule.usesOldSelf, let isOptional = rule.json["optionalOldSelf"]?.bool {
+                    let message: String = "Invalid value: \(isOptional): may not be set if oldSelf is not used in rule"
+                    causes.append(
+                        StatusCause(reason: "FieldValueInvalid", message: message, field: "\(path).optionalOldSelf"))
+                }
             }
             guard let text = rule.json["messageExpression"]?.string, !text.isEmpty else { continue }
             if let message = rule.message {
