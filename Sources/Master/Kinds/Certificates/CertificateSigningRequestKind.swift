@@ -180,9 +180,22 @@ struct CertificateSigningRequestKind: StoredKind {
         let pem = String(decoding: Base64.bytes(newCertificate) ?? [], as: UTF8.self)
         if !oldCertificate.isEmpty {
             issues.forbidden("status.certificate", "updates may not modify existing certificate content")
-        } else if !pem.contains("-----BEGIN CERTIFICATE-----") {
-            issues.invalid(
-                "status.certificate", "<certificate data>", "must contain at least one CERTIFICATE PEM block")
+        } else if let problem = Self.problem(ofChain: pem) {
+            issues.invalid("status.certificate", "<certificate data>", problem)
         }
+    }
+
+    private static func problem(ofChain pem: String) -> String? {
+        let blocks: [PEMBlock] = PEMBlock.all(in: pem).filter { $0.bytes != nil }
+        for block in blocks {
+            if block.type != "CERTIFICATE" {
+                return "only CERTIFICATE PEM blocks are allowed, found \(Go.quote(block.type))"
+            }
+            if block.hasHeaders { return "no PEM block headers are permitted" }
+            if block.bytes?.isEmpty == true { return "found CERTIFICATE PEM block containing 0 certificates" }
+            // A certificate is a DER sequence. Its content is not parsed: a signer may use algorithms that Tern lacks.
+            if block.bytes?.first != 0x30 { return "x509: malformed certificate" }
+        }
+        return blocks.isEmpty ? "must contain at least one CERTIFICATE PEM block" : nil
     }
 }

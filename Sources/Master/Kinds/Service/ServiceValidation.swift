@@ -11,6 +11,7 @@ struct ServiceValidation {
     private static let sourceRangesAnnotation = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
     func check(_ issues: inout Issues) {
+        issues.addNewFaults(of: service, since: old, Self.validateTopologyAnnotations)
         if ServiceKind.needsClusterIP(service) && !ServiceKind.isHeadless(service)
             && (spec["ports"]?.elements ?? []).isEmpty
         {
@@ -42,6 +43,16 @@ struct ServiceValidation {
             }
         }
         check(&issues)
+    }
+
+    private static func validateTopologyAnnotations(of service: JSON, _ issues: inout Issues) {
+        let modeKey: String = "service.kubernetes.io/topology-mode"
+        let hintsKey: String = "service.kubernetes.io/topology-aware-hints"
+        guard let mode = service.annotations[modeKey], let hints = service.annotations[hintsKey], mode != hints else {
+            return
+        }
+        let path: FieldPath = FieldPath("metadata.annotations").key(modeKey)
+        issues.invalid(path, .string(mode), "must match annotations[\(hintsKey)] when both are specified")
     }
 
     private func validateTypeSpecificFields(_ issues: inout Issues) {

@@ -35,7 +35,7 @@ struct PersistentVolumeKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" { return }
-        check(new, &issues)
+        issues.addNewFaults(of: new, since: old, check)
         let spec = new["spec"] ?? [:]
         let oldSpec = old["spec"] ?? [:]
         if PersistentVolumeValidation.source(of: spec) != PersistentVolumeValidation.source(of: oldSpec) {

@@ -119,6 +119,10 @@ struct PersistentVolumeValidation {
             named["name"] = .string(name)
             StorageValidation.check(source, named, at: specPath, &issues)
         }
+        guard source == "glusterfs", let namespace = value["endpointsNamespace"]?.string else { return }
+        let emptyDetail: String = "if the endpointnamespace is set, it must be a valid namespace name"
+        let problems: [String] = namespace.isEmpty ? [emptyDetail] : Names.label(namespace)
+        issues.invalid(path["endpointsNamespace"], .string(namespace), problems)
     }
 
     private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
