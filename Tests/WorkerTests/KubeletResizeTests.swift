@@ -390,6 +390,16 @@ struct KubeletAdmissionTests {
         return (status?["reason"]?.string, status?["phase"]?.string, status?["message"]?.string)
     }
 
+    @Test func `a rejected pod has only the conditions of other writers`() {
+        var stage = NodeStage(milliCPU: 1000)
+        var wanted = pod("1100m", "64Mi")
+        let foreign: JSON = ["type": "example.com/a", "status": "True"]
+        wanted["status", "conditions"] = [["type": "PodScheduled", "status": "True"], foreign]
+        stage.pods.sync([wanted], now: stage.now)
+        stage.settle()
+        #expect(stage.statuses["u1"]?["conditions"] == [foreign])
+    }
+
     @Test func `a pod that is too large for the node fails at once`() {
         let found = refused { $0 = pod("1100m", "64Mi") }
         #expect(found.reason == "OutOfcpu")

@@ -269,6 +269,14 @@ package final class PodExecutor: Sendable {
     private func prepare(_ context: PodContext) async -> PodOutcome {
         if let refusal = await placementRefusal(context) { return .refused(refusal) }
         do {
+            if SandboxSettings.hasStrictGroups(context.pod["spec"] ?? .null),
+                try await !runtime.abilities().hasStrictGroups
+            {
+                return .refused(
+                    PodRefusal(
+                        reason: "SupplementalGroupsPolicyNotSupported",
+                        message: "SupplementalGroupsPolicy=Strict is not supported in this node"))
+            }
             // Write on a separate thread, because syncing the file blocks.
             try await TimedFileOperation.run("note", context.spec.fullName) { [records] in
                 try records.write(context.spec.uid, PodAllocation(context.pod))
@@ -280,14 +288,6 @@ package final class PodExecutor: Sendable {
             }
             let paths = try await context.sandbox == nil ? cgroupDriver.current() : cgroupPaths(of: context.sandbox)
             try await createCgroup(context, paths)
-            if SandboxSettings.hasStrictGroups(context.pod["spec"] ?? .null),
-                try await !runtime.abilities().hasStrictGroups
-            {
-                return .refused(
-                    PodRefusal(
-                        reason: "SupplementalGroupsPolicyNotSupported",
-                        message: "SupplementalGroupsPolicy=Strict is not supported in this node"))
-            }
             do { try await claims.prepare(context.pod) } catch {
                 return .claimsFailed(message: (error as? VolumeError)?.message ?? "\(error)")
             }
