@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade test-adopt lint format flags sim chaos chaos-check bench fuzz twin
+.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -11,17 +11,22 @@ KILLS ?= 30
 UPSTREAM ?=
 PREFIX ?= /usr/local
 DESTDIR ?=
-PROGRAM ?= .build/release/tern
+# Only from the command line: the environment often has a variable of this name.
+ARCH :=
+$(if $(filter-out arm64 $(if $(filter aarch64,$(shell uname -m)),,amd64),$(ARCH)),$(error ARCH=$(ARCH) cannot be built on this machine))
+is_cross := $(and $(filter arm64,$(ARCH)),$(filter-out aarch64,$(shell uname -m)))
+built := .build/$(if $(is_cross),arm64/)release/tern
+PROGRAM ?= $(built)
 # The commit that the program reports. A tree without git can name it: make TERN_BUILD="COMMIT SECONDS archive".
 export TERN_BUILD := $(shell sh scripts/stamp.sh)
 # Installs missing headers. Where that fails, the compiler may still find them in another place.
 headers = { sh scripts/packages.sh compile || echo "building without these packages"; }
 # Quiet but for errors; what does not build is not run.
-quietly = @$(headers) && mkdir -p .build && { sh scripts/build.sh release $(1) > .build/make.log 2>&1 \
+quietly = @$(headers) && mkdir -p .build && { sh $(if $(is_cross),packaging/arm64/build.sh,scripts/build.sh release) $(1) > .build/make.log 2>&1 \
 	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
 
 # Packages are made from the release program, unless PROGRAM names another one.
-program = $(if $(filter .build/release/tern,$(PROGRAM)),$(call quietly,--product $(1)))
+program = $(if $(filter $(built),$(PROGRAM)),$(call quietly,--product $(1)))
 run_tests = .build/release/ternPackageTests.xctest --testing-library swift-testing
 # The scripts read these from the environment, so that a filter may contain quotes.
 export FILTER REPEAT
@@ -42,12 +47,12 @@ build: ## build every program; installs missing headers
 install: ## install the built program with units and documents: PREFIX=/usr/local DESTDIR=
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' PROGRAM='$(PROGRAM)' sh packaging/install.sh
 
-deb: ## make a package for Debian and Ubuntu in .build/package
+deb: ## make a package for Debian and Ubuntu in .build/package: ARCH=arm64 cross-compiles
 	$(call program,tern)
 	$(call program,tern-store-sim)
 	@PROGRAM='$(PROGRAM)' sh packaging/deb.sh
 
-tarball: ## make an archive for /usr/local in .build/package
+tarball: ## make an archive for /usr/local in .build/package; takes ARCH too
 	$(call program,tern)
 	$(call program,tern-store-sim)
 	@PROGRAM='$(PROGRAM)' sh packaging/tarball.sh
@@ -76,6 +81,10 @@ test-upgrade: ## upgrade a cluster of the oldest supported build under load; com
 test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs root: OPTIONS=--help
 	$(call program,tern)
 	@sh Tests/Adopt/run.sh --program '$(PROGRAM)' $(OPTIONS)
+
+test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
+	$(call program,tern)
+	@sh Tests/Arm64/run.sh $(WHAT)
 
 lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff and mypy
 	@sh scripts/lint.sh

@@ -15,7 +15,6 @@ install -d -m 755 "$stage/etc/tern"
 
 # The oldest C library that has every function which the program calls.
 libc=$(grep -aoE 'GLIBC_2\.[0-9]+' "$program" | sort -uV | tail -n 1 | sed 's/GLIBC_//')
-architecture=$(dpkg --print-architecture)
 size=$(du -sk "$stage" | cut -f1)
 install -d -m 755 "$stage/DEBIAN"
 sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$size/" \

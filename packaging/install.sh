@@ -5,6 +5,8 @@ set -eu
 cd "$(dirname "$0")/.."
 prefix=${PREFIX:-/usr/local}
 program=${PROGRAM:-.build/release/tern}
+runnable=${RUNNABLE:-$program}   # for another processor, a script that emulates it
+scratch=${TERN_SCRATCH:-.build}
 fail() { echo "install: $*" >&2; exit 1; }
 case $prefix in /*) ;; *) fail "PREFIX must be an absolute path, not '$prefix'" ;; esac
 prefix=${prefix%/}
@@ -32,25 +34,26 @@ done
 zsh=$root/share/zsh/site-functions
 [ "$prefix" = /usr ] && zsh=$root/share/zsh/vendor-completions
 install -d "$root/share/bash-completion/completions" "$zsh" "$root/share/fish/vendor_completions.d"
-"$program" --generate-completion-script bash >"$root/share/bash-completion/completions/tern"
-"$program" --generate-completion-script zsh >"$zsh/_tern"
-"$program" --generate-completion-script fish >"$root/share/fish/vendor_completions.d/tern.fish"
+"$runnable" --generate-completion-script bash >"$root/share/bash-completion/completions/tern"
+"$runnable" --generate-completion-script zsh >"$zsh/_tern"
+"$runnable" --generate-completion-script fish >"$root/share/fish/vendor_completions.d/tern.fish"
 
 install -d "$root/share/man/man1"
-sh packaging/man.sh "$program" | gzip -9n >"$root/share/man/man1/tern.1.gz"
+sh packaging/man.sh "$runnable" | gzip -9n >"$root/share/man/man1/tern.1.gz"
 
 doc=$root/share/doc/tern
 install -d "$doc/examples"
 sh packaging/documents.sh "$doc"
 install -m 644 packaging/master.env packaging/worker.env "$doc/examples/"
 # Licences of the libraries that the program contains.
-for licence in .build/checkouts/*/LICENSE* .build/checkouts/*/NOTICE* /usr/share/doc/libsodium-dev/copyright; do
+sysroot=${TERN_SCRATCH:+$scratch/tools/sysroot}
+for licence in "$scratch"/checkouts/*/LICENSE* "$scratch"/checkouts/*/NOTICE* "$sysroot/usr/share/doc/libsodium-dev/copyright"; do
   [ -f "$licence" ] || continue
   library=$(basename "$(dirname "$licence")")
   install -d "$doc/licences/$library"
   install -m 644 "$licence" "$doc/licences/$library/"
 done
-sh packaging/sbom.sh "$root/bin/tern" "$program" >"$doc/tern.spdx.json"
+sh packaging/sbom.sh "$root/bin/tern" "$runnable" >"$doc/tern.spdx.json"
 install -d "$root/share/tern"
 cp -r packaging/monitoring "$root/share/tern/"
 # For the development cluster: `tern up`.

@@ -4,16 +4,23 @@
 set -eu
 cd "$(dirname "$0")/.."
 program=$1
-state=.build/workspace-state.json
+scratch=${TERN_SCRATCH:-.build}
+state=$scratch/workspace-state.json
 [ -f "$state" ] || { echo "sbom: $state is missing: run make build first" >&2; exit 1; }
 # $2: a copy that may be run, where the file $1 is on a file system that forbids it.
 version=$("${2:-$program}" --version | sed 's/^v//')
 sum=$(sha256sum <"$program" | cut -d' ' -f1)
 created=$(date -u -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}" +%Y-%m-%dT%H:%M:%SZ)
-swift=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9.]*\).*/\1/p' | head -n 1)
+if [ -e "$scratch/tools/swift-version" ]; then  # a build for arm64
+  swift=$(cat "$scratch/tools/swift-version")
+  sodium=$(sed -n 's/^Version: //p' "$scratch"/tools/sysroot/usr/lib/*/pkgconfig/libsodium.pc)
+else
+  swift=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9.]*\).*/\1/p' | head -n 1)
+  sodium=$(pkg-config --modversion libsodium)
+fi
 
 licence() { # LIBRARY
-  for file in ".build/checkouts/$1"/LICENSE*; do
+  for file in "$scratch/checkouts/$1"/LICENSE*; do
     if grep -q 'Apache License' "$file" 2>/dev/null; then echo Apache-2.0; return; fi
     if grep -q 'MIT License' "$file" 2>/dev/null; then echo MIT; return; fi
   done
@@ -38,7 +45,7 @@ END
 printf '  {"SPDXID": "SPDXRef-tern", "name": "tern", "versionInfo": "%s", "downloadLocation": "NOASSERTION", "filesAnalyzed": false, "checksums": [{"algorithm": "SHA256", "checksumValue": "%s"}], "licenseConcluded": "NOASSERTION", "licenseDeclared": "NOASSERTION", "copyrightText": "NOASSERTION"}' \
   "$version" "$sum"
 package swift-runtime "${swift:-unknown}" "https://github.com/swiftlang/swift" Apache-2.0
-package libsodium "$(pkg-config --modversion libsodium)" "https://github.com/jedisct1/libsodium" ISC
+package libsodium "$sodium" "https://github.com/jedisct1/libsodium" ISC
 echo "$libraries" | while read -r name from number; do package "$name" "$number" "$from" "$(licence "$name")"; done
 printf '\n ],\n "relationships": [\n'
 printf '  {"spdxElementId": "SPDXRef-DOCUMENT", "relationshipType": "DESCRIBES", "relatedSpdxElement": "SPDXRef-tern"}'

@@ -10,7 +10,7 @@ stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
 chmod 755 "$stage"
 DESTDIR=$stage PREFIX=/usr/local PROGRAM=$program sh packaging/install.sh
 mkdir -p "$output"
-file=$output/tern_${version}_$(uname -m).tar.gz
+file=$output/tern_${version}_$machine.tar.gz
 tar -C "$stage/usr/local" --owner=0 --group=0 --sort=name -czf "$file.part" .
 mv "$file.part" "$file"
 echo "$file"

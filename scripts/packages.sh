@@ -5,7 +5,9 @@
 #   packages.sh build     both: `make up`
 #   packages.sh lint      for `make lint`
 #   packages.sh adopt     for `make test-adopt`
-#   packages.sh test      all of these, and the programs that tests run: `make test`
+#   packages.sh emulate   for packages of another architecture: `make deb ARCH=arm64`
+#   packages.sh arm64     for `make test-arm64`
+#   packages.sh test      all but the last two, and the programs that tests run: `make test`
 set -eu
 fail() { echo "$*" >&2; exit 1; }
 purpose=${1:-cluster}
@@ -24,6 +26,11 @@ if is cluster build test adopt; then
 fi
 if is build test adopt; then need nft nftables; fi
 if is adopt; then need systemctl systemd; need curl curl; need openssl openssl; need /usr/bin/python3 python3; fi
+if is emulate arm64; then need qemu-aarch64 qemu-user; need aarch64-linux-gnu-strip binutils-aarch64-linux-gnu; fi
+if is arm64; then
+  need qemu-system-aarch64 qemu-system-arm; need modprobe kmod; need cpio cpio; need mkfs.ext4 e2fsprogs; need xz xz-utils
+  need etcdctl etcd-client; need curl curl; need ip iproute2
+fi
 if is lint test; then need shellcheck shellcheck; fi
 if is test; then
   need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables

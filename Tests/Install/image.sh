@@ -1,12 +1,13 @@
 #!/bin/sh
 # Writes an image archive to $1 as `docker save` would: example.com/hello:1 answers HTTP on port 8080 with its host's name.
 # IMAGE and START name another image, and the program with which it starts. ADD names a further program for /bin, which may
-# need the C library's loader but no library. FILES names files and folders that keep their paths.
+# need the C library's loader but no library. FILES names files and folders that keep their paths. BUSYBOX and
+# ARCHITECTURE make an image for another processor.
 set -eu
 image=${IMAGE:-example.com/hello:1} start=${START:-'["/bin/start"]'}
 stage=$(mktemp -d); trap 'rm -rf "$stage"' EXIT INT TERM
 mkdir -p "$stage/layer/bin"
-cp /bin/busybox "$stage/layer/bin/"
+cp "${BUSYBOX:-/bin/busybox}" "$stage/layer/bin/"
 if [ -n "${ADD:-}" ]; then
   cp "$ADD" "$stage/layer/bin/"
   [ ! -e /lib64/ld-linux-x86-64.so.2 ] || cp --parents /lib64/ld-linux-x86-64.so.2 "$stage/layer"
@@ -26,7 +27,7 @@ chmod 755 "$stage/layer/bin/start"
 tar -C "$stage/layer" --owner=0 --group=0 -cf "$stage/layer.tar" .
 digest=$(sha256sum <"$stage/layer.tar" | cut -d' ' -f1)
 cat >"$stage/config.json" <<JSON
-{"architecture": "$(dpkg --print-architecture)", "os": "linux", "config": {"Entrypoint": $start},
+{"architecture": "${ARCHITECTURE:-$(dpkg --print-architecture)}", "os": "linux", "config": {"Entrypoint": $start},
  "rootfs": {"type": "layers", "diff_ids": ["sha256:$digest"]}}
 JSON
 echo "[{\"Config\": \"config.json\", \"RepoTags\": [\"$image\"], \"Layers\": [\"layer.tar\"]}]" >"$stage/manifest.json"

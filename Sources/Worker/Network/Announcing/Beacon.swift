@@ -55,7 +55,7 @@ package struct Beacon: Hashable, Sendable {
 
     /// Encodes the beacon as a broadcast frame. `init(frame:)` describes the layout.
     package func frame(from source: LinkAddress, in election: Election = .loadBalancers) -> [UInt8] {
-        var payload =
+        var payload: [UInt8] =
             Array(election.rawValue.utf8) + [Self.formatBytes[range.lowerBound.family] ?? 0, isPreferred ? 1 : 0]
         payload += range.lowerBound.bytes + range.upperBound.bytes
         payload += [UInt8(entries.count >> 8), UInt8(entries.count & 0xff)]
