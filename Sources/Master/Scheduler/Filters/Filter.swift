@@ -110,12 +110,11 @@ package struct SchedulingCycle: Sendable {
 
     /// Returns the first refusal. `node` includes the node's pods; `node.view` has only the Node's own fields.
     private func runFilters(_ node: NodeState) -> Refusal? {
-        let refusal: Refusal? =
-            checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) ?? checkHostPorts(node)
-            ?? checkResources(node)
-            ?? volumes.refusal(of: node) ?? checkTopologySpread(node) ?? checkPodAffinity(node)
-            ?? devices?.refusal(of: node.view)
-        return refusal == nil && !pod.neededFeatures.isSubset(of: node.view.features) ? Refusal.features : refusal
+        if let refusal = checkUnschedulable(node) ?? checkTaints(node) ?? checkNodeAffinity(node) { return refusal }
+        if let refusal = checkHostPorts(node) ?? checkResources(node) ?? volumes.refusal(of: node) { return refusal }
+        if let refusal = checkTopologySpread(node) ?? checkPodAffinity(node) { return refusal }
+        if let refusal = devices?.refusal(of: node.view) { return refusal }
+        return pod.neededFeatures.isSubset(of: node.view.features) ? nil : Refusal.features
     }
 
     /// Checks only the pod's placement constraints: node selection, topology spread and pod affinity.
