@@ -14,6 +14,7 @@ struct MasterWorkerTests {
             try cluster.tern("up", "--master-workers", timeoutSeconds: 180)
             try await checkNodes(cluster)
             try await checkPods(cluster)
+            try checkDirectories(cluster)
         } catch { Issue.record("\(error)") }
         try cluster.remove()
     }
@@ -44,6 +45,15 @@ struct MasterWorkerTests {
             "get", "pods", "-l", "app=everywhere", "-o", "jsonpath={.items[*].status.containerStatuses[*].restartCount}"
         )
         #expect(restarts == "0 0 0 0 0")
+    }
+
+    /// Velero's node agent does not start without them.
+    private func checkDirectories(_ cluster: TestCluster) throws {
+        let pods = try cluster.json("pods", "-A", "--field-selector=spec.nodeName=m2")["items"]?.elements ?? []
+        let names = pods.map { $0.annotations["kubernetes.io/config.mirror"] ?? $0.uid }
+        let listing = try cluster.tern("host", "m2", "--", "ls", "/var/lib/kubelet/pods")
+        #expect(names.count > 4)
+        #expect(Set(names).subtracting(listing.split(separator: "\n").map(String.init)) == [])
     }
 
     private func places(_ cluster: TestCluster, _ app: String) throws -> [String] {

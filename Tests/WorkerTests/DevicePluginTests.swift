@@ -169,6 +169,7 @@ struct DevicePluginTests {
             try Files.makeDirectory(root + "/pods/broken")
             try Files.write("{", to: root + "/pods/broken/tern-devices.json")
             try second.restore(["broken", "one", "unknown"])
+            await #expect(throws: DevicePluginMissing.self) { try await second.access("c", of: "one") }
             try await bench.with(second, plugin) {
                 let shortage = DeviceShortage(resource: "example.com/card", wanted: 2, available: 1)
                 await #expect(throws: shortage) { try await second.assign(pod("two", cards: 2)) }

@@ -30,6 +30,8 @@ package final class DevicePlugins: Sendable {
         var ledger = DeviceLedger()
         /// The connected plugins, by resource name.
         var plugins: [String: Plugin] = [:]
+        /// The resources whose latest plugin requires `PreStartContainer`, even if it has disconnected.
+        var requiringPreStart: Set<String> = []
         /// An asynchronous lock that lets only one pod allocate at a time, so that no device is allocated twice.
         var isAllocating = false
         var lockWaiters: [CheckedContinuation<Void, Never>] = []
@@ -126,6 +128,8 @@ package final class DevicePlugins: Sendable {
         // If the table is full, the new plugin is the one to disconnect.
         let (old, isFull) = state.withLock { state -> (Plugin?, Bool) in
             guard state.plugins[resource] != nil || state.plugins.count < Self.pluginsMax else { return (plugin, true) }
+            state.requiringPreStart.remove(resource)
+            if plugin.options.requiresPreStart { state.requiringPreStart.insert(resource) }
             return (state.plugins.updateValue(plugin, forKey: resource), false)
         }
         if let old { Task { await self.disconnect(old) } }
@@ -293,12 +297,18 @@ package final class DevicePlugins: Sendable {
     }
 
     /// Returns the settings that a container needs for its devices. Calls `PreStartContainer` on plugins that require
-    /// it.
+    /// it. Throws if the container has to wait for a plugin.
     package func access(_ container: String, of uid: String) async throws -> DeviceAccess {
         let grants = state.withLock { $0.ledger.grants(uid)[container] ?? [] }
         var access = DeviceAccess()
         for grant in grants {
-            let plugin = state.withLock { $0.plugins[grant.resource] }
+            let (plugin, isUsable): (Plugin?, Bool) = state.withLock { state in
+                let plugin: Plugin? = state.plugins[grant.resource]
+                // After a reboot, the devices may not exist before their plugin has listed them.
+                let isListed: Bool = (state.ledger.counts[grant.resource]?.all ?? 0) > 0
+                return (plugin, isListed && (plugin != nil || !state.requiringPreStart.contains(grant.resource)))
+            }
+            guard isUsable else { throw DevicePluginMissing(resource: grant.resource) }
             if let plugin, plugin.options.requiresPreStart {
                 var request = ProtobufWriter()
                 request.strings(1, grant.ids)
@@ -333,6 +343,12 @@ package final class DevicePlugins: Sendable {
         }
         next?.resume()
     }
+}
+
+/// A container has to wait for the plugin of its devices.
+package struct DevicePluginMissing: Error, Equatable, CustomStringConvertible {
+    package var resource: String
+    package var description: String { "the device plugin for \(resource) is not running or offers no devices" }
 }
 
 extension DeviceAccess {

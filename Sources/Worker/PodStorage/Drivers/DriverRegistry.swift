@@ -93,6 +93,11 @@ package final class DriverRegistry: Sendable {
         do throws(FileError) {
             // Drivers' manifests mount these directories and expect them to exist.
             for path in ["/plugins", "/pods", "/plugins_registry"] { try Files.makeDirectory(root + path, mode: 0o750) }
+            // Velero's node agent exits unless each running pod of its node has a directory, which for the mirror pods
+            // of Tern's components has the component's name. The node may be a master too.
+            for name in ["kube-proxy", "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"] {
+                try Files.makeDirectory("\(root)/pods/\(name)", mode: 0o750)
+            }
         } catch {
             return logger.error("failed to create the plugin directories", metadata: ["error": "\(error)"])
         }
