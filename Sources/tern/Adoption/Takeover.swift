@@ -2,6 +2,7 @@
 // etcd's keys and starts a master alone; the others then join it. Each step finds out from files and from the cluster
 // whether it is done, so the command can be repeated. etcd's data directory is never opened.
 import API
+import APIClient
 import Adoption
 import Objects
 import Operations
