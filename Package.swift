@@ -40,11 +40,15 @@ func settings(_ name: String) -> [SwiftSetting] {
 /// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
 let stamp = (Context.environment["TERN_BUILD"] ?? "").filter { $0.isLetter || $0.isNumber || $0 == " " }
 
+/// In a build for another processor, SwiftPM names the folder of the shared runtime. This names the static one.
+let staticResources: [String] = Context.environment["TERN_STATIC_RESOURCES"].map { ["-resource-dir", $0] } ?? []
+
 /// The programs contain Swift's runtime, so they start on a machine without Swift.
-let staticRuntime: LinkerSetting = .unsafeFlags([
-    "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU",
-    "-lswiftSynchronization"
-])
+let staticRuntime: LinkerSetting = .unsafeFlags(
+    staticResources + [
+        "-static-stdlib", "-lCoreFoundation", "-l_FoundationCShims", "-l_FoundationCollections", "-l_FoundationICU",
+        "-lswiftSynchronization"
+    ])
 
 /// The functions that `chaos/CVirtual` replaces in the program `tern-sim`.
 let virtualized = [

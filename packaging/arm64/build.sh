@@ -9,6 +9,7 @@ sh packaging/arm64/toolchain.sh
 tools=$PWD/.build/arm64/tools
 as_root=; [ "$(id -u)" = 0 ] || as_root=--map-root-user
 export TERN_SCRATCH=.build/arm64 TERN_CLANG_TARGET="--target=aarch64-unknown-linux-gnu --sysroot=$tools/sysroot"
+export TERN_STATIC_RESOURCES="$tools/sysroot/usr/libexec/swift/lib/swift_static"
 # shellcheck disable=SC2016 # The inner shell expands these.
 exec unshare $as_root --mount sh -c 'mount --bind "$0/usr" /usr && PATH=/usr/libexec/swift/bin:/usr/bin exec "$@"' "$tools" \
   sh scripts/build.sh release --swift-sdks-path "$tools/sdks" --swift-sdk arm64 \
