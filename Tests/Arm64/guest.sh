@@ -23,7 +23,7 @@ ip route add default via 192.0.2.1
 
 step "the package, the master, its worker"
 dpkg -i /opt/tern.deb 2>/var/log/last || { cat /var/log/last; exit 1; }
-tern sim --steps 200
+tern sim --steps 200 >/var/log/last || { cat /var/log/last; exit 1; }
 tern init --worker >/var/log/last 2>&1 || { cat /var/log/last; exit 1; }
 eventually kubectl wait node/pi --for=condition=Ready --timeout=60s
 [ "$(kubectl get node pi -o 'jsonpath={.status.nodeInfo.architecture} {.metadata.labels.kubernetes\.io/arch}')" = "arm64 arm64" ]

@@ -36,14 +36,13 @@ ExecStart=/bin/sh -c 'sh /opt/guest.sh; echo "ended with $?"; systemctl poweroff
 StandardOutput=tty
 TTYPath=/dev/ttyAMA0
 UNIT
-  release=$(ls "$root/usr/lib/modules")
-  depmod -b "$root" "$release"
-  make_initrd
+  depmod -b "$root" "$(ls "$root/usr/lib/modules")"
   rm -rf "$fetched"
+  : >"$work/complete"
 }
 
 make_initrd() {
-  early=$work/early
+  early=$work/early release=$(ls "$root/usr/lib/modules")
   rm -rf "$early"; mkdir -p "$early/dev" "$early/root"
   cp "$root/usr/bin/busybox" "$early/"
   {
@@ -53,16 +52,16 @@ make_initrd() {
         xz -dcf "$module" >"$early/$(basename "$module" .xz)"
         echo "/busybox insmod /$(basename "$module" .xz)"
       done
-    echo '/busybox mount -t devtmpfs dev /dev; /busybox mount /dev/vda /root'
+    echo '/busybox mount -t devtmpfs dev /dev; /busybox mount -t ext4 /dev/vda /root'
     echo 'exec /busybox switch_root /root /usr/lib/systemd/systemd --unit=check.service'
   } >"$early/init"
   chmod 755 "$early/init"
-  (cd "$early" && find . | cpio --quiet -o -H newc) >"$work/initrd.part"
-  mv "$work/initrd.part" "$work/initrd"
+  (cd "$early" && find . | cpio --quiet -o -H newc) >"$work/initrd"
 }
 
 mkdir -p "$work"
-[ -e "$work/initrd" ] || { echo "making a Debian system, once"; make_root; }
+[ -e "$work/complete" ] || { echo "making a Debian system, once"; make_root; }
+make_initrd
 mkdir -p "$root/opt"
 cp "$1" "$root/opt/tern.deb"
 cp Tests/Arm64/guest.sh "$root/opt/"
