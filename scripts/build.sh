@@ -15,6 +15,7 @@ headers=$scratch/headers/$configuration.pch
 precompile_headers() {
   level=-O0
   [ "$configuration" = debug ] || level=-O2
+  # shellcheck disable=SC2086 # a list of flags
   set -- "${CC:-$toolchain/clang}" "$level" -std=c++17 -fPIC -fblocks ${TERN_CLANG_TARGET:-}
   # This trial does not notice system headers that an update of packages has changed; a real file's compilation does.
   "$@" -include-pch "$headers" -fsyntax-only -x c++ /dev/null 2>/dev/null \
