@@ -38,7 +38,7 @@ struct PodSpecValidation {
     private func validateResourceClaims(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) -> Set<String> {
         var names = Set<String>()
         for (i, claim) in spec[list: "resourceClaims"].enumerated() {
-            if pod?.annotations[ComponentPod.mirror] != nil {
+            if pod?["annotations", ComponentPod.mirror] != nil {
                 issues.forbidden(.root, "static pods do not support resource claims")
                 continue
             }
