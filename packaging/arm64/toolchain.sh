@@ -31,6 +31,8 @@ unpack "$fetched/wanted" "$tools"
 unpack "$fetched/target" "$tools/sysroot" --exclude='*/bin/*' --exclude='*/lib/swift/host' --exclude='*/liblldb*'
 # Swift's driver looks for its start-up code here.
 for kind in swift swift_static; do ln -sfn ../libexec/swift/lib/$kind "$tools/sysroot/usr/lib/$kind"; done
+# Debian lacks this library, which tests link but do not call. The linker takes an empty archive for it.
+echo '!<arch>' >"$tools/sysroot/usr/lib/swift/linux/lib_Testing_Foundation.a"
 
 sdk=$tools/sdks/arm64.artifactbundle
 mkdir -p "$sdk/arm64"
