@@ -84,7 +84,7 @@ test-adopt: ## adopt a kubeadm cluster of three machines and give it back; needs
 
 test-arm64: ## cross-compile, and test on emulated processors; needs root: WHAT="tests masters machine"
 	$(call program,tern)
-	@sh Tests/Arm64/run.sh $(WHAT)
+	@PROGRAM='$(PROGRAM)' sh Tests/Arm64/run.sh $(WHAT)
 
 lint: ## check the format of Swift, and shell and Python with ShellCheck, Ruff and mypy
 	@sh scripts/lint.sh

@@ -27,10 +27,12 @@ for part in "$@"; do
     tests)
       build ternPackageTests
       bundle=$(sh packaging/arm64/emulate.sh $built/ternPackageTests.xctest)
-      TERN_TEST_BUILD=$(dirname "$program") python3 scripts/runner "$bundle" .build/arm64/test ${FILTER:+--filter "$FILTER"} ;;
+      # The skipped test needs a server that makes a snapshot faster than its client reads it.
+      TERN_TEST_BUILD=$(dirname "$program") python3 scripts/runner "$bundle" .build/arm64/test \
+        --skip 'its buffer does not fit on the disk' ${FILTER:+--filter "$FILTER"} ;;
     masters)
       unshare --net sh -c 'ip link set lo up && exec "$@"' sh \
-        python3 -B Tests/Arm64/masters.py "${NATIVE:-$PWD/.build/release/tern}" "$program" ;;
+        python3 -B Tests/Arm64/masters.py "$(realpath "${PROGRAM:-.build/release/tern}")" "$program" ;;
     machine)
       build tern-store-sim
       sh Tests/Arm64/machine.sh "$(PROGRAM=$built/tern LEVEL=0 OUTPUT=.build/arm64/package sh packaging/deb.sh)" ;;
