@@ -31,7 +31,7 @@ ALIASES = [(CHOSEN["token volume"], "<token>"), (TIME, "<time>"), *(
         (r"\.\.\d{4}[\d_.]+", "<version>"), (r"\b10\.244\.\d+\.\d+", "<pod>"), (r"\b10\.89\.0\.[23]\d", "<node>"),
         (r"\b(w1|m3|stock)\b", "<name>"), (r"\b[0-9a-f]{64}\b", "<id>"), (r"\brun\d+\b", "<run>")])]
 HOLDINGS = """
-cd /var/lib/kubelet/pods; [ ! -e {uid}/volumes ] || find {uid}/volumes -mindepth 2 -maxdepth 2 -printf 'volume %p\\n'
+cd /var/lib/kubelet/pods; for each in {uid}/volumes/*/*; do [ ! -e "$each" ] || echo "volume $each"; done
 awk '/ .var.lib.*{uid}/ {{ print "mount", $2, $3 }}' /proc/mounts
 ls -d {uid} /var/log/pods/*{uid}/*/* /sys/fs/cgroup/memory/*/*/*{uid} /sys/fs/cgroup/*/*/*{uid} 2>/dev/null || true
 """
