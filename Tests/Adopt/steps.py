@@ -6,6 +6,7 @@ import random
 import re
 import signal
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,9 +15,15 @@ import shop
 from machines import Lab, Machine, wait
 from observe import etcdctl, require_plane, undisturbed
 
+# A command waits for the other machines, and they may have been killed first.
+KILL_SECONDS_MAX = 100
 
-def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0) -> str:
-    """Runs `tern adopt`. With `kill_at`, kills it `delay` seconds after its output matches."""
+
+def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0, may_wait: bool = False) -> str:
+    """Runs `tern adopt`. With `kill_at`, kills it `delay` seconds after its output matches.
+
+    With `may_wait`, it is also killed if its output has not matched in time.
+    """
     lines = []
     with (
         subprocess.Popen(
@@ -28,13 +35,20 @@ def adopt(machine: Machine, command: str, kill_at: str = "", delay: float = 0) -
         ) as process,
         (machine.folder / "adopt.log").open("a") as log,
     ):
+        late = threading.Timer(KILL_SECONDS_MAX, os.killpg, [process.pid, signal.SIGKILL])
+        if may_wait:
+            late.start()
         for line in process.stdout:
             lines.append(line)
             print(time.strftime("%T"), command, line, end="", file=log, flush=True)
             if kill_at and re.search(kill_at, "".join(lines), re.DOTALL):
+                late.cancel()
                 time.sleep(delay)
                 os.killpg(process.pid, signal.SIGKILL)
                 return "".join(lines)
+        late.cancel()
+    if may_wait and process.returncode == -signal.SIGKILL:
+        return "".join(lines)
     if process.returncode or kill_at:
         raise RuntimeError(f"tern adopt {command} on {machine.name}:\n{''.join(lines)}")
     return "".join(lines)
@@ -211,7 +225,7 @@ def kill_anywhere(lab: Lab) -> None:
             with ThreadPoolExecutor() as pool:
                 list(
                     pool.map(
-                        lambda each, delay, at=kill_at, goal=not is_tern: adopt(each, commands[goal], at, delay),
+                        lambda each, delay, at=kill_at, goal=not is_tern: adopt(each, commands[goal], at, delay, True),
                         lab.machines,
                         delays,
                     )
