@@ -245,6 +245,11 @@ def kill_anywhere(lab: Lab) -> None:
 def restore(lab: Lab) -> None:
     """`tern restore` makes a master from a snapshot of etcd"""
     first = lab.machines[0]
+    # A machine's name comes from its pods in the snapshot, which return some seconds after a `revert`.
+    wait(
+        "each machine has its pods",
+        lambda: len(kubeadm.get(first, "-n kube-system pods -l tier=control-plane")["items"]) == 4 * len(lab.machines),
+    )
     etcdctl(first, "snapshot save /var/tmp/etcd.db")
     command = "tern restore /var/tmp/etcd.db --kubeadm-pki /etc/kubernetes/pki"
     assert "manifests away" in first.sh(f"! {command} 2>&1")
