@@ -65,7 +65,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
             let isStored: Bool = object["spec"] == old["spec"]
             issues.add(
                 check.issues.list.filter { (fault: FieldError) in
-                    let field: Substring = fault.field.split(separator: ".").last ?? ""
+                    let field: Substring = fault.field.split(byte: ".").last ?? ""
                     return !isStored || Self.toleratedFields.contains { field.hasPrefix($0) }
                 })
         }

@@ -118,7 +118,7 @@ struct DeviceClaimValidation {
 
     private func validateRequestReference(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if requestNames.contains(name) { return }
-        let parts: [String] = name.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        let parts: [String] = name.split(byte: "/", omittingEmptySubsequences: false).map(String.init)
         for part in parts where parts.count <= 2 { issues.invalid(path, .string(part), Names.label(part)) }
         let detail =
             "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
@@ -291,7 +291,7 @@ enum DeviceNames {
     static func validatePoolName(_ name: String, at path: FieldPath, _ issues: inout Issues) {
         if name.isEmpty { return issues.required(path) }
         if name.utf8.count > poolBytesMax { issues.tooLong(path, bytesMax: poolBytesMax) }
-        for part in name.split(separator: "/", omittingEmptySubsequences: false).map(String.init) {
+        for part in name.split(byte: "/", omittingEmptySubsequences: false).map(String.init) {
             issues.invalid(path, .string(part), Names.dnsSubdomain(part))
         }
     }
