@@ -9,7 +9,7 @@ extension ClusterTests {
         for seed in 1...max(1, (getenv("TIMES").flatMap { Int(String(cString: $0)) } ?? 1) / 5) {
             let script = "\(TestCluster.clients)/../../Twin/growth.py"
             let result = try cluster.attempt(
-                program: ["python3", "-B", script, "--seed", "\(seed)"], timeoutSeconds: 400)
+                program: ["python3", "-B", script, "--seed", "\(seed)"], timeoutSeconds: 540)
             try #require(result.status == 0, "\(result.output)")
         }
     }

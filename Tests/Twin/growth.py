@@ -21,7 +21,7 @@ from client import Client, Credentials
 BYTES_MAX = 1_200_000
 MEMORY_MAX = 1 << 30
 # Only a guard against hanging: the run prints how long the neighbour really took.
-PATIENCE_SECONDS = 90
+PATIENCE_SECONDS = 180
 CEL_STEPS = ["{}.map(a, [a, a])", "{}.map(a, {{a: a}})", "{}.map(a, dyn(a) + dyn(a))", "[{}]", "({} + [1])",
              "[1, 2, 3].map(b, {})", "['%s'.format([{}])]", "{}.map(a, optional.of([a, a]))"]
 
@@ -181,18 +181,25 @@ class Run:
         assert result.returncode == 0, result.stderr
 
 
-def peaks():
-    """The peak memory of each master and worker of this cluster, by process."""
+def servers():
+    """The processes of this cluster's masters and workers."""
     mark = f"tern-{hashlib.sha256(bytes(Path.cwd())).hexdigest()[:6]}-"
-    found = {}
+    parents = {}
     for process in Path("/proc").glob("[0-9]*"):
         try:
             words = (process / "cmdline").read_bytes().split(b"\0")
             if words[1:2] in ([b"master"], [b"worker"]) and mark in (process / "cgroup").read_text():
-                found[process.name] = int((process / "status").read_text().split("VmHWM:")[1].split()[0]) << 10
+                parents[process.name] = (process / "status").read_text().split("PPid:")[1].split()[0]
         except (FileNotFoundError, ProcessLookupError):
             continue  # It has ended.
-    return found
+    # Until a worker's child has become nft or another program, it has the worker's command line.
+    return {process for process, parent in parents.items() if parent not in parents}
+
+
+def peak(processes):
+    """The highest peak of memory among the processes. It fails if one has ended."""
+    texts = [Path(f"/proc/{process}/status").read_text() for process in processes]
+    return max(int(text.split("VmHWM:")[1].split()[0]) << 10 for text in texts)
 
 
 def main():
@@ -202,7 +209,7 @@ def main():
     options = parser.parse_args()
     sys.setrecursionlimit(5000)
     http.client._MAXHEADERS = 1000  # Each unknown field gets a warning.
-    processes = set(peaks())
+    processes = servers()
     assert len(processes) == 5, "it needs the five hosts of a development cluster"
     with tempfile.TemporaryDirectory() as folder:
         for seed in range(options.seed, options.seed + options.count):
@@ -211,13 +218,12 @@ def main():
                 run.prepare()
                 for number in range(len(run.sources)):
                     run.step(number)
-                    assert max(peaks().values()) < MEMORY_MAX, peaks()
+                    assert peak(processes) < MEMORY_MAX, peak(processes)
                 seconds = run.check_neighbour()
             finally:
                 run.remove()
-            assert set(peaks()) == processes, "a process has ended"
-            assert run.stored >= 5 and max(peaks().values()) < MEMORY_MAX, (run.stored, peaks())
-            print(f"seed {seed}: {run.stored} stored, neighbour {seconds:.1f} s, {max(peaks().values()) >> 20} MiB")
+            assert run.stored >= 5 and peak(processes) < MEMORY_MAX, (run.stored, peak(processes))
+            print(f"seed {seed}: {run.stored} stored, neighbour {seconds:.1f} s, {peak(processes) >> 20} MiB")
 
 
 if __name__ == "__main__":

@@ -44,7 +44,10 @@ def failed(verdicts: list[Verdict]) -> list[str]:
     failures = [verdict for verdict in verdicts if verdict.outcome is Outcome.FAILED]
     lines = ["", "Failed:"] if failures else []
     for verdict in failures:
-        reasons = "\n".join(verdict.reasons).splitlines()[:REASON_LINES_MAX]
+        reasons = "\n".join(verdict.reasons).splitlines()
+        # A program that a test has run says last why it failed.
+        if len(reasons) > 2 * REASON_LINES_MAX:
+            reasons[REASON_LINES_MAX:-REASON_LINES_MAX] = ["..."]
         lines += [f"✘ {verdict.title}", *(f"    {line[:LINE_CHARACTERS_MAX]}" for line in reasons)]
     return lines
 
