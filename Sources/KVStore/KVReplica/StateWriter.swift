@@ -1,4 +1,4 @@
-// Writes the applied state to `state.sqlite` in batches, on its own thread. Every few seconds a checkpoint syncs the
+// Writes the applied state to `state.sqlite` in batches, on its own thread. From time to time a checkpoint syncs the
 // database; only then may earlier log entries be deleted.
 import Glibc
 import KVCore
@@ -84,11 +84,13 @@ final class StateWriter: @unchecked Sendable {
     }
 
     /// Whether the checkpoint interval has passed or the log has grown too much. Growth is measured since the last
-    /// checkpoint, so that a log that stays large does not trigger a checkpoint each time.
+    /// checkpoint, so that a log that stays large does not trigger a checkpoint each time. A checkpoint writes every
+    /// changed page once more, so a store with hardly any writes waits twelve intervals.
     private func isCheckpointDue(_ now: Int64, _ logBytes: Int) -> Bool {
         logBytesAtCheckpoint = min(logBytesAtCheckpoint, logBytes)
-        return now - lastCheckpoint >= checkpointMilliseconds
-            || logBytes - logBytesAtCheckpoint >= Self.logGrowthBytesMax
+        let growth: Int = logBytes - logBytesAtCheckpoint
+        let isQuiet: Bool = growth < Self.logGrowthBytesMax / 256
+        return now - lastCheckpoint >= checkpointMilliseconds * (isQuiet ? 12 : 1) || growth >= Self.logGrowthBytesMax
     }
 
     private func isBatchDue(_ now: Int64, _ core: borrowing ReplicaCore) -> Bool {
