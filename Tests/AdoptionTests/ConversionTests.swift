@@ -44,6 +44,19 @@ import Testing
         #expect(refusals.count == 1 && refusals[0].contains(key))
     }
 
+    @Test(arguments: [("kube-scheduler", 1), ("operator", 180)])
+    func `Kubernetes' components do not wait for the master's Leases`(name: String, seconds: Int64) throws {
+        let store: ImportedStore = try imported([
+            (
+                "/registry/leases/kube-system/\(name)",
+                LeaderLease.renewed(nil, name: name, holder: "m1", now: 0).serialized()
+            )
+        ])
+        let back: ExportedStore = try exported(store, Samples.known(["Lease": ["spec"]]), from: nil, to: nil)
+        let record = try #require(back.records.first { $0.key == Key("/registry/leases/kube-system/\(name)") })
+        #expect(try JSON.parse(record.value)["spec", "leaseDurationSeconds"]?.int == seconds)
+    }
+
     @Test func `an empty etcd is refused`() throws {
         #expect(ImportedStore(etcd: OrderedTree(), keys: try KubernetesKeys(nil)).verdict.refusals.count == 1)
     }

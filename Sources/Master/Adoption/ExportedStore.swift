@@ -13,6 +13,9 @@ package struct ExportedStore: Sendable {
         "tern:cluster-admins", "tern:worker-proxier", "tern:policy-reader", "tern:kubelet-client",
         "tern:aggregated-garbage", "tern:aggregated-namespaces", "tern:aggregated-metrics"
     ]
+    private static let leaderLeases: Set<String> = [
+        "kube-controller-manager", "kube-scheduler", "cloud-controller-manager"
+    ]
 
     package private(set) var records: [KeyValue] = []
     package private(set) var verdict: Verdict = Verdict()
@@ -43,6 +46,12 @@ package struct ExportedStore: Sendable {
         object["metadata", "resourceVersion"] = nil
         if entry.resource == .namespaces, object.annotations[Self.administratorsAnnotation] != nil {
             object["metadata", "annotations", Self.administratorsAnnotation] = nil
+        }
+        if entry.resource == .leases, object.namespace == "kube-system", Self.leaderLeases.contains(object.name),
+            object["spec", "leaseDurationSeconds"]?.int == LeaderLease.durationSeconds
+        {
+            // Kubernetes' components would wait so long for the master to renew it.
+            object["spec", "leaseDurationSeconds"] = 1
         }
         record.value = try keys.sealed(object.serialized(), at: record.key, ternKey: original.key)
         guard record.isEncrypted || !original.isEncrypted else {

@@ -4,8 +4,9 @@
 
 /// Keeps a Lease in `kube-system` up to date between `run` and cancellation.
 package struct LeaderLease: Sendable {
+    /// The Lease is read this often, and written only if it has another holder or a third of its duration is over.
     package static let renewSeconds = 5
-    package static let durationSeconds: Int64 = 15
+    package static let durationSeconds: Int64 = 180
     private let name: String
     private let holder: String
     private let now: @Sendable () -> Int64
@@ -53,6 +54,12 @@ package struct LeaderLease: Sendable {
             } catch {
                 guard error.isNotFound else { throw error }
                 old = nil
+            }
+            if let old, old["spec", "holderIdentity"]?.string == holder,
+                let renewed = old["spec", "renewTime"]?.string.flatMap(Timestamp.parse),
+                abs(Double(now()) / 1000 - renewed) < Double(Self.durationSeconds / 3)
+            {
+                return
             }
             let new = Self.renewed(old, name: name, holder: holder, now: now())
             if old == nil {
