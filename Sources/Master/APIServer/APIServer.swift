@@ -101,6 +101,7 @@ package final class APIServer: HTTPService {
     /// Labels the Secrets of legacy service-account tokens with the day of their last use.
     let secretUsage = SecretUsageRecorder()
     let renewalBatcher: LeaseRenewalBatcher
+    let writePlacement: WritePlacement
     let slowRequests: SlowRequests
     let logger: Logger
     let health: HealthChecks
@@ -147,6 +148,7 @@ package final class APIServer: HTTPService {
         flowControl = configuration.isFair ? FlowControl(seats: seats) : nil
         auditLog = configuration.audit.map { AuditLog($0, metrics: metrics, group: group, logger: logger) }
         renewalBatcher = LeaseRenewalBatcher(executor: configuration.leaseExecutor)
+        writePlacement = WritePlacement(group)
         slowRequests = SlowRequests(logger)
         health = HealthChecks(store: store, plugins: configuration.plugins, monitor: configuration.monitor)
         registerStorageMetrics()

@@ -1,6 +1,6 @@
-// The first stage of every request. It authenticates and authorizes from the headers alone, so that unknown clients
-// cannot make the server buffer a body, and then waits for a Priority and Fairness seat. This master's state may be
-// stale, so a denial is sent only after a ReadIndex has confirmed it.
+// The way of every request to its handler; `respond` shows the stages. Authentication and authorization use the headers
+// alone, so that unknown clients cannot make the server buffer a body. This master's state may be stale, so a denial is
+// sent only after a ReadIndex has confirmed it.
 import API
 import Access
 import KVCore
@@ -48,13 +48,29 @@ extension APIServer {
         }
     }
 
-    /// Handles a complete request. Unless `admit` has done so, it authenticates and authorizes the request first.
+    /// Takes a complete request through all stages. Each stage answers the request itself or passes it on, at once or
+    /// later.
     package func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
+        guard let exchange = beginExchange(request, response) else { return }
+        authorize(exchange) { [self] exchange in
+            applyConcurrencyLimits(exchange) { [self] exchange in
+                joinRenewalBatch(exchange) { [self] exchange in
+                    enterWriteScope(exchange) { exchange in dispatch(exchange) }
+                }
+            }
+        }
+    }
+
+    /// What follows a stage of `respond`.
+    typealias NextStage = @Sendable (Exchange) -> Void
+
+    /// Parses the path. Answers the request and returns nil if that is invalid.
+    private func beginExchange(_ request: HTTPRequest, _ response: HTTPResponseWriter) -> Exchange? {
         let admitted = request.context as? Admitted
         let auditID = admitted?.auditID ?? Self.auditID(request)
         guard let path = admitted?.path ?? path(of: request) else {
-            let answer = Self.invalidPathResponse(auditID)
-            return response.send(status: answer.status, headers: answer.headers, body: answer.body)
+            response.send(Self.invalidPathResponse(auditID))
+            return nil
         }
         let observer = RequestObserver(
             metrics, slowRequests, configuration.tracer.map { RequestSpan($0, request) })
@@ -66,13 +82,18 @@ extension APIServer {
             observer: observer, renderer: renderer, catalogue: catalogue, responseBudget: accountLimits.answers)
         response.onClose { observer.responseClosed() }
         exchange.representation.isPretty = ["1", "t", "T", "true", "True", "TRUE"].contains(request.query("pretty"))
-        if let admitted {
-            exchange.audit = admitted.audit
-            admitted.audit?.endOnClose(response)
-            return applyConcurrencyLimits(exchange)
-        }
-        checkAccess(request, exchange.attributes, auditID, on: response.eventLoop) { [self, exchange] verdict, audit in
-            var exchange = exchange
+        exchange.audit = admitted?.audit
+        admitted?.audit?.endOnClose(response)
+        return exchange
+    }
+
+    /// Authenticates and authorizes the request, unless `admit` has done so before its body was read.
+    private func authorize(_ original: Exchange, then next: @escaping NextStage) {
+        if original.request.context is Admitted { return next(original) }
+        let response: HTTPResponseWriter = original.response
+        checkAccess(original.request, original.attributes, original.auditID, on: response.eventLoop) {
+            [self] verdict, audit in
+            var exchange = original
             exchange.audit = audit
             if let refusal = verdict.refusal {
                 exchange.flowHeaders = flowHeaders(verdict)
@@ -86,7 +107,30 @@ extension APIServer {
             }
             audit?.endOnClose(response)
             exchange.attributes = verdict.attributes
-            applyConcurrencyLimits(exchange)
+            next(exchange)
+        }
+    }
+
+    /// Lets renewals of node Leases wait briefly for each other, so that they share a Raft round.
+    private func joinRenewalBatch(_ exchange: Exchange, then next: @escaping NextStage) {
+        guard exchange.isNodeLeaseRenewal else { return next(exchange) }
+        renewalBatcher.join(timerOn: exchange.response.eventLoop) { finished in
+            exchange.response.onClose(finished)
+            next(exchange)
+        }
+    }
+
+    /// Passes a write's ID, times and audit trail on to its tasks and log lines.
+    private func enterWriteScope(_ original: Exchange, then next: (Exchange) -> Void) {
+        if ["get", "list", "watch", "head"].contains(original.path.verb) { return next(original) }
+        var exchange = original
+        exchange.times = WriteTimes(context: original.observer.span?.propagatedContext)
+        RequestScope.$auditID.withValue(exchange.auditID) {
+            RequestScope.$times.withValue(exchange.times) {
+                guard let audit = exchange.audit else { return next(exchange) }
+                let notes = AuditAnnotator { audit.annotate($0, $1) }
+                RequestScope.$notes.withValue(notes) { next(exchange) }
+            }
         }
     }
 

@@ -11,10 +11,10 @@ import Objects
 extension APIServer {
     private static let streamSubresources: Set<String> = ["log", "exec", "attach", "portforward", "proxy"]
 
-    /// Runs an authorized request once it has a slot and a seat, or answers 429.
-    func applyConcurrencyLimits(_ exchange: Exchange) {
+    /// Passes an authorized request on once it has a slot and a seat, or answers 429.
+    func applyConcurrencyLimits(_ exchange: Exchange, then next: @escaping NextStage) {
         let path = exchange.path
-        if Self.streamSubresources.contains(path.subresource) { return execute(exchange) }
+        if Self.streamSubresources.contains(path.subresource) { return next(exchange) }
         if path.verb != "watch" {
             if let text = exchange.query("timeout"), !text.isEmpty, let problem = GoDuration.problem(text) {
                 return exchange.fail(Status.badRequest("invalid timeout specified in the request URL - \(problem)"))
@@ -25,10 +25,10 @@ extension APIServer {
             guard slots.acquire(1, by: user) else { return exchange.fail(AccountLimits.tooManyRequests) }
             exchange.response.onSent { slots.release(1, by: user.name) }
         }
-        if let flowControl { takeSeat(exchange, flowControl) } else { execute(exchange) }
+        if let flowControl { takeSeat(exchange, flowControl, next) } else { next(exchange) }
     }
 
-    private func takeSeat(_ original: Exchange, _ flowControl: FlowControl) {
+    private func takeSeat(_ original: Exchange, _ flowControl: FlowControl, _ next: @escaping NextStage) {
         let attributes = original.attributes
         // The matching FlowSchema with its priority level. `width` is the number of seats that the request needs.
         let route = flowControl.plan.route(for: attributes)
@@ -36,17 +36,17 @@ extension APIServer {
         exchange.flowHeaders = route.headers
         let width = route.isExempt ? 1 : estimateSeats(exchange, max: { route.level.widthMax })
         // The fast path. `requestSeat` calls its closure only for a queued request, with nil if that gets no seat.
-        if let seat = route.level.takeFree(route, width: width) { return executeInSeat(&exchange, seat) }
+        if let seat = route.level.takeFree(route, width: width) { return occupy(seat, &exchange, next) }
         let began = ContinuousClock.now
         let result = route.level.requestSeat(route, width: width, attributes, on: exchange.response.eventLoop) {
             [self, exchange] seat in
             exchange.observer.waited(since: began)
             guard let seat else { return exchange.fail(AccountLimits.tooManyRequests) }
             var exchange = exchange
-            executeInSeat(&exchange, seat)
+            occupy(seat, &exchange, next)
         }
         switch result {
-        case .seated(let seat): executeInSeat(&exchange, seat)
+        case .seated(let seat): occupy(seat, &exchange, next)
         case .refused: exchange.fail(AccountLimits.tooManyRequests)
         case .queued(let ticket):
             let level = route.level
@@ -56,34 +56,10 @@ extension APIServer {
         }
     }
 
-    private func executeInSeat(_ exchange: inout Exchange, _ seat: FlowSeat) {
+    private func occupy(_ seat: FlowSeat, _ exchange: inout Exchange, _ next: NextStage) {
         exchange.seat = seat
         exchange.response.onClose { seat.end() }
-        execute(exchange)
-    }
-
-    /// Runs the request.
-    private func execute(_ original: Exchange) {
-        if ["get", "list", "watch", "head"].contains(original.path.verb) { return dispatch(original) }
-        var exchange = original
-        exchange.times = WriteTimes(context: original.observer.span?.propagatedContext)
-        guard exchange.isNodeLeaseRenewal else { return dispatchWrite(exchange) }
-        // Renewals of node Leases wait briefly for each other, so that they share a Raft round.
-        renewalBatcher.join(timerOn: exchange.response.eventLoop) { [self, exchange] finished in
-            exchange.response.onClose(finished)
-            dispatchWrite(exchange)
-        }
-    }
-
-    /// Passes the request's ID and audit trail on to the write's tasks and log lines.
-    private func dispatchWrite(_ exchange: Exchange) {
-        RequestScope.$auditID.withValue(exchange.auditID) {
-            RequestScope.$times.withValue(exchange.times) {
-                guard let audit = exchange.audit else { return dispatch(exchange) }
-                let notes = AuditAnnotator { audit.annotate($0, $1) }
-                RequestScope.$notes.withValue(notes) { dispatch(exchange) }
-            }
-        }
+        next(exchange)
     }
 
     /// The number of objects that one seat covers.

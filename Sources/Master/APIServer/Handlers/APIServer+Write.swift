@@ -37,7 +37,11 @@ extension APIServer {
         _ exchange: Exchange, _ work: @escaping @Sendable () async throws(StatusError) -> Void
     ) -> Task<Void, Never> {
         // Runs Lease writes on their own executor, because nodes and elected leaders depend on timely renewals.
-        Task(executorPreference: exchange.path.resource == "leases" ? configuration.leaseExecutor : nil) {
+        let executor: (any TaskExecutor)? =
+            exchange.path.resource == "leases"
+            ? configuration.leaseExecutor
+            : writePlacement.executor(for: exchange, objects.store.view(), writes: accountLimits.writes.total)
+        return Task(executorPreference: executor) {
             do throws(StatusError) { try await work() } catch { exchange.fail(error) }
         }
     }
