@@ -30,9 +30,10 @@ extension ClusterTests {
             try ClientCertificate(pem: short.certificatePEM).notAfter < wallClockSeconds()
         }
         try cluster.kubectl("wait", "--for=condition=Ready=True", "node/w2", "--timeout=60s")
-        let renewed = try cluster.json("-n", "kube-node-lease", "lease", "w2")["spec", "renewTime"]?.string
-        try await cluster.eventually("its lease is renewed") {
-            try cluster.json("-n", "kube-node-lease", "lease", "w2")["spec", "renewTime"]?.string != renewed
+        var heard: Set<String> = []
+        try await cluster.eventually("its heartbeats arrive") {
+            heard.insert(try cluster.kubectl("get", "--raw", "/tern/heartbeat?node=w2"))
+            return heard.count > 1
         }
         try cluster.kubectl(
             "run", "renewed", "--image=tern.local/tools:1", "--overrides",

@@ -1,5 +1,6 @@
 // The renewals of a node's lease, without waiting: the test's sleep only counts and acts between two attempts.
 import API
+import Fencing
 import Kubelet
 import Logging
 import NodeHost
@@ -9,17 +10,25 @@ import Testing
 
 struct NodeLeaseTests {
     private final class Pauses: Sendable { let all = Mutex<[Nanoseconds]>([]) }
+    private final class Versions: Sendable { let all = Mutex<[String?]>([nil]) }
 
     /// Makes `count` attempts, calls `between` after each, and returns the pauses.
     private func attempts(
         _ count: Int, _ client: MemoryClient, nodeUID: @Sendable (Int) -> String = { _ in "first" },
+        fence: FenceAgent? = nil, refusal: (@Sendable (Int) -> Int?)? = nil,
         between: @escaping @Sendable (Int) async throws -> Void
     ) async -> [Nanoseconds] {
         let pauses = Pauses()
         var logger = Logger(label: "test")
         logger.logLevel = .error
         let configuration = KubeletConfiguration(nodeName: "w1", nodeIPs: ["10.0.0.1"])
-        var lease = NodeLease(configuration, client: client, logger: logger) { pause in
+        let heartbeats = refusal.map { refusal in
+            NodeLease.Heartbeats(renewEvery: .seconds(60)) { () async throws(StatusError) in
+                if let code = refusal(pauses.all.withLock { $0.count }) { throw Status.failure("", "", code: code) }
+            }
+        }
+        var lease = NodeLease(configuration, client: client, logger: logger, fence: fence, heartbeats: heartbeats) {
+            pause in
             let done = pauses.all.withLock { all in
                 all.append(pause)
                 return all.count
@@ -29,6 +38,43 @@ struct NodeLeaseTests {
         }
         await lease.run { nodeUID(pauses.all.withLock { $0.count }) }
         return pauses.all.withLock { $0 }
+    }
+
+    /// The attempts, counted from 0, in which the Lease was written. `refusal` gives the code of a failed heartbeat.
+    private func renewals(
+        _ count: Int, nodeUID: @Sendable (Int) -> String = { _ in "first" }, fence: FenceAgent? = nil,
+        refusal: @escaping @Sendable (Int) -> Int?
+    ) async -> (turns: [Int], duration: Int64?) {
+        let (client, versions) = (MemoryClient(), Versions())
+        _ = await attempts(count + 1, client, nodeUID: nodeUID, fence: fence, refusal: refusal) { _ in
+            versions.all.withLock { $0.append(client.object(.leases, "kube-node-lease", "w1")?.resourceVersion) }
+        }
+        let all = versions.all.withLock { $0 }
+        return (
+            (0..<count).filter { all[$0] != all[$0 + 1] },
+            client.object(.leases, "kube-node-lease", "w1")?["spec", "leaseDurationSeconds"]?.int
+        )
+    }
+
+    @Test func `confirmed heartbeats leave one renewal a minute`() async {
+        #expect(await renewals(70) { _ in nil } == ([0, 30, 60], 240))
+    }
+
+    @Test func `a heartbeat without a confirmation is followed by a renewal`() async {
+        #expect(await renewals(40) { [5, 6].contains($0) ? 503 : nil }.turns == [0, 5, 6, 36])
+    }
+
+    @Test(arguments: [403, 404]) func `masters without heartbeats get renewals, and are asked again`(code: Int) async {
+        #expect(await renewals(50) { $0 == 0 ? code : nil }.turns == Array(0...30))
+    }
+
+    @Test func `a new Node gets its Lease at once`() async {
+        #expect(await renewals(10, nodeUID: { $0 < 4 ? "first" : "second" }) { _ in nil }.turns == [0, 4])
+    }
+
+    @Test func `a fencing worker renews at each turn`() async {
+        let fence = FenceAgent(node: "w1", logger: Logger(label: "test")) { _ in }
+        #expect(await renewals(4, fence: fence) { _ in nil } == ([0, 1, 2, 3], 8))
     }
 
     @Test func `a kubelet outlives a long absence of the masters`() async {

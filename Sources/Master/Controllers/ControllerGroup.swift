@@ -33,6 +33,21 @@ package final class ControllerGroup: Sendable {
 
     package var unreadyNodeCount: Int { caches.nodes.all { $0.ready != "True" }.count }
 
+    /// Whether heartbeats count here. Another program that watches the nodes sees only their Leases.
+    package var watchesNodes: Bool { !options.settings.choice.disabledLoops.contains("node-controller") }
+
+    /// Whether this master is between `activate` and `deactivate`.
+    package var isActive: Bool { term.withLock { $0.task != nil } }
+
+    /// Records a heartbeat of each of the nodes.
+    package func hear(_ nodes: [String]) {
+        let (now, wall): (Int64, Int64) = (MonotonicClock.milliseconds, options.now())
+        controllers.health.withLock { health in for node in nodes { health.hear(node, now: now, wall: wall) } }
+    }
+
+    /// When `hear` last had the node, in milliseconds since 1970.
+    package func heardAt(_ node: String) -> Int64? { controllers.health.withLock { $0.heardAt[node] } }
+
     /// Begins to fill the caches.
     package func start() {
         caches.start()

@@ -18,7 +18,7 @@ final class Controllers: Sendable {
     private let loops: [Loop]
     private let collector: GarbageCollector
     private let garbageLoop: Loop
-    private let health: Locked<NodeHealth>
+    let health: Locked<NodeHealth>
 
     init(_ caches: Caches, _ collector: GarbageCollector, _ options: ControllerOptions) {
         self.collector = collector

@@ -93,6 +93,9 @@ package final class MasterNode: Sendable {
         let metrics = MetricsRegistry()
         (self.metrics, self.group) = (metrics, group)
         var settings = try Self.serverSettings(configuration, identity, replica)
+        // Heartbeats and writes of Leases get their own executor, so that they do not queue behind other writes.
+        let urgent: UrgentLoop = UrgentLoop()
+        settings.leaseExecutor = urgent
         peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
         settings.pages = Dashboard(replica: replica, peers: peers)
         tracer = try configuration.tracing.map {
@@ -118,14 +121,6 @@ package final class MasterNode: Sendable {
         StoreMetrics(metrics).follow(replica)
         metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         serving = try ServingCertificate(configuration, identity, logger)
-        http = Self.httpServer(
-            configuration, serving,
-            MasterService(
-                server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
-                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, serving: serving,
-                returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger)),
-            group, logger)
         etcd = try Self.etcdServer(configuration, identity, replica, group, logger.forComponent("etcd"))
         loopbackClient = try Self.makeLoopbackClient(configuration, identity, group, logger)
         loopbackClient.count(in: metrics)
@@ -135,6 +130,16 @@ package final class MasterNode: Sendable {
         options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
         options.monitor = watchdog.monitor
         let controllers = ControllerGroup(client: controllerClient, options: options)
+        http = Self.httpServer(
+            configuration, serving,
+            MasterService(
+                server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
+                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
+                monitor: watchdog.monitor, serving: serving,
+                returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
+                heartbeats: HeartbeatService(controllers, peers, isInSafeMode: configuration.isInSafeMode, on: urgent),
+                peers: peers),
+            group, logger)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)
         leaderTasks = LeaderTasks(
@@ -308,8 +313,6 @@ package final class MasterNode: Sendable {
         var settings = APIServerConfiguration(name: configuration.name)
         settings.build = configuration.build
         settings.eventSeconds = configuration.eventSeconds
-        // Writes of Leases get their own executor, so that renewals do not queue behind other writes.
-        settings.leaseExecutor = UrgentLoop()
         configuration.access.apply(to: &settings)
         let kubelet = try identity.kubeletClientCertificate()
         settings.kubelet = KubeletAccess(

@@ -1,7 +1,8 @@
 // A master's own HTTP endpoints under `/tern/`, such as the store's status for `tern status` and the member commands.
 // They need RBAC permission for the path (`nonResourceURLs`). The exceptions are the CA certificate, which a joining
-// node verifies against its hash, and `ReturningNodes`. All other requests go to the API server.
+// node verifies against its hash, `ReturningNodes` and `HeartbeatService`. All other requests go to the API server.
 import API
+import APIClient
 import APIServer
 import Access
 import KVCore
@@ -28,6 +29,8 @@ struct MasterService: HTTPService {
     let monitor: LoopMonitor
     let serving: ServingCertificate
     let returning: ReturningNodes
+    let heartbeats: HeartbeatService
+    let peers: MasterPeers
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -52,6 +55,9 @@ struct MasterService: HTTPService {
         {
             return decide(.admitted(party: "system:anonymous", context: nil))
         }
+        if HeartbeatService.isPermitted(head) {
+            return decide(.admitted(party: head.clientCertificate?.commonName ?? "", context: nil))
+        }
         server.admit(head, on: eventLoop, decide)
     }
 
@@ -62,6 +68,7 @@ struct MasterService: HTTPService {
             guard let reason = notServingReason else { return server.respond(to: request, response) }
             return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
         }
+        if HeartbeatService.isPermitted(request) { return heartbeats.respond(to: request, response) }
         if request.method == "GET", request.path == "/tern/ca" {
             return server.record(request, response) {
                 response.send(
@@ -76,7 +83,9 @@ struct MasterService: HTTPService {
         if request.method == "GET", request.path == ClusterSettings.path, let node = request.clientCertificate,
             node.isUser, node.organizations.contains("system:nodes")
         {
-            return server.record(request, response) { sendJSON(response, 200, settingsJSON) }
+            return server.record(request, response) {
+                sendJSON(response, 200, settingsJSON, more: peers.rebalancingHeaders(requestEvery: 20))
+            }
         }
         if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }
         server.permit(request, response) { serve(request, response) }
@@ -103,6 +112,7 @@ struct MasterService: HTTPService {
             return control.respond(to: request, response)
         }
         switch (request.method, request.path) {
+        case (_, NodeHeartbeat.path): heartbeats.respond(to: request, response)
         case ("GET", "/tern/status"): sendJSON(response, 200, status())
         case ("GET", Dashboard.writesPath):
             sendJSON(response, 200, .array(server.writes(ofPod: request.query("pod") ?? "")))
@@ -217,8 +227,9 @@ struct MasterService: HTTPService {
             : "leadership cannot move to \(who) now: see 'tern status'"
     }
 
-    private func sendJSON(_ response: HTTPResponseWriter, _ code: Int, _ body: JSON) {
+    private func sendJSON(_ response: HTTPResponseWriter, _ code: Int, _ body: JSON, more: [(String, String)] = []) {
         response.send(
-            status: code, headers: [("content-type", "application/json")], body: ByteBuffer(bytes: body.serialized()))
+            status: code, headers: [("content-type", "application/json")] + more,
+            body: ByteBuffer(bytes: body.serialized()))
     }
 }

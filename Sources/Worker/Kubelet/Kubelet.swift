@@ -30,6 +30,7 @@ package final class Kubelet: Sendable {
     /// A separate executor for the Lease, so that a busy kubelet still renews it in time.
     private let urgent: UrgentLoop
     private let leaseClient: any ObjectClient
+    private let heartbeats: NodeLease.Heartbeats?
     private let logger: Logger
     /// Metrics of this kubelet; the worker may add its own.
     package let metrics: MetricsRegistry
@@ -43,7 +44,7 @@ package final class Kubelet: Sendable {
         group: any EventLoopGroup,
         logger: Logger, metrics: MetricsRegistry = MetricsRegistry(), events: RuntimeEvents? = nil,
         urgent: UrgentLoop = UrgentLoop(), leaseClient: (any ObjectClient)? = nil,
-        fence: FenceGate = FenceGate(),
+        heartbeats: NodeLease.Heartbeats? = nil, fence: FenceGate = FenceGate(),
         onPodCIDRs: @escaping @Sendable ([String]) -> Void = { _ in },
         onHostPorts: @escaping @Sendable ([HostPort]) -> Void = { _ in },
         onNetworkedPods: @escaping @Sendable ([NetworkedPod]) -> Void = { _ in },
@@ -54,7 +55,7 @@ package final class Kubelet: Sendable {
         self.events = events ?? RuntimeEvents(channel: connection.channel, logger: logger)
         self.configuration = configuration
         volumes = LocalVolumeCleaner(configuration, client: client, logger: logger)
-        (self.urgent, self.leaseClient) = (urgent, leaseClient ?? client)
+        (self.urgent, self.leaseClient, self.heartbeats) = (urgent, leaseClient ?? client, heartbeats)
         self.logger = logger
         self.metrics = metrics
         var facts = MachineFacts.read(rootDirectory: configuration.rootDirectory)
@@ -144,8 +145,9 @@ package final class Kubelet: Sendable {
     }
 
     private func renewLease() async {
-        var lease = NodeLease(configuration, client: leaseClient, logger: logger, fence: executor.fence.agent) {
-            [urgent] in
+        var lease = NodeLease(
+            configuration, client: leaseClient, logger: logger, fence: executor.fence.agent, heartbeats: heartbeats
+        ) { [urgent] in
             try await urgent.pause(for: .nanoseconds($0))
         }
         await lease.run { [agent] in agent.nodeUID }

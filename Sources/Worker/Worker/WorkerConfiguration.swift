@@ -67,6 +67,8 @@ package struct WorkerConfiguration: Sendable {
     package var egressProxyBypass: String?
     /// The duration of the node's Lease.
     package var leaseSeconds: Int64 = 8
+    /// The time between renewals of the Lease. With 2, each heartbeat is a renewal.
+    package var leaseRenewSeconds: Int64 = 60
     /// The settings for tracing the starts of pods; nil disables it.
     package var tracing: TracerSettings?
     package var evictionThresholds = EvictionThresholds()

@@ -29,7 +29,7 @@ package final class WorkerNode: Sendable {
     /// The local TCP load balancer through which this worker and its pods reach a healthy master.
     private let balancer: Balancer
     private let client: RESTClient
-    /// A separate client on `urgentLoop`, used only to renew the node's Lease.
+    /// A separate client on `urgentLoop`, used only for heartbeats and the node's Lease.
     private let leaseClient: RESTClient
     private let clientTLS: ClientTLS
     private let servingTLS: ServerTLS
@@ -301,10 +301,18 @@ package final class WorkerNode: Sendable {
         settings.networkProblem = { external.map(\.problem) ?? network.problem }
         return try Kubelet(
             configuration: settings, client: client, runtime: runtime, group: group, logger: logger,
-            metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, fence: fence.gate,
+            metrics: metrics, urgent: urgentLoop, leaseClient: leaseClient, heartbeats: heartbeats, fence: fence.gate,
             onPodCIDRs: { network.setPodRanges($0) },
             onHostPorts: { hostPorts.set($0) }, onNetworkedPods: { policies?.set($0) },
             admitPod: { try await policies?.admit($0) })
+    }
+
+    private var heartbeats: NodeLease.Heartbeats? {
+        guard configuration.leaseRenewSeconds > 2 else { return nil }
+        return NodeLease.Heartbeats(renewEvery: configuration.leaseRenewSeconds * .second) {
+            [leaseClient, name = configuration.name] () async throws(StatusError) in
+            try await leaseClient.sendHeartbeat(of: name)
+        }
     }
 
     /// Returns the ID pool for pods' user namespaces: the range in /etc/subuid and /etc/subgid, or else all IDs above

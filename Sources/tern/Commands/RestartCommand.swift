@@ -56,13 +56,13 @@ struct RestartCommand: AsyncParsableCommand {
     private func logPath(_ process: HostProcess) -> String { process.layout.log(process.host.name) }
 
     /// A master is ready when `/readyz` succeeds. A worker must have reported Ready since `processStartedAt`, and
-    /// renewed its Lease since `restartedAt`, so that reports of the old process do not count.
+    /// been heard since `restartedAt`, so that reports of the old process do not count.
     private func isReady(
         _ host: Host, _ client: RESTClient, since restartedAt: WallTime, processStartedAt: WallTime
     ) async throws -> Bool {
         guard host.role == .worker else { return try await client.raw("GET", "/readyz").status == 200 }
         let node = try await client.get(.nodes, namespace: nil, name: host.name)
-        let lease = try await client.get(.leases, namespace: "kube-node-lease", name: host.name)
-        return NodeReadiness.isReady(node, lease: lease, since: restartedAt, processStartedAt: processStartedAt)
+        let reports: [Double] = try await client.reportTimes(of: host.name)
+        return NodeReadiness.isReady(node, reports: reports, since: restartedAt, processStartedAt: processStartedAt)
     }
 }

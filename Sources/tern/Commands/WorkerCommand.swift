@@ -91,8 +91,15 @@ struct WorkerCommand: AsyncParsableCommand {
             """
     )
     var announceLoadBalancers = true
-    @Option(help: "Seconds after which the node's lease expires.")
+    @Option(help: "Seconds after which the node's lease expires; at least four times the time between renewals.")
     var nodeLeaseDurationSeconds = 8
+    @Option(
+        help: """
+            Seconds between renewals of the node's lease, from 2 to 3600. In between, the worker sends a heartbeat \
+            every 2 seconds, which the masters do not store. A fencing worker renews every 2 seconds.
+            """
+    )
+    var nodeLeaseRenewSeconds: Int64 = 60
     @Option(
         help: """
             Free memory and disk thresholds below which pods are evicted: \
@@ -280,6 +287,10 @@ struct WorkerCommand: AsyncParsableCommand {
                     + "kernel.sem, fs.mqueue.*), not \(allowedUnsafeSysctls)")
         }
         configuration.leaseSeconds = Int64(nodeLeaseDurationSeconds)
+        guard (2...3600).contains(nodeLeaseRenewSeconds) else {
+            throw ValidationError("--node-lease-renew-seconds must be from 2 to 3600, not \(nodeLeaseRenewSeconds)")
+        }
+        configuration.leaseRenewSeconds = nodeLeaseRenewSeconds
         if let evictionHard, !configuration.setEvictionThresholds(evictionHard) {
             throw ValidationError("--eviction-hard is malformed: \(evictionHard)")
         }

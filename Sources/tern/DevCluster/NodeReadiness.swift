@@ -9,14 +9,15 @@ import Worker
 typealias WallTime = Int64
 
 enum NodeReadiness {
-    /// Whether a node has reported Ready since its process started at `processStartedAt`, and renewed its Lease
-    /// since `waitStart`.
-    static func isReady(_ node: JSON, lease: JSON, since waitStart: WallTime, processStartedAt: WallTime) -> Bool {
+    /// Whether a node has reported Ready since its process started at `processStartedAt`, and has given a sign of
+    /// life since `waitStart`. `reports` are the times of the last signs.
+    static func isReady(_ node: JSON, reports: [Double], since waitStart: WallTime, processStartedAt: WallTime) -> Bool
+    {
         let condition = node["status", "conditions"]?.elements.first { $0["type"]?.string == "Ready" }
         guard condition?["status"]?.string == "True", let reportedAt = seconds(condition?["lastHeartbeatTime"]),
-            let renewedAt = seconds(lease["spec", "renewTime"])
+            let heardAt = reports.max()
         else { return false }
-        return reportedAt >= processStartedAt && renewedAt >= waitStart
+        return reportedAt >= processStartedAt && heardAt >= Double(waitStart)
     }
 
     private static func seconds(_ time: JSON?) -> WallTime? {

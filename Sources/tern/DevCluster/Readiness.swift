@@ -33,20 +33,21 @@ struct Readiness {
         await client.shutdown()
     }
 
-    /// Waits until every node has reported Ready since its host started, and has renewed its Lease since `waitStart`.
+    /// Waits until every node has reported Ready since its host started, and has been heard since `waitStart`.
     /// Reports of an earlier process, which the API still has, do not count.
     func waitForNodes(_ hosts: [Host], since waitStart: WallTime, seconds: Int) async throws {
         let client = try client()
         let startTimes = hosts.map { HostProcess(layout: layout, host: $0).startedAt ?? waitStart }
         try await wait(seconds, "not all nodes are ready; see kubectl describe nodes and \(layout.logs)/w1.log") {
             let nodes = try await client.list(.nodes, namespace: nil, ListOptions()).items
-            let leases = try await client.list(.leases, namespace: "kube-node-lease", ListOptions()).items
-            return zip(hosts, startTimes).allSatisfy { host, startTime in
+            for (host, startTime) in zip(hosts, startTimes) {
                 guard let node = nodes.first(where: { $0.name == host.name }),
-                    let lease = leases.first(where: { $0.name == host.name })
+                    NodeReadiness.isReady(
+                        node, reports: try await client.reportTimes(of: host.name), since: waitStart,
+                        processStartedAt: startTime)
                 else { return false }
-                return NodeReadiness.isReady(node, lease: lease, since: waitStart, processStartedAt: startTime)
             }
+            return true
         }
         await client.shutdown()
     }

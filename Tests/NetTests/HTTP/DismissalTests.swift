@@ -102,4 +102,33 @@ private final class Desk: Sendable {
         #expect(answer.status == 503 && answer.header("retry-after") == nil)
         #expect(String(buffer: answer.body) == "no leader\n" && served.isEmpty)
     }
+
+    @Test func `an answer that asks to close sends the next requests to another server`() async throws {
+        let servers = try (0..<2).map { number in
+            HTTPServer(
+                configuration: HTTPServerConfiguration(host: "127.0.0.1", port: 0, tls: try TestPKI.shared.serverTLS()),
+                service: HTTPClosureService { request, response in
+                    let headers = request.path == "/close" ? [("connection", "close")] : []
+                    response.send(status: 200 + number, headers: headers, body: ByteBuffer())
+                }, group: testGroup)
+        }
+        var backends: [Backend] = []
+        for server in servers { backends.append(Backend(host: "127.0.0.1", port: try await server.start())) }
+        let balancer = Balancer(
+            backends: backends, listenGroup: testGroup,
+            logger: Logger(label: "balancer") { _ in SwiftLogNoOpLogHandler() })
+        let port = try await balancer.listen(host: "127.0.0.1", port: 0)
+        let client = HTTPClient(
+            configuration: HTTPClientConfiguration(tls: try TestPKI.shared.clientTLS()), group: testGroup)
+        func post(_ target: String) async throws -> Int {
+            let endpoint = HTTPEndpoint(host: "127.0.0.1", port: port, isSecure: true)
+            return try await client.send(HTTPClientRequest(method: "POST", endpoint: endpoint, target: target)).status
+        }
+        let first = try await post("/a")
+        #expect(try await post("/a") == first)
+        try await eventually("the other server answers") { try await post("/close") != first }
+        await client.shutdown()
+        await balancer.stop()
+        for server in servers { await server.stop(grace: .milliseconds(100)) }
+    }
 }

@@ -141,13 +141,12 @@ struct DevelopmentCluster: Sendable {
 
     private func workersLack(_ client: RESTClient, since began: Double) async throws -> String? {
         let nodes = try await client.list(.nodes, namespace: nil, ListOptions()).items
-        let leases = try await client.list(.leases, namespace: "kube-node-lease", ListOptions()).items
         for worker in Self.workers {
             let conditions = nodes.first { $0.name == worker }?["status", "conditions"]?.elements ?? []
             let ready = conditions.first { $0["type"]?.string == "Ready" }?["status"]?.string
             guard ready == "True" else { return "\(worker) is not ready" }
-            let renewed = leases.first { $0.name == worker }?["spec", "renewTime"]?.string.flatMap(Timestamp.parse)
-            guard renewed ?? 0 >= began else { return "\(worker) has not reported since the fault ended" }
+            let reports: [Double] = try await client.reportTimes(of: worker)
+            guard reports.max() ?? 0 >= began else { return "\(worker) has not reported since the fault ended" }
         }
         return nil
     }

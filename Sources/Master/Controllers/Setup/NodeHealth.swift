@@ -1,5 +1,6 @@
-// Records when each node last sent a heartbeat (a Lease renewal or a status update). Only this master's clock is used,
-// never a worker's. Only the leader follows the Leases, because all nodes get a new grace period with it. No I/O.
+// Records when each node last sent a heartbeat (its own request, a Lease renewal or a status update). Only this
+// master's clock is used, never a worker's. Only the leader keeps this, so all nodes get a new grace period with a new
+// leader. No I/O.
 
 /// The last heartbeat of each node.
 package struct NodeHealth: Sendable {
@@ -21,8 +22,10 @@ package struct NodeHealth: Sendable {
     /// Whether a new leader has yet to read the Leases. No node counts as silent meanwhile.
     private var awaitsLeases = false
 
-    /// The nodes whose Lease this process has seen renewed.
+    /// The nodes that this process has heard from, or whose Lease it has seen renewed.
     var renewed: Set<String> = []
+    /// When each node's last own heartbeat came, in milliseconds since 1970.
+    private(set) var heardAt: [String: Int64] = [:]
 
     package init() {}
 
@@ -42,6 +45,13 @@ package struct NodeHealth: Sendable {
     package mutating func detectStall(now: Int64, late: Int64) {
         if let lastCheckAt, now &- lastCheckAt >= late { graceStartedAt = now }
         lastCheckAt = now
+    }
+
+    /// Records a heartbeat that came as a request of its own. `wall` is the time since 1970.
+    package mutating func hear(_ node: String, now: Int64, wall: Int64) {
+        heartbeats[node, default: Heartbeat(lease: "", heartbeat: "", seenAt: now)].seenAt = now
+        heardAt[node] = wall
+        renewed.insert(node)
     }
 
     /// Counts a changed `renewTime` as a heartbeat.
@@ -69,7 +79,7 @@ package struct NodeHealth: Sendable {
 
     package mutating func forget(_ node: String) {
         renewed.remove(node)
-        (heartbeats[node], leaseMilliseconds[node]) = (nil, nil)
+        (heartbeats[node], leaseMilliseconds[node], heardAt[node]) = (nil, nil, nil)
     }
 
     /// Forgets those of the names without a recent heartbeat for which `isGone` returns true.

@@ -42,12 +42,37 @@ struct MasterPeers: Sendable {
         }
     }
 
+    /// The leader's response; nil if no other master is known to lead, or if it does not respond.
+    func askLeader(_ method: String, _ target: String, body: ByteBuffer = ByteBuffer()) async -> HTTPClientResponse? {
+        let status: ReplicaStatus = replica.status
+        guard let leader = status.members.first(where: { $0.id == status.leader && $0.id != status.id }) else {
+            return nil
+        }
+        return await send(leader, method, target, body)
+    }
+
+    /// The headers for the answer to a request that a worker repeats every so many seconds. About twice an hour they
+    /// send the worker's connection to any master, so that a restarted master gets its share of the workers back.
+    func rebalancingHeaders(requestEvery seconds: Int) -> [(String, String)] {
+        Int.random(in: 0..<1800) < seconds && members.count > 1 ? [("connection", "close")] : []
+    }
+
     private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
+        guard let response = await send(member, "GET", target, ByteBuffer()), response.status == 200 else { return nil }
+        do { return try JSON.parse(Array(response.body.readableBytesView)) } catch {
+            logger.debug("a master's answer is not JSON", metadata: ["name": "\(member.name)", "error": "\(error)"])
+            return nil
+        }
+    }
+
+    private func send(
+        _ member: ReplicaMember, _ method: String, _ target: String, _ body: ByteBuffer
+    ) async -> HTTPClientResponse? {
         let endpoint = HTTPEndpoint(host: member.host, port: port, isSecure: true)
         do {
-            let response = try await http.send(
-                HTTPClientRequest(method: "GET", endpoint: endpoint, target: target, timeout: Self.timeout))
-            return response.status == 200 ? try JSON.parse(Array(response.body.readableBytesView)) : nil
+            return try await http.send(
+                HTTPClientRequest(method: method, endpoint: endpoint, target: target, body: body, timeout: Self.timeout)
+            )
         } catch {
             logger.debug("a master does not answer", metadata: ["name": "\(member.name)", "error": "\(error)"])
             return nil

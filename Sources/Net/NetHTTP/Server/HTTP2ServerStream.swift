@@ -185,6 +185,10 @@ extension HTTP2ServerStream: ResponseSink {
             sendHead(response.status, response.headers, length: response.status == 204 ? nil : size, isLast: !hasBody)
             if hasBody { stream.send(response.body, isLast: true) }
         }
+        // HTTP/2 says with GOAWAY what this header says in HTTP/1.1.
+        if let last = response.headers.last, last == ("connection", "close") {
+            connection.eventLoop.assumeIsolated().execute { [connection] in connection.handle(.user(ServerStopping())) }
+        }
     }
 
     /// Resets the stream after the bytes that were written before, outside the service's call.

@@ -1,5 +1,5 @@
-// Renews the node's Lease, its heartbeat to the masters. A failed renewal is retried soon, so that a leader change uses
-// up as little of the Lease's duration as possible.
+// Tells the masters that the node lives: by a heartbeat, or by renewing the node's Lease whenever a heartbeat is not
+// confirmed. A failed renewal is retried soon, so that a leader change uses up little of the node's grace period.
 import Fencing
 import API
 import Logging
@@ -10,6 +10,20 @@ import System
 /// Renews the Lease in a loop. Only one task may use it.
 package struct NodeLease {
     package typealias Sleep = @Sendable (Nanoseconds) async throws -> Void
+
+    /// Heartbeats that take the place of most renewals.
+    package struct Heartbeats: Sendable {
+        /// The time between two renewals while the heartbeats are confirmed.
+        let renewEvery: Nanoseconds
+        let send: @Sendable () async throws(StatusError) -> Void
+
+        package init(renewEvery: Nanoseconds, send: @escaping @Sendable () async throws(StatusError) -> Void) {
+            (self.renewEvery, self.send) = (renewEvery, send)
+        }
+    }
+
+    /// Masters that take no heartbeats get none for so many turns.
+    private static let refusalTurns: Int = 30
     private static let namespace = "kube-node-lease"
     private static let initialRetryDelay: Nanoseconds = .second / 5
     let configuration: KubeletConfiguration
@@ -21,11 +35,17 @@ package struct NodeLease {
     let fence: FenceAgent?
     /// The Lease as last written; nil before the first successful write.
     private var lease: JSON?
+    private let heartbeats: Heartbeats?
+    private var turnsWithoutHeartbeat: Int = 0
+    /// The Node for which the Lease was last written, and the pauses since then. They stand in for a clock.
+    private var written: (owner: String, age: Nanoseconds) = ("", 0)
 
     package init(
         _ configuration: KubeletConfiguration, client: any ObjectClient, logger: Logger, fence: FenceAgent? = nil,
-        sleep: @escaping Sleep
+        heartbeats: Heartbeats? = nil, sleep: @escaping Sleep
     ) {
+        // A fencing worker's permit rests on renewals that the log has ordered.
+        self.heartbeats = fence == nil ? heartbeats : nil
         self.fence = fence
         self.configuration = configuration
         self.client = client
@@ -39,17 +59,40 @@ package struct NodeLease {
         while !Task.isCancelled {
             let owner = nodeUID()
             var delay = owner.isEmpty ? Self.initialRetryDelay : configuration.leaseRenewEvery
-            if !owner.isEmpty {
+            let isHeard: Bool = owner.isEmpty ? false : await beat()
+            let isDue: Bool = written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0
+            if !owner.isEmpty, !isHeard || isDue {
                 do throws(StatusError) {
                     try await renew(owner)
-                    retryDelay = Self.initialRetryDelay
+                    (written, retryDelay) = ((owner, 0), Self.initialRetryDelay)
                 } catch {
                     logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
-                    delay = min(retryDelay, delay)
-                    retryDelay = 2 * delay
+                    if !isHeard {
+                        delay = min(retryDelay, delay)
+                        retryDelay = 2 * delay
+                    }
                 }
             }
+            if isHeard { retryDelay = Self.initialRetryDelay }
             do { try await sleep(delay) } catch { return }
+            written.age += delay
+        }
+    }
+
+    /// Sends a heartbeat, and returns whether the leader has it.
+    private mutating func beat() async -> Bool {
+        guard let heartbeats else { return false }
+        guard turnsWithoutHeartbeat == 0 else {
+            turnsWithoutHeartbeat -= 1
+            return false
+        }
+        do throws(StatusError) {
+            try await heartbeats.send()
+            return true
+        } catch {
+            logger.debug("a heartbeat is not confirmed", metadata: ["error": "\(error)"])
+            if error.code == 403 || error.code == 404 { turnsWithoutHeartbeat = Self.refusalTurns }
+            return false
         }
     }
 
@@ -80,7 +123,9 @@ package struct NodeLease {
         let owner: JSON = ["apiVersion": "v1", "kind": "Node", "name": .string(name), "uid": .string(nodeUID)]
         lease["metadata", "ownerReferences"] = .array([owner] + base.ownerReferences.filter { $0["kind"] != "Node" })
         lease["spec", "holderIdentity"] = .string(name)
-        lease["spec", "leaseDurationSeconds"] = .int(configuration.leaseSeconds)
+        // As a stock kubelet's, the Lease outlasts three missed renewals.
+        let seconds: Int64 = 4 * (heartbeats?.renewEvery ?? 0) / .second
+        lease["spec", "leaseDurationSeconds"] = .int(max(configuration.leaseSeconds, seconds))
         lease["spec", "renewTime"] = .string(TimeText.microText(Clock.now()))
         let renewal: FenceAgent.Renewal? = fence?.willRenew(&lease)
         if fence == nil { (lease[note: .witnesses], lease[note: .testimony]) = (nil, nil) }
