@@ -61,4 +61,30 @@ private func search(_ view: KVView, _ range: KeyRange, _ value: [UInt8]) -> (fou
         let second = search(driver.machine.view, .all, value)
         #expect(second.found.count == 21 && second.visited < 100 && second.signed <= 16, "\(second)")
     }
+
+    @Test func `a search of a deep tree follows changes in place and stops when asked`() {
+        var generator: SeededGenerator = SeededGenerator(seed: 1)
+        func any(_ limit: Int) -> String { "\(Int.random(in: 0..<limit, using: &generator))" }
+        var driver: Driver = Driver()
+        for _ in 0..<8000 { driver.put(any(9000), any(50)) }
+        for step in 0..<200 {
+            for _ in 0..<5 { driver.put(any(9000), any(50)) }
+            for _ in 0..<60 { driver.txn(Txn(success: [.delete(Key(any(9000)))])) }
+            let range: KeyRange = KeyRange(lower: Key(any(4000)), upper: step % 2 == 0 ? nil : Key(any(9000)))
+            let value: [UInt8] = Array(any(50).utf8)
+            let limit: Int = step % 3 == 0 ? 10 : Int.max
+            var (wanted, found): ([Key], [Key]) = ([], [])
+            driver.machine.view.forEach(range) { (record: KeyValue) -> Bool in
+                if record.value == value { wanted.append(record.key) }
+                return wanted.count < limit
+            }
+            driver.machine.view.forEach(range, containing: signature(value)) {
+                signature($0.value)
+            } _: {
+                if $0.value == value { found.append($0.key) }
+                return found.count < limit
+            }
+            #expect(found == wanted, "step \(step)")
+        }
+    }
 }

@@ -14,8 +14,8 @@ final class TreeNode: @unchecked Sendable {
     var count: Int
     /// No record in this subtree was modified after this revision.
     var newest: Revision
-    /// The Bloom filters of a leaf's records, a cache for searches by content (see `Signature.swift`). Empty until the
-    /// first such search after the leaf changed.
+    /// The Bloom filters of the records in a leaf or below a parent of leaves, a cache for searches by content (see
+    /// `Signature.swift`). Empty until the first such search after the subtree changed.
     let signatures = Mutex<[Signature]>([])
 
     init(records: [KeyValue], newest: Revision? = nil) {
@@ -217,6 +217,7 @@ extension OrderedTree {
     ) -> (KeyValue?, Split?) {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
         node.newest = max(node.newest, record.modRevision)
+        node.signatures.withLock { $0 = [] }
         guard !node.isLeaf else { return putLeaf(node, &record, carryOver) }
         let index = childIndex(node.separators, record.key)
         let (previous, split) = put(&node.children[index], &record, carryOver)
@@ -230,7 +231,6 @@ extension OrderedTree {
     private static func putLeaf(
         _ node: TreeNode, _ record: inout KeyValue, _ carryOver: (inout KeyValue, KeyValue) -> Void
     ) -> (KeyValue?, Split?) {
-        node.signatures.withLock { $0 = [] }
         let i = lowerBound(node.records, record.key)
         if i < node.records.count, node.records[i].key == record.key {
             let previous = node.records[i]
@@ -269,10 +269,8 @@ extension OrderedTree {
     private static func remove(_ node: inout TreeNode, _ key: Key) -> KeyValue {
         if !isKnownUniquelyReferenced(&node) { node = node.copy() }
         node.count -= 1
-        if node.isLeaf {
-            node.signatures.withLock { $0 = [] }
-            return node.records.remove(at: lowerBound(node.records, key))
-        }
+        node.signatures.withLock { $0 = [] }
+        if node.isLeaf { return node.records.remove(at: lowerBound(node.records, key)) }
         let index = childIndex(node.separators, key)
         let previous = remove(&node.children[index], key)
         if node.children[index].width < widthMin { mergeChild(node, index) }

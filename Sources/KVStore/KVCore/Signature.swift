@@ -1,7 +1,7 @@
 // Searches a key range by content without reading most values. Each record has a signature: a Bloom filter of the
-// search terms (such as labels) that the caller extracts from its value. A tree leaf caches its records' signatures
-// from the first search until the leaf changes, so writes need not maintain them. A search may visit records that do
-// not match, but must never skip one that does.
+// search terms (such as labels) that the caller extracts from its value. A tree leaf and its parent cache the
+// signatures from the first search until the leaf changes, so writes only drop them. A search may visit records that
+// do not match, but must never skip one that does.
 import Synchronization
 
 /// A 128-bit Bloom filter of terms. False positives are possible.
@@ -34,16 +34,42 @@ extension KVView {
         _ range: KeyRange, containing wanted: Signature, sign: (KeyValue) -> Signature, _ body: (KeyValue) -> Bool
     ) {
         if wanted == .empty { return forEach(range, body) }
-        tree.forEachLeaf(range) { leaf, positions in
-            let signatures = leaf.signatures.withLock { cached in
-                if cached.isEmpty { cached = leaf.records.map(sign) }
+        // A parent of leaves caches their signatures in one array, so that a search touches only leaves with a match.
+        // Each leaf gets `widthMax` slots. The unused ones are empty, which never contains `wanted`.
+        func signatures(of node: TreeNode) -> [Signature] {
+            node.signatures.withLock { cached in
+                guard cached.isEmpty else { return cached }
+                cached = node.records.map(sign)
+                cached.reserveCapacity(node.children.count * OrderedTree.widthMax)
+                for leaf in node.children {
+                    cached += signatures(of: leaf)
+                    cached += repeatElement(Signature.empty, count: OrderedTree.widthMax - leaf.count)
+                }
                 return cached
             }
-            for position in positions where signatures[position].mayContain(wanted) {
-                // `opened` decrypts the value.
-                if !body(opened(leaf.records[position])) { return false }
+        }
+        // `ranks` are the positions of the range's records within the subtree. Returns false once `body` has.
+        func visit(_ node: TreeNode, _ ranks: Range<Int>) -> Bool {
+            let isLeaf: Bool = node.isLeaf
+            if isLeaf || (ranks.count == node.count && node.children[0].isLeaf) {
+                let slots: [Signature] = signatures(of: node)
+                for slot in isLeaf ? ranks : slots.indices where slots[slot].mayContain(wanted) {
+                    let leaf: TreeNode = isLeaf ? node : node.children[slot / OrderedTree.widthMax]
+                    // `opened` decrypts the value.
+                    if !body(opened(leaf.records[slot % OrderedTree.widthMax])) { return false }
+                }
+                return true
+            }
+            var start: Int = 0
+            for child in node.children {
+                let shifted: Range<Int> = (ranks.lowerBound - start)..<(ranks.upperBound - start)
+                let part: Range<Int> = shifted.clamped(to: 0..<child.count)
+                if !part.isEmpty, !visit(child, part) { return false }
+                start += child.count
             }
             return true
         }
+        let first: Int = tree.rank(range.lower)
+        _ = visit(tree.root, first..<(first + tree.count(range)))
     }
 }
