@@ -1,6 +1,6 @@
 // Encodes objects, lists and watch events in the format that the client asked for. JSON is copied from the stored
-// bytes, and protobuf is transcoded from them. Table, YAML and converted versions are built from parsed trees. Its only
-// side effect is reading the clock for the ages in tables.
+// bytes, and protobuf is transcoded from them. The cells of a Table, YAML and converted versions are built from parsed
+// trees. Its only side effect is reading the clock for the ages in tables.
 import API
 import KVCore
 import NIOCore
@@ -94,10 +94,16 @@ struct Renderer: Sendable {
                     + "(*\(resource.kind.goPackage).\(resource.listKind))"
             )
         }
-        if representation.encoding == .json && representation.form == .object && !representation.isPretty
+        if representation.encoding == .json && !representation.isPretty
             && objects.allSatisfy({ resource.isServedAsStored($0.stored) })
         {
-            return (listFromStoredBytes(objects, storedBytes, meta, resource), .json)
+            if representation.form == .object {
+                return (listFromStoredBytes(objects, storedBytes, meta, resource), .json)
+            }
+            if case .table(let version) = representation.form {
+                let table: StoredTable = StoredTable(resource, in: schema, version: version, rows: rows, now: now())
+                if let body = table.list(objects.map(\.stored), metadata: meta.tree) { return (body, .json) }
+            }
         }
         if let transcoder = protobufTranscoder(resource, representation, isList: true),
             let body = transcoder.list(objects.lazy.map(\.stored), storedBytes: storedBytes, metadata: meta.tree)
