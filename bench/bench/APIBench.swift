@@ -43,6 +43,8 @@ struct APIBench: ParsableCommand {
     @Argument(help: "The rows to measure; none: all.") var rows: [APIRow] = []
     @Option(help: "[LABEL=]PROGRAM: three masters of this program. May be repeated.") var tern: [LabelledProgram] = []
     @Option(help: "A folder with kube-apiserver, and with etcd unless that is on the path.") var upstream: String?
+    @Option(help: "The kube-controller-manager of the rows client-*. [default: the one of --upstream]")
+    var client: String?
     @Option(help: "https://HOST:PORT of a running server; repeated for several of one cluster. The token is $TOKEN.")
     var url: [Endpoint] = []
     @Option(help: "With --url: a file with the certificate of the server's authority.") var ca: String?
@@ -57,19 +59,28 @@ struct APIBench: ParsableCommand {
         guard !tern.isEmpty || upstream != nil || !url.isEmpty else {
             throw ValidationError("name a system: --tern, --upstream or --url")
         }
-        let labels = tern.map(\.label) + ["kube-apiserver", "url"]
+        let labels = tern.map(\.label) + [PeerVersions.system, "url"]
         guard labels.unique == labels else {
             throw ValidationError("give each --tern a label of its own: LABEL=PROGRAM")
         }
-        for program in tern.map(\.path) + (upstream.map { ["\($0)/kube-apiserver"] } ?? []) {
+        for program in tern.map(\.path) + (upstream.map { ["\($0)/kube-apiserver"] } ?? [])
+            + [client].compactMap(\.self)
+        {
             guard access(program, X_OK) == 0 else { throw ValidationError("\(program) is not a program") }
         }
         guard url.isEmpty || getenv("TOKEN") != nil else { throw ValidationError("--url needs the variable TOKEN") }
         for pid in pid where !Files.exists("/proc/\(pid)") { throw ValidationError("there is no process \(pid)") }
+        guard goProgram != nil || !rows.contains(where: \.needsGoClient) else {
+            throw ValidationError("the rows client-* need kube-controller-manager: in --upstream, or as --client")
+        }
         guard runs > 0 else { throw ValidationError("--runs is at least 1") }
     }
 
     private var chosen: [APIRow] { rows.isEmpty ? APIRow.allCases : rows.unique }
+
+    private var goProgram: String? {
+        client ?? upstream.map { "\($0)/kube-controller-manager" }.flatMap { Files.exists($0) ? $0 : nil }
+    }
 
     func run() throws {
         // A running server is measured first, since it cannot be reached from the network of the others.
@@ -92,7 +103,7 @@ struct APIBench: ParsableCommand {
         }
         guard let upstream else { return programs }
         let servers = try ControlPlane(in: scratch, hosts: hosts)
-        return programs + (try measure("kube-apiserver", servers, loop) { try $0.startUpstream(upstream) })
+        return programs + (try measure(PeerVersions.system, servers, loop) { try $0.startUpstream(upstream) })
     }
 
     private func measure(
@@ -103,7 +114,13 @@ struct APIBench: ParsableCommand {
             try start(servers)
             let client = try servers.account(madeBy: try servers.administrator(on: loop))
             say("\(system): processes \(servers.pids.map(String.init).joined(separator: ","))")
-            return try measure(system, APISession(system, client, pids: servers.pids, sizes), isOwn: true)
+            let goClient: GoClient? = try goProgram.map {
+                GoClient(program: $0, kubeconfigs: try servers.kubeconfigs(for: client))
+            }
+            let session: APISession = APISession(system, client, goClient, pids: servers.pids, sizes)
+            var measured: [APIMeasurement] = try measure(system, session, isOwn: true)
+            for index in measured.indices { measured[index].peer = servers.peer }
+            return measured
         } catch { throw BenchError.failed("\(system): \(error)\n\(servers.lastWords)") }
     }
 
@@ -111,7 +128,7 @@ struct APIBench: ParsableCommand {
         let credentials = try Credentials(authority: ca, token: getenv("TOKEN").map { String(cString: $0) })
         let client = APIClient(endpoints: url, credentials: credentials, loop: loop)
         try client.ask(APIRequest(path: "/api"))
-        let session = APISession("url", client, pids: pid, sizes)
+        let session = APISession("url", client, nil, pids: pid, sizes)
         Leftovers.defersSignal.store(true, ordering: .relaxed)
         defer { Leftovers.defersSignal.store(false, ordering: .relaxed) }
         defer {
@@ -127,7 +144,7 @@ struct APIBench: ParsableCommand {
         say("\(system): filled after \(Int(Clock.seconds() - began)) s")
         return try (0..<runs).flatMap { run in
             say("\(system): run \(run + 1) of \(runs)")
-            return try chosen.map { try session.measure($0, run: run) }
+            return try chosen.compactMap { try session.measure($0, run: run) }
         }
     }
 }

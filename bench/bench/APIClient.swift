@@ -40,12 +40,12 @@ struct APIClient: Sendable {
     }
 
     /// Repeats a request until its answer is right.
-    func askUntilRight(_ request: APIRequest, server: Int = 0, seconds: Double = answerSecondsMax) throws {
+    @discardableResult
+    func askUntilRight(_ request: APIRequest, server: Int = 0, seconds: Double = answerSecondsMax) throws -> Exchange {
         let deadline = Clock.seconds() + seconds
         while true {
             do {
-                try ask(request, server: server)
-                return
+                return try ask(request, server: server)
             } catch let error as BenchError {
                 guard Clock.seconds() < deadline else { throw error }
                 usleep(200_000)

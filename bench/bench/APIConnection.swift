@@ -36,6 +36,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    /// The loss of an exchange after `cancel`.
+    static let cancelled: String = "the client cancelled the request"
     private let authority: String
     private let authorization: String?
     private let loop: any EventLoop
@@ -51,6 +53,8 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
     private var isFlushScheduled = false
     private var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
     private var decoder = HPACKDecoder(allocator: ByteBufferAllocator())
+    /// The last request's headers, if it recurs and they left the table of HPACK unchanged.
+    private var recurring: (path: String, block: ByteBuffer)?
     /// Whether the server's settings have arrived.
     private(set) var isReady = false
     private(set) var loss: String?
@@ -87,14 +91,33 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: Requests
 
-    func send(_ exchange: Exchange) {
-        if let loss { return loop.execute { exchange.end(loss: loss) } }
+    /// Returns the stream; nil if the connection is lost.
+    @discardableResult
+    func send(_ exchange: Exchange) -> UInt32? {
+        if let loss {
+            loop.execute { exchange.end(loss: loss) }
+            return nil
+        }
         let (stream, request) = (nextStream, exchange.request)
         nextStream += 2
         exchanges[stream] = exchange
-        var block = ByteBuffer()
-        block.reserveCapacity(256)
-        do { try encoder.encode(headers: headers(request), to: &block) } catch { return lose("\(error)") }
+        do { try write(request, to: stream) } catch { lose("\(error)") }
+        if request.recurs { flush() } else { flushSoon() }
+        return stream
+    }
+
+    /// Ends a request that is still open.
+    func cancel(_ stream: UInt32) {
+        guard let exchange = exchanges.removeValue(forKey: stream) else { return }
+        output.writeFrameHead(.reset, stream: stream, length: 4)
+        // CANCEL, RFC 9113 §7.
+        output.writeInteger(UInt32(8))
+        flushSoon()
+        exchange.end(loss: Self.cancelled)
+    }
+
+    private func write(_ request: APIRequest, to stream: UInt32) throws {
+        var block: ByteBuffer = try headerBlock(request)
         let flags = FrameFlag.endHeaders | (request.body == nil ? FrameFlag.endStream : 0)
         output.writeFrameHead(.headers, flags: flags, stream: stream, length: block.readableBytes)
         output.writeBuffer(&block)
@@ -103,6 +126,20 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
             blocked.append((stream, body))
             unblock()
         }
+    }
+
+    private func headerBlock(_ request: APIRequest) throws -> ByteBuffer {
+        if request.recurs, let recurring, recurring.path == request.path { return recurring.block }
+        let fields: HPACKHeaders = headers(request)
+        var block: ByteBuffer = ByteBuffer()
+        block.reserveCapacity(256)
+        try encoder.encode(headers: fields, to: &block)
+        // A field of one byte is an index, which adds nothing to the table (RFC 7541 §6.1).
+        recurring = request.recurs && block.readableBytes == fields.count ? (request.path, block) : nil
+        return block
+    }
+
+    private func flushSoon() {
         guard !isFlushScheduled else { return }
         isFlushScheduled = true
         loop.execute { self.flush() }
@@ -115,8 +152,7 @@ final class APIConnection: ChannelInboundHandler, @unchecked Sendable {
         fields.add(name: ":method", value: request.method)
         fields.add(name: ":path", value: request.path)
         fields.add(name: ":scheme", value: "https")
-        // client-go names JSON after protobuf; Tern would then answer in JSON.
-        fields.add(name: "accept", value: request.accept == .json ? "application/json, */*" : request.accept.rawValue)
+        fields.add(name: "accept", value: request.accept.acceptHeader)
         fields.add(name: "user-agent", value: "bench/v1.36.0 (linux/amd64) kubernetes/0000000")
         if let authorization { fields.add(name: "authorization", value: authorization) }
         if let body = request.body {

@@ -9,6 +9,16 @@ enum MediaType: String, Sendable {
     case mergePatch = "application/merge-patch+json"
     case strategicPatch = "application/strategic-merge-patch+json"
     case apply = "application/apply-patch+yaml"
+    case table = "application/json;as=Table;v=v1;g=meta.k8s.io"
+
+    /// The Accept header that asks for this type. Protobuf stands alone, so that no server may answer in JSON.
+    var acceptHeader: String {
+        switch self {
+        case .json: "application/json, */*"
+        case .table: "\(rawValue),application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json"
+        default: rawValue
+        }
+    }
 }
 
 struct APIRequest: Sendable {
@@ -20,6 +30,8 @@ struct APIRequest: Sendable {
     /// Lists and watches do not ask for gzip: the load program would have to inflate them.
     var acceptsGzip = true
     var keepsBody = false
+    /// Whether the same request without a body follows many times, so that the connection keeps its encoded headers.
+    var recurs: Bool = false
     /// Nil: any status.
     var status: Int? = 200
     /// How many marked objects the answer must hold; nil: any number.
@@ -135,7 +147,8 @@ final class Exchange: @unchecked Sendable {
         }
         if problem == nil, let wanted = request.objects {
             if marks.count != wanted { problem = "\(marks.count) objects instead of \(wanted)" }
-            if !contentType.utf8.starts(with: request.accept.rawValue.utf8) { problem = "content type \(contentType)" }
+            let type: MediaType = request.accept == .table ? .json : request.accept
+            if !contentType.utf8.starts(with: type.rawValue.utf8) { problem = "content type \(contentType)" }
         }
         return problem.map { "\(request.method) \(request.path): \($0)" }
     }

@@ -8,16 +8,21 @@ import System
 enum APIRow: String, CaseIterable, Sendable, ExpressibleByArgument {
     case idle, get, getProtobuf = "get-protobuf", create, patch, apply
     case list, listProtobuf = "list-protobuf", listLabel = "list-label", listNode = "list-node"
-    case watch, podWrite = "pod-write", podWriteWatched = "pod-write-watched", leases
+    case table, tableGzip = "table-gzip", clientList = "client-list", clientSync = "client-sync"
+    case watch100 = "watch-100", watch, podWrite = "pod-write", podWriteWatched = "pod-write-watched", leases
 
-    var needsPods: Bool { [.list, .listProtobuf, .listLabel, .listNode, .podWrite, .podWriteWatched].contains(self) }
+    var needsGoClient: Bool { self == .clientList || self == .clientSync }
+    var isList: Bool {
+        needsGoClient || [.list, .listProtobuf, .listLabel, .listNode, .table, .tableGzip].contains(self)
+    }
+    var needsPods: Bool { isList || self == .podWrite || self == .podWriteWatched }
 }
 
 struct APISizes: ParsableArguments {
     @Option(help: "Seconds of each row in each run.") var seconds = 1.0
     @Option(help: "Connections of gets and writes, each with one request under way.") var connections = 10
     @Option(help: "Pods: 30 on each node, 100 with each label.") var pods = 10_000
-    @Option(help: "Watchers, ten on each connection.") var watchers = 1000
+    @Option(help: "Watchers of the rows watch and pod-write-watched, ten on each connection.") var watchers = 1000
     @Option(help: "Leases; each is renewed every 10 s.") var leases = 5000
     @Option(help: "Record the servers with 'perf record -g' while a row counts, into FOLDER/SYSTEM-ROW.data.")
     var profile: String?
@@ -33,8 +38,12 @@ struct APISizes: ParsableArguments {
 final class APISession: @unchecked Sendable {
     private static let podsPerNode = 30
     private static let podsPerLabel = 100
+    /// kubectl's `--chunk-size`.
+    private static let tableRowsMax: Int = 500
+    private static let syncsPerRun: Int = 3
     private let system: String
     private let client: APIClient
+    private let goClient: GoClient?
     private let pids: [pid_t]
     private let sizes: APISizes
     private let namespace = "bench-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
@@ -42,7 +51,8 @@ final class APISession: @unchecked Sendable {
     private var hasNodes = false
     private var changes = 0
 
-    init(_ system: String, _ client: APIClient, pids: [pid_t], _ sizes: APISizes) {
+    init(_ system: String, _ client: APIClient, _ goClient: GoClient?, pids: [pid_t], _ sizes: APISizes) {
+        self.goClient = goClient
         self.system = system
         self.client = client
         self.pids = pids
@@ -122,7 +132,8 @@ final class APISession: @unchecked Sendable {
 
     // MARK: Rows
 
-    func measure(_ row: APIRow, run: Int) throws -> APIMeasurement {
+    /// Nil if the row cannot be measured on this system.
+    func measure(_ row: APIRow, run: Int) throws -> APIMeasurement? {
         func closed(_ count: Int, _ request: @escaping (Int, Int) -> APIRequest) throws -> APIMeasurement {
             try client.withConnections(count) { try measure(row, run, ClosedLoad($0, request: request)) }
         }
@@ -139,6 +150,10 @@ final class APISession: @unchecked Sendable {
         case .patch: return try closed(many) { [self] client, _ in patch("patched-\(client)") }
         case .apply: return try closed(many) { [self] client, _ in apply(client) }
         case .list, .listProtobuf, .listLabel, .listNode: return try closed(1) { [self] in list(row, $1) }
+        case .table, .tableGzip:
+            let request: APIRequest = try table(isCompressed: row == .tableGzip)
+            return try closed(1) { _, _ in request }
+        case .clientList, .clientSync: return try measureGoClient(row, run)
         case .podWrite: return try closed(many) { [self] client, _ in writePod(client) }
         case .podWriteWatched:
             let paths = (0..<sizes.watchers).map { podsOf(node: nodeCount + $0) }
@@ -147,7 +162,7 @@ final class APISession: @unchecked Sendable {
                 try watches.check(events: 0, client)
                 return measured
             }
-        case .watch: return try measureFanOut(run)
+        case .watch100, .watch: return try measureFanOut(row, run)
         case .leases:
             return try client.withConnections(min(100, leases.count)) {
                 try measure(row, run, LeaseLoad($0, leases, perSecond: Double(leases.count) / 10, client.loop))
@@ -164,12 +179,43 @@ final class APISession: @unchecked Sendable {
         }
     }
 
-    private func measureFanOut(_ run: Int) throws -> APIMeasurement {
+    /// The first request of `kubectl get pods`. The rows of a compressed answer cannot be counted.
+    private func table(isCompressed: Bool) throws -> APIRequest {
+        let count: Int = min(Self.tableRowsMax, sizes.pods)
+        let request: APIRequest = .list("\(pods)?limit=\(Self.tableRowsMax)", as: .table, objects: count)
+        let answer: Exchange = try client.ask(request)
+        guard answer.body.readableBytesView.firstRange(of: #""columnDefinitions""#.utf8) != nil else {
+            throw BenchError.failed("\(request.path): the answer is not a Table")
+        }
+        return isCompressed ? request.with { ($0.acceptsGzip, $0.objects) = (true, nil) } : request
+    }
+
+    private func measureGoClient(_ row: APIRow, _ run: Int) throws -> APIMeasurement? {
+        guard let goClient else {
+            if run == 0 {
+                say("\(system): no \(row.rawValue): it needs --upstream or --client, and servers of this run")
+            }
+            return nil
+        }
+        let recorder: pid_t? = try sizes.profile.map { try record(row, in: $0) }
+        defer { if let recorder { Process.end(recorder, SIGINT) } }
+        let syncs: [GoClient.Sync] = try (0...Self.syncsPerRun).map { number in
+            waitForRest(seconds: 1)
+            return try goClient.sync(number: number, asksForStream: row == .clientSync, pods: sizes.pods, servers: pids)
+        }
+        guard row == .clientList || syncs.allSatisfy(\.isStreamed) else {
+            say("\(system): no \(row.rawValue): the client did not get all pods as a stream")
+            return nil
+        }
+        return APIMeasurement(run: run, system: system, row: row.rawValue, syncs: syncs.dropFirst().map(\.used), pids)
+    }
+
+    private func measureFanOut(_ row: APIRow, _ run: Int) throws -> APIMeasurement {
         let path = "\(configMaps)?fieldSelector=metadata.name%3Dwatched"
-        return try watching(Array(repeating: path, count: sizes.watchers)) { watches in
+        return try watching(Array(repeating: path, count: row == .watch100 ? 100 : sizes.watchers)) { watches in
             try client.withConnections(1) { writer in
                 let load = FanOutLoad(writer[0], watches) { [self] in patch("watched") }
-                let measured = try measure(.watch, run, load)
+                let measured = try measure(row, run, load)
                 try watches.check(events: load.events, client)
                 return measured
             }
@@ -188,10 +234,13 @@ final class APISession: @unchecked Sendable {
         if row != .idle { try client.run(load, Round(seconds: 0.25, requests: 1)) }
         let recorder = try sizes.profile.flatMap { pids.isEmpty ? nil : try record(row, in: $0) }
         defer { if let recorder { Process.end(recorder, SIGINT) } }
+        let switchesBefore: [String: Int] = Proc.contextSwitches(pids)
         let before = Usage(pids)
         let round = Round(seconds: sizes.seconds, requests: row == .idle ? 0 : 3)
         try client.run(load, round)
-        return APIMeasurement(run: run, system: system, row: row.rawValue, round, Usage(pids).since(before), pids)
+        let used: Usage = Usage(pids).since(before)
+        let switches: Int = Proc.contextSwitches(pids).reduce(0) { $0 + $1.value - (switchesBefore[$1.key] ?? 0) }
+        return APIMeasurement(run: run, system: system, row: row.rawValue, round, used, switches: switches, pids)
     }
 
     private func record(_ row: APIRow, in folder: String) throws -> pid_t {
@@ -218,31 +267,5 @@ final class APISession: @unchecked Sendable {
             usleep(100_000)
             used = Usage(pids).since(before)
         } while used.servers / used.seconds > 0.15 && Clock.seconds() < deadline
-    }
-}
-
-/// Seconds of the clock, and of CPU time.
-struct Usage {
-    var seconds = Clock.seconds()
-    var servers: Double
-    var own = Proc.cpuSeconds(getpid())
-    var machine = Proc.busySeconds()
-
-    init(_ pids: [pid_t]) { servers = pids.reduce(0) { $0 + Proc.cpuSeconds($1) } }
-
-    func since(_ earlier: Usage) -> Usage {
-        var used = self
-        used.seconds -= earlier.seconds
-        used.servers -= earlier.servers
-        used.own -= earlier.own
-        used.machine -= earlier.machine
-        return used
-    }
-
-    var otherCores: Double { max(0, machine - servers - own) / seconds }
-
-    var cores: String {
-        let parts = [servers / seconds, own / seconds, otherCores].map { Report.number($0, 2) }
-        return "cores: masters \(parts[0]), load \(parts[1]), other \(parts[2])"
     }
 }

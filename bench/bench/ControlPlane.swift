@@ -18,6 +18,8 @@ final class ControlPlane {
     private let hosts: [String]
     private(set) var members: [Member] = []
     private var endpoints: [Endpoint] = []
+    /// Unknown for Tern.
+    private(set) var peer: PeerVersions = PeerVersions()
 
     init(in scratch: String, hosts: [String]) throws {
         folder = "\(scratch)/servers"
@@ -27,7 +29,7 @@ final class ControlPlane {
 
     /// Runs `body` with three ready masters in a network of their own and with their administrator, then ends them.
     static func withTern(
-        _ program: String, in folder: String, graceSeconds: Int, from data: KeptData? = nil,
+        _ program: String, in folder: String, graceSeconds: Int?, from data: KeptData? = nil,
         _ body: (ControlPlane, APIClient) throws -> Void
     ) throws {
         let hosts = try OwnNetwork.enter()
@@ -65,8 +67,9 @@ final class ControlPlane {
         return port
     }
 
-    /// `graceSeconds`: for how long a node counts as ready without a renewal of its lease.
-    func startTern(_ program: String, graceSeconds: Int) throws {
+    /// `graceSeconds`: for how long a silent node counts as ready; nil: the default.
+    func startTern(_ program: String, graceSeconds: Int?) throws {
+        let grace: [String] = graceSeconds.map { ["--node-monitor-grace-period", "\($0)"] } ?? []
         let (port, peerPort) = (try rememberedPort("port"), try rememberedPort("peer-port"))
         let cluster = hosts.enumerated().map { "m\($0 + 1)=https://\($1):\(peerPort)" }.joined(separator: ",")
         endpoints = hosts.map { Endpoint(host: $0, port: port) }
@@ -77,15 +80,16 @@ final class ControlPlane {
                 [
                     program, "master", "--name", name, "--data-dir", "\(folder)/\(name)", "--pki-dir", "\(folder)/pki",
                     "--advertise-address", place.host, "--bind-address", place.host, "--secure-port", "\(port)",
-                    "--initial-cluster", cluster, "--node-monitor-grace-period", "\(graceSeconds)",
-                    "--cluster-cidr", "10.128.0.0/9", "--node-cidr-mask-size", "25"
-                ])
+                    "--initial-cluster", cluster, "--cluster-cidr", "10.128.0.0/9", "--node-cidr-mask-size", "25"
+                ] + grace)
         }
         try waitUntilListening()
     }
 
     /// `programs`: a folder with kube-apiserver, and with etcd unless that is on the path.
     func startUpstream(_ programs: String) throws {
+        let etcd: String = Files.exists("\(programs)/etcd") ? "\(programs)/etcd" : "etcd"
+        peer = try PeerVersions(server: "\(programs)/kube-apiserver", etcd: etcd, scratch: folder)
         let (port, storePort, peerPort) = (try Process.freePort(), try Process.freePort(), try Process.freePort())
         let cluster = hosts.enumerated().map { "e\($0 + 1)=http://\($1):\(peerPort)" }.joined(separator: ",")
         for (index, host) in hosts.enumerated() {
@@ -93,8 +97,7 @@ final class ControlPlane {
             try add(
                 name, Endpoint(host: host, port: storePort),
                 [
-                    Files.exists("\(programs)/etcd") ? "\(programs)/etcd" : "etcd", "--name=\(name)",
-                    "--data-dir=\(folder)/\(name)", "--listen-client-urls=\(client)",
+                    etcd, "--name=\(name)", "--data-dir=\(folder)/\(name)", "--listen-client-urls=\(client)",
                     "--advertise-client-urls=\(client)", "--listen-peer-urls=\(peer)",
                     "--initial-advertise-peer-urls=\(peer)", "--initial-cluster=\(cluster)"
                 ])
@@ -150,6 +153,22 @@ final class ControlPlane {
         let client = APIClient(endpoints: endpoints, credentials: credentials, loop: admin.loop)
         for server in endpoints.indices { try client.askUntilRight(.list("/api/v1/nodes"), server: server) }
         return client
+    }
+
+    /// Writes a kubeconfig with the token of `client` for each server. Returns their paths.
+    func kubeconfigs(for client: APIClient) throws -> [String] {
+        try endpoints.enumerated().map { index, place in
+            let text: String = """
+                {"apiVersion":"v1","kind":"Config","current-context":"bench",
+                "contexts":[{"name":"bench","context":{"cluster":"bench","user":"bench"}}],
+                "users":[{"name":"bench","user":{"token":"\(client.credentials.token ?? "")"}}],
+                "clusters":[{"name":"bench",
+                "cluster":{"server":"https://\(place)","certificate-authority":"pki/ca.crt"}}]}
+                """
+            let path: String = "\(folder)/kubeconfig-\(index)"
+            try Files.writeInPlace(Array(text.utf8), to: path)
+            return path
+        }
     }
 
     /// The leading master. Nil while a master is not ready: a second kill would take the majority.

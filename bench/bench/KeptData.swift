@@ -7,7 +7,7 @@ struct KeptData {
 
     init(in folder: String, nodes: Int, pods: Int) {
         self.folder = folder
-        size = "\(nodes) nodes with \(pods) pods"
+        size = "\(nodes) nodes with long Leases and \(pods) pods"
     }
 
     /// Fails for data of another size.

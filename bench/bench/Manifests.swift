@@ -45,12 +45,12 @@ enum Manifests {
     }
 
     /// `run` is the value of a label by which all nodes of a run are removed. A closed node takes no other pods.
-    static func node(_ name: String, run: String, isClosed: Bool) -> String {
+    static func node(_ name: String, run: String, isClosed: Bool, kubeletVersion: String = "") -> String {
         let room = #"{"cpu":"32","memory":"128Gi","pods":"110","ephemeral-storage":"100Gi"}"#
         return """
             {"apiVersion":"v1","kind":"Node","metadata":{"name":"\(name)","labels":{"tern-bench":"\(run)",\
             "kubernetes.io/hostname":"\(name)"}},"spec":{"unschedulable":\(isClosed)},\
-            "status":{"capacity":\(room),"allocatable":\(room),\
+            "status":{"capacity":\(room),"allocatable":\(room),"nodeInfo":{"kubeletVersion":"\(kubeletVersion)"},\
             "conditions":[{"type":"Ready","status":"True","reason":"KubeletReady","message":"ready"}]}}
             """
     }
@@ -79,11 +79,13 @@ enum Manifests {
         return String(decoding: text[..<count], as: UTF8.self)
     }
 
-    /// The rights of the load: those of the resources that it uses.
+    /// The rights of the load: those of the resources that it and `GoClient` use, and the heartbeat.
     static let role = """
         {"metadata":{"name":"bench"},"rules":[{"apiGroups":["","coordination.k8s.io"],"resources":["namespaces",\
         "serviceaccounts","configmaps","pods","pods/status","nodes","nodes/status","leases"],\
-        "verbs":["get","list","watch","create","update","patch","delete"]}]}
+        "verbs":["get","list","watch","create","update","patch","delete"]},\
+        {"apiGroups":[""],"resources":["persistentvolumeclaims"],"verbs":["list","watch"]},\
+        {"nonResourceURLs":["/tern/heartbeat"],"verbs":["post"]}]}
         """
 
     static let binding = """
@@ -113,6 +115,24 @@ enum Envelope {
         return try field(2, of: bytes.dropFirst(magic.count))
     }
 
+    static func object(inEvent event: ArraySlice<UInt8>) throws -> ArraySlice<UInt8> {
+        try object(in: try field(1, of: try field(2, of: event)))
+    }
+
+    static func text(_ number: UInt32, of message: ArraySlice<UInt8>) throws -> String {
+        String(decoding: try field(number, of: message), as: UTF8.self)
+    }
+
+    /// The elements of a repeated field.
+    static func fields(_ number: UInt32, of message: ArraySlice<UInt8>) throws -> [ArraySlice<UInt8>] {
+        var reader: ProtobufReader = ProtobufReader(message)
+        var found: [ArraySlice<UInt8>] = []
+        while try reader.next() {
+            if reader.field == number { found.append(try reader.slice()) }
+        }
+        return found
+    }
+
     /// A string or message; empty if it is absent.
     static func field(_ number: UInt32, of message: ArraySlice<UInt8>) throws -> ArraySlice<UInt8> {
         var reader = ProtobufReader(message)
@@ -127,10 +147,12 @@ enum Envelope {
 final class NodeLease: @unchecked Sendable {
     private let name: String
     private let collection: String
+    private let seconds: Int
     private var metadata: [UInt8]
 
     /// `nodeUID`: the owner, if the node exists.
-    init(_ name: String, namespace: String, nodeUID: String? = nil) {
+    init(_ name: String, namespace: String, nodeUID: String? = nil, seconds: Int = 40) {
+        self.seconds = seconds
         self.name = name
         collection = "/apis/coordination.k8s.io/v1/namespaces/\(namespace)/leases"
         var writer = ProtobufWriter()
@@ -161,7 +183,7 @@ final class NodeLease: @unchecked Sendable {
             lease.byteArray(1, metadata)
             lease.message(2) { spec in
                 spec.string(1, name)
-                spec.int(2, 40)
+                spec.int(2, seconds)
                 spec.message(4) {
                     $0.int64(1, now / 1_000_000_000)
                     $0.int64(2, now % 1_000_000_000 / 1000 * 1000)

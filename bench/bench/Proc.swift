@@ -48,6 +48,18 @@ enum Proc {
         return 0
     }
 
+    /// The voluntary and involuntary context switches so far, by the folder of each thread.
+    static func contextSwitches(_ pids: [pid_t]) -> [String: Int] {
+        var counts: [String: Int] = [:]
+        for thread in pids.flatMap({ pid in Files.names(in: "/proc/\(pid)/task").map { "/proc/\(pid)/task/\($0)" } }) {
+            for line in (text("\(thread)/status") ?? "").utf8.split(separator: UInt8(ascii: "\n"))
+            where line.starts(with: "voluntary_ctxt".utf8) || line.starts(with: "nonvoluntary_ctxt".utf8) {
+                counts[thread, default: 0] += Int(Substring(line).drop { !$0.isNumber }) ?? 0
+            }
+        }
+        return counts
+    }
+
     /// Seconds that all cores together were busy.
     static func busySeconds() -> Double {
         let line = (text("/proc/stat") ?? "").split(separator: "\n").first ?? ""

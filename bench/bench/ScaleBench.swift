@@ -6,17 +6,23 @@ import Glibc
 import NIOCore
 import System
 
+enum ScalePhase: String, CaseIterable, ExpressibleByArgument { case calm, limited, atOnce = "at-once" }
+
 struct ScaleBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench scale", abstract: "Measure three masters with many simulated nodes and pods.")
     @Option(help: "The program of Tern.") var tern = ".build/release/tern"
     @Option(help: "Simulated nodes.") var nodes = 5000
     @Option(help: "Pods. [default: 30 for each node]") var pods: Int?
+    @Option(parsing: .upToNextOption, help: "The phases: without kills, with --handshakes, or without that limit.")
+    var phases: [ScalePhase] = ScalePhase.allCases
+    @Flag(help: "Nodes send no heartbeats and renew their Leases every 10 s; the masters' grace period is 50 s.")
+    var stock: Bool = false
     @Option(help: "Seconds of load without kills, after all pods have started.") var calmSeconds = 60
-    @Option(help: "Seconds of each of the two phases with kills.") var seconds = 180
+    @Option(help: "Seconds of each phase with kills.") var seconds = 180
     @Option(help: "Pods that are deleted, created and read each second after the fill.") var rate = 10.0
     @Option(help: "Seconds between kills of the leader, the first after half of them; 0: none.") var killEvery = 60
-    @Option(help: "Handshakes at a time for watches, in the first phase with kills; the second has no limit.")
+    @Option(help: "Handshakes at a time for watches, in the phase 'limited'.")
     var handshakes = 32
     @Option(help: "The folder for the masters' data while they run.") var folder = "/tmp"
     @Option(help: "A folder to start from in place of the fill. If it does not exist, only fill and save there.")
@@ -39,24 +45,22 @@ struct ScaleBench: ParsableCommand {
     func run() throws {
         let data = keep.map { KeptData(in: $0, nodes: nodes, pods: podCount) }
         if let data, try !data.exists() {
-            // Rare renewals leave the cores to the pods.
-            return try withRun(renewalSeconds: 600, from: nil) { try $0.fill(savingTo: data) }
+            return try withRun(.saved, from: nil) { try $0.fill(savingTo: data) }
         }
-        try withRun(renewalSeconds: 10, from: data) { run in
+        try withRun(stock ? .stock : .worker, from: data) { run in
             try data == nil ? run.fill() : run.resume()
             try run.measure()
         }
     }
 
-    private func withRun(renewalSeconds: Int, from data: KeptData?, _ body: (inout ScaleRun) throws -> Void) throws {
-        // Five renewals, as with the defaults of Kubernetes.
-        try ControlPlane.withTern(tern, in: folder, graceSeconds: 5 * renewalSeconds, from: data) { servers, admin in
+    private func withRun(_ habit: NodeHabit, from data: KeptData?, _ body: (inout ScaleRun) throws -> Void) throws {
+        try ControlPlane.withTern(tern, in: folder, graceSeconds: habit.graceSeconds, from: data) { servers, admin in
             // Real nodes have their own CPUs. Behind the masters' urgent threads, the simulated ones would read their
             // responses late and all at once, and then renew their Leases all at once too.
             let isUrgent = admin.loop.submit { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -15) == 0 }
             if try !isUrgent.wait() { say("The load runs without priority, so its delays include its own waits.") }
             let account = try servers.account(madeBy: admin)
-            let cluster = ScaleCluster(account, nodes: nodes, pods: podCount, renewalSeconds: renewalSeconds)
+            let cluster = ScaleCluster(account, nodes: nodes, pods: podCount, habit: habit)
             defer { admin.loop.execute { cluster.end() } }
             var run = ScaleRun(self, servers, admin, cluster)
             try body(&run)
@@ -71,6 +75,7 @@ private struct ScaleRun {
     private let servers: ControlPlane
     private let admin: APIClient
     private let cluster: ScaleCluster
+    private let readiness: ReadinessWatch
     /// The CPU time of the masters that were killed.
     private var killedSeconds = 0.0
     /// The requests that they had answered.
@@ -84,10 +89,12 @@ private struct ScaleRun {
         self.servers = servers
         self.admin = admin
         self.cluster = cluster
+        readiness = ReadinessWatch(admin) { cluster.reportReady($0) }
     }
 
     mutating func fill(savingTo data: KeptData? = nil) throws {
         let (nodes, pods) = (options.nodes, options.podCount)
+        try readiness.start()
         try cluster.start()
         var before = usage
         try wait { nodes - $0.nodes }
@@ -104,6 +111,7 @@ private struct ScaleRun {
     /// Connects the nodes to masters that have just started with all pods, and lets the masters settle.
     mutating func resume() throws {
         let (nodes, before) = (options.nodes, usage)
+        try readiness.start()
         try cluster.resume()
         try wait { nodes - $0.nodes }
         try pause(seconds: options.settleSeconds)
@@ -111,8 +119,12 @@ private struct ScaleRun {
     }
 
     mutating func measure() throws {
-        try replacePods { try $0.pause(seconds: $0.options.calmSeconds) }
-        for limit in [options.handshakes, nil] {
+        for phase in options.phases {
+            guard phase != .calm else {
+                try replacePods { try $0.pause(seconds: $0.options.calmSeconds) }
+                continue
+            }
+            let limit: Int? = phase == .limited ? options.handshakes : nil
             say("\nWatches reconnect \(limit.map { "with \($0) handshakes at a time" } ?? "all at once")")
             admin.loop.execute { [cluster] in cluster.tally.reconnections.handshakesMax = limit }
             try replacePods { try $0.killLeaders() }
@@ -207,13 +219,18 @@ private struct ScaleRun {
 
     private mutating func report(_ title: String, count: Int, since before: Usage) throws {
         let used = usage.since(before)
-        let (kinds, retries) = try look { tally in
+        let (kinds, retries, heartbeats) = try look { tally in
             defer { tally.forgetSamples() }
             let kinds = [("writes", tally.writes), ("gets", tally.gets), ("lists", tally.lists)]
-            return (kinds + [("pod starts", tally.starts)], tally.retries)
+            return (kinds + [("pod starts", tally.starts)], tally.retries, tally.heartbeats.counts)
         }
         say("\n\(title) in \(Report.number(used.seconds, 1)) s, \(Report.number(Double(count) / used.seconds, 0))/s")
         for (name, samples) in kinds where samples.count > 0 { say(Report.delays(name, samples)) }
+        for line in heartbeats.lines { say(line) }
+        say("  nodes ever marked NotReady or Unknown: \(try readiness.summary(writingTo: "node-0"))")
+        let connections: [Int] = try look { [cluster] _ in cluster.connectionCounts }
+        let spread: [String] = zip(servers.members, connections).map { "\($0.name) \($1)" }
+        say("  nodes connected at the end: \(spread.joined(separator: ", "))")
         say("  \(used.cores); requests repeated: \(retries)")
         say("  most memory: all masters \(bytesMax.all >> 20) MiB, one master \(bytesMax.one >> 20) MiB")
         bytesMax = (0, 0)

@@ -12,7 +12,7 @@ final class ScaleCluster: @unchecked Sendable {
     private let client: APIClient
     private let nodeCount: Int
     private let podCount: Int
-    private let renewalSeconds: Int
+    private let habit: NodeHabit
     private let users: [Caller]
     private var nodes: [SimulatedNode] = []
     private var created = 0
@@ -21,9 +21,9 @@ final class ScaleCluster: @unchecked Sendable {
     /// The pod that was last created and is known to exist.
     private var newest = 0
 
-    init(_ client: APIClient, nodes: Int, pods: Int, renewalSeconds: Int) {
+    init(_ client: APIClient, nodes: Int, pods: Int, habit: NodeHabit) {
         self.client = client
-        self.renewalSeconds = renewalSeconds
+        self.habit = habit
         nodeCount = nodes
         podCount = pods
         users = (0..<12).map { [tally] in Caller(client, server: $0, tally) }
@@ -54,7 +54,7 @@ final class ScaleCluster: @unchecked Sendable {
         client.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(5)) { [self] task in
             guard tally.isRunning else { return task.cancel() }
             while nodes.count < min(nodeCount, tally.nodes + Self.registeringMax) {
-                let node = SimulatedNode(nodes.count, client, tally, renewalSeconds: renewalSeconds)
+                let node = SimulatedNode(nodes.count, client, tally, habit)
                 nodes.append(node)
                 begin(node)
             }
@@ -65,12 +65,24 @@ final class ScaleCluster: @unchecked Sendable {
     /// Nil ends it.
     func replacePods(perSecond: Double?) { replacing = perSecond.map { (Clock.seconds(), deleted, $0) } }
 
+    /// A worker corrects its status when it sees that the masters have marked it.
+    func reportReady(_ name: String) {
+        guard let number = Int(name.drop { !$0.isNumber }), nodes.indices.contains(number) else { return }
+        nodes[number].report()
+    }
+
+    /// How many nodes are connected to each master.
+    var connectionCounts: [Int] {
+        client.endpoints.indices.map { master in nodes.count { $0.caller.master == master } }
+    }
+
     func end() {
         tally.isRunning = false
         for caller in users + nodes.map(\.caller) { caller.close() }
     }
 
     private func step() {
+        tally.heartbeats.step()
         tally.reconnections.step()
         while tally.nodes == nodeCount, created < podCount, tally.waiting.count < Self.waitingMax { create() }
         guard let replacing else { return }
