@@ -68,6 +68,16 @@ extension ReplicaLab {
     #expect(deadline - lab.cores[leader].state.logTime >= 10_000, "no whole millisecond has passed in any leadership")
 }
 
+@Test(arguments: [(300_000, 20...26), (3_600_000, 1...3)] as [(Int64, ClosedRange<UInt64>)])
+func `an idle leader records the time seldom while no lease is near its end`(ttl: Int64, entries: ClosedRange<UInt64>) {
+    var lab = ReplicaLab(1)
+    _ = lab.elect()
+    lab.run(grant(ttl), at: 0)
+    let before = lab.cores[0].state.appliedIndex.rawValue
+    lab.pass(125_000)
+    #expect(entries.contains(lab.cores[0].state.appliedIndex.rawValue - before))
+}
+
 @Test func `of the time that a leader slept only a part counts`() {
     var lab = ReplicaLab(1)
     _ = lab.elect()

@@ -105,11 +105,16 @@ extension ReplicaCore {
     }
 
     /// While leases exist, regularly proposes `.tick`, a command that only records log time, so that a new leader
-    /// resumes close to this value.
+    /// resumes close to this value. Leases with more than ten minutes left can do with a tick a minute, which spares
+    /// the disks of an idle cluster with Events.
     private mutating func recordLogTime(_ currentLogTime: Int64) {
         guard now >= leaderTasks.nextLogTimeEntry else { return }
         leaderTasks.nextLogTimeEntry = now + LeaderTasks.logTimeIntervalMilliseconds
-        if !state.leases.leases.isEmpty, currentLogTime - state.logTime >= LeaderTasks.logTimeIntervalMilliseconds / 2 {
+        let unrecorded: Int64 = currentLogTime - state.logTime
+        guard !state.leases.leases.isEmpty, unrecorded >= LeaderTasks.logTimeIntervalMilliseconds / 2 else { return }
+        if unrecorded >= 60_000
+            || state.leases.leases.values.contains(where: { $0.deadline - currentLogTime < 600_000 })
+        {
             proposeLeaderTask(.tick)
         }
     }
