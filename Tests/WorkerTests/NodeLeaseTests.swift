@@ -60,8 +60,8 @@ struct NodeLeaseTests {
         #expect(await renewals(70) { _ in nil } == ([0, 30, 60], 240))
     }
 
-    @Test func `a heartbeat without a confirmation is followed by a renewal`() async {
-        #expect(await renewals(40) { [5, 6].contains($0) ? 503 : nil }.turns == [0, 5, 6, 36])
+    @Test func `renewals begin with the second heartbeat in a row that is not confirmed`() async {
+        #expect(await renewals(40) { [2, 5, 6, 7].contains($0) ? 503 : nil }.turns == [0, 6, 7, 37])
     }
 
     @Test(arguments: [403, 404]) func `masters without heartbeats get renewals, and are asked again`(code: Int) async {

@@ -50,13 +50,15 @@ final class Heartbeats {
         nextSlot = current + 1
     }
 
-    private func send(for node: SimulatedNode) {
+    func send(for node: SimulatedNode) {
         let (connection, began): (APIConnection, UInt64) = (node.caller.connection, Clock.nanoseconds())
         let exchange: Exchange = Exchange(node.heartbeat) { [self] answer in
             if let reason = Self.failure(of: answer) {
                 counts.failures[reason, default: 0] += 1
-                return node.renew()
+                guard Swift.exchange(&node.isHeard, with: false) else { return node.renew() }
+                return node.caller.after(milliseconds: 200) { node.repeatHeartbeat() }
             }
+            node.isHeard = true
             counts.delays.add(Clock.nanoseconds() - began)
             node.resumeWatch()
         }

@@ -41,6 +41,8 @@ final class SimulatedNode: @unchecked Sendable {
     private let habit: NodeHabit
     let caller: Caller
     let heartbeat: APIRequest
+    /// Whether the last heartbeat got 204.
+    var isHeard: Bool = false
     private var lease: NodeLease?
     /// Whether a write of the Lease is under way or waits to be repeated.
     private var isRenewing: Bool = false
@@ -103,6 +105,8 @@ final class SimulatedNode: @unchecked Sendable {
             every(period, jitter: jitter, isFirst: false, work)
         }
     }
+
+    func repeatHeartbeat() { tally.heartbeats.send(for: self) }
 
     /// Renews the Lease, unless a renewal is under way.
     func renew() {

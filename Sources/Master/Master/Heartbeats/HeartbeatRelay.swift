@@ -26,8 +26,8 @@ package final class HeartbeatRelay: Sendable {
     }
 
     private static let batchInterval: TimeAmount = .milliseconds(50)
-    /// A batch is sent again for so long, which outlasts most elections and ends before a worker stops waiting.
-    private static let patience: TimeAmount = .milliseconds(1500)
+    /// A batch is sent again for so long, which outlasts most elections. The last attempt ends within a worker's 2 s.
+    private static let patience: TimeAmount = .milliseconds(800)
 
     private let loop: UrgentLoop
     private let hear: @Sendable ([String]) -> Outcome

@@ -1,4 +1,4 @@
-// Tells the masters that the node lives: by a heartbeat, or by renewing the node's Lease whenever a heartbeat is not
+// Tells the masters that the node lives: by a heartbeat, or by renewing the node's Lease while heartbeats are not
 // confirmed. A failed renewal is retried soon, so that a leader change uses up little of the node's grace period.
 import Fencing
 import API
@@ -36,6 +36,9 @@ package struct NodeLease {
     /// The Lease as last written; nil before the first successful write.
     private var lease: JSON?
     private let heartbeats: Heartbeats?
+    /// Whether the last heartbeat was confirmed.
+    private var isHeard: Bool = false
+    private var retryDelay: Nanoseconds = NodeLease.initialRetryDelay
     private var turnsWithoutHeartbeat: Int = 0
     /// The Node for which the Lease was last written, and the pauses since then. They stand in for a clock.
     private var written: (owner: String, age: Nanoseconds) = ("", 0)
@@ -55,28 +58,35 @@ package struct NodeLease {
 
     /// Renews the Lease until the task is cancelled. `nodeUID` returns an empty string until the node is registered.
     package mutating func run(nodeUID: @Sendable () -> String) async {
-        var retryDelay = Self.initialRetryDelay
         while !Task.isCancelled {
             let owner = nodeUID()
-            var delay = owner.isEmpty ? Self.initialRetryDelay : configuration.leaseRenewEvery
-            let isHeard: Bool = owner.isEmpty ? false : await beat()
-            let isDue: Bool = written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0
-            if !owner.isEmpty, !isHeard || isDue {
-                do throws(StatusError) {
-                    try await renew(owner)
-                    (written, retryDelay) = ((owner, 0), Self.initialRetryDelay)
-                } catch {
-                    logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
-                    if !isHeard {
-                        delay = min(retryDelay, delay)
-                        retryDelay = 2 * delay
-                    }
-                }
-            }
-            if isHeard { retryDelay = Self.initialRetryDelay }
+            let delay: Nanoseconds = owner.isEmpty ? Self.initialRetryDelay : await report(owner)
             do { try await sleep(delay) } catch { return }
             written.age += delay
         }
+    }
+
+    /// Gives one sign of life, and returns the time until the next.
+    private mutating func report(_ owner: String) async -> Nanoseconds {
+        let wasHeard: Bool = isHeard
+        isHeard = await beat()
+        // If busy masters got a write for each late heartbeat, they would fall further behind.
+        if wasHeard, !isHeard { return Self.initialRetryDelay }
+        if !isHeard || written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0 {
+            do throws(StatusError) {
+                try await renew(owner)
+                written = (owner, 0)
+            } catch {
+                logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
+                if !isHeard {
+                    let delay: Nanoseconds = min(retryDelay, configuration.leaseRenewEvery)
+                    retryDelay = 2 * delay
+                    return delay
+                }
+            }
+        }
+        retryDelay = Self.initialRetryDelay
+        return configuration.leaseRenewEvery
     }
 
     /// Sends a heartbeat, and returns whether the leader has it.
