@@ -2,6 +2,7 @@
 import API
 import Master
 import NIOCore
+import NIOPosix
 import NetHTTP
 import NetPKI
 import Synchronization
