@@ -52,7 +52,12 @@ import Testing
                 LeaderLease.renewed(nil, name: name, holder: "m1", now: 0).serialized()
             )
         ])
-        let back: ExportedStore = try exported(store, Samples.known(["Lease": ["spec"]]), from: nil, to: nil)
+        let definition: JSON = [
+            "properties": ["kind": [:], "apiVersion": [:], "metadata": [:], "spec": [:]],
+            "x-kubernetes-group-version-kind": [["group": "coordination.k8s.io", "version": "v1", "kind": "Lease"]]
+        ]
+        let known = KnownKinds(openAPI: ["definitions": ["io.k8s.Lease": definition]])
+        let back: ExportedStore = try exported(store, known, from: nil, to: nil)
         let record = try #require(back.records.first { $0.key == Key("/registry/leases/kube-system/\(name)") })
         #expect(try JSON.parse(record.value)["spec", "leaseDurationSeconds"]?.int == seconds)
     }

@@ -89,7 +89,6 @@ package final class MasterNode: Sendable {
         let keys = try KeyService(directory: configuration.identityDirectory, restart: configuration.restart)
         replica = try Replica(Self.replicaConfiguration(configuration, identity, logger.forComponent("etcd")))
         encryption = try ValueEncryption(configuration, replica, group: group, logger: logger)
-        let schema = SchemaTable.standard
         let metrics = MetricsRegistry()
         (self.metrics, self.group) = (metrics, group)
         var settings = try Self.serverSettings(configuration, identity, replica)
@@ -113,11 +112,9 @@ package final class MasterNode: Sendable {
         configuration.access.apply(to: &policies, openIDTokens)
         authorizers = configuration.access.authorizers(metrics, group: group, logger: logger)
         policies.authorizers = authorizers
-        let policy = Policy(policies)
         server = APIServer(
-            settings, store: encryption?.store ?? replica, schema: schema, policy: policy, metrics: metrics,
-            group: group,
-            logger: logger.forComponent("kube-apiserver"))
+            settings, store: encryption?.store ?? replica, schema: .standard, policy: Policy(policies),
+            metrics: metrics, group: group, logger: logger.forComponent("kube-apiserver"))
         StoreMetrics(metrics).follow(replica)
         metrics.gauge("tern_safe_mode", help: "1 with --safe-mode.").set(configuration.isInSafeMode ? 1 : 0)
         serving = try ServingCertificate(configuration, identity, logger)
@@ -147,8 +144,7 @@ package final class MasterNode: Sendable {
                 configuration: configuration, identity: identity, replica: replica, server: server,
                 version: settings.gitVersion, controllers: controllers,
                 schedulerMetrics: SchedulerMetrics(metrics), encryption: encryption, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor,
-                peers: peers, group: group, logger: logger
+                monitor: watchdog.monitor, peers: peers, group: group, logger: logger
             ).all())
         recordUpdater = ClusterRecordUpdater(
             directory: configuration.identityDirectory, replica: replica, logger: logger)
