@@ -175,7 +175,12 @@ final class ControlPlane {
     func leader(askedBy admin: APIClient) throws -> Int? {
         guard members.allSatisfy({ Proc.listens($0.pid, on: $0.place) }) else { return nil }
         for server in members.indices {
-            guard try admin.ask(APIRequest(path: "/readyz", status: nil), server: server).status == 200 else {
+            do {
+                guard try admin.ask(APIRequest(path: "/readyz", status: nil), server: server).status == 200 else {
+                    return nil
+                }
+            } catch let error as BenchError {
+                say("  \(members[server].name) gives no answer, so the kill waits: \(error)")
                 return nil
             }
         }
