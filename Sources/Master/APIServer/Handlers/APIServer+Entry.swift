@@ -61,7 +61,7 @@ extension APIServer {
         }
     }
 
-    /// What follows a stage of `respond`.
+    /// A stage of `respond` calls this to pass the request on.
     typealias NextStage = @Sendable (Exchange) -> Void
 
     /// Parses the path. Answers the request and returns nil if that is invalid.
