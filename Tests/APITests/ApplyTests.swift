@@ -78,8 +78,8 @@ struct ApplyTests {
     @Test func `an applied block goes if only empty keyed lists are left of it, unless it had no more before`() throws {
         let empty: JSON = ["finalizers": []]
         let cases: [(before: JSON, now: JSON, left: JSON?)] = [
-            (["name": "a", "finalizers": []], [:], nil), (["name": "a"], [:], [:]), ([:], empty, empty),
-            (["finalizers": ["a"]], [:], [:]),
+            (["name": "a", "finalizers": []], [:], nil), (["name": "a"], [:], JSON.null), ([:], empty, empty),
+            (["finalizers": ["a"]], [:], JSON.null),
             (["name": "a", "finalizers": []], ["name": "a"], ["name": "a", "finalizers": []])
         ]
         for (before, now, left) in cases {
@@ -90,6 +90,28 @@ struct ApplyTests {
             let result = try rules.apply(config, to: live.object, live.managers, call("m"), force: false)
             #expect(result.object["spec", "template", "metadata"] == left, "\(before.text), then \(now.text)")
         }
+    }
+
+    @Test func `a block that an apply empties goes, although the manifest still names it`() throws {
+        let live = try apply(web([["name": "c", "lifecycle": ["preStop": ["sleep": ["seconds": 1]]]]]))
+        let result = try apply(web([["name": "c", "lifecycle": ["preStop": [:]]]]), live)
+        #expect(result.object == web([["name": "c", "lifecycle": [:]]]))
+    }
+
+    @Test func `a key twice inside an atomic list is refused`() {
+        var set: JSON = ["apiVersion": "apps/v1", "kind": "StatefulSet"]
+        set["spec", "volumeClaimTemplates"] = [[:], [:], ["metadata": ["finalizers": ["a", "a"]]]]
+        let rules = ServerSideApply(table, kind: GroupVersionKind("apps", "v1", "StatefulSet"))
+        let error = #expect(throws: StatusError.self) {
+            try rules.apply(set, to: nil, ManagedFields(), call("m"), force: false)
+        }
+        let expected = #"): .spec.volumeClaimTemplates[2].metadata.finalizers: duplicate entries for key [="a"]"#
+        #expect(error?.message.hasSuffix(expected) == true)
+    }
+
+    @Test func `a write drops an entry without fields, even if it changes nothing`() {
+        let owners = ManagedFields([FieldManager(name: "n", operation: .update, apiVersion: "apps/v1")])
+        #expect(rules.updated(owners, from: web([]), to: web([]), call("m")).isEmpty)
     }
 
     @Test func `an ordinary write takes what it changes and leaves the rest`() throws {
@@ -129,6 +151,10 @@ struct ApplyTests {
         #expect(throws: StatusError.self) {
             let image = web([["name": "c", "image": "j"]])
             _ = try rules.apply(image, to: live, owners, call("kubectl"), force: false)
+        }
+        live["metadata", "finalizers"] = ["a", "a"]
+        #expect(throws: StatusError.self) {
+            _ = try rules.apply(web([], replicas: 2), to: live, owners, call("kubectl"), force: false)
         }
     }
 

@@ -19,12 +19,13 @@ extension ServerSideApply {
     }
 
     /// The fields that still have the values of the last client-side apply. kubectl takes them over without `force`.
-    /// An unreadable annotation names none.
+    /// There are none if the annotation is unreadable, or if it or the object has a list with a key twice.
     private func fieldsOfClientSideApply(_ live: JSON) -> FieldSet {
         guard let text = live["metadata", "annotations", Self.lastAppliedAnnotation]?.string else { return FieldSet() }
         let lastApplied: JSON
         do { lastApplied = try JSON.parse(text) } catch { return FieldSet() }
-        guard lastApplied.apiVersion == kind.apiVersion else { return FieldSet() }
+        guard lastApplied.apiVersion == kind.apiVersion, elementErrors(lastApplied).isEmpty, elementErrors(live).isEmpty
+        else { return FieldSet() }
         let difference = typedFields.difference(lastApplied, live, shape)
         return typedFields.fields(lastApplied, shape, .excluded)
             .subtracting(difference.changed.union(difference.removed))

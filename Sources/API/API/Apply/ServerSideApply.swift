@@ -60,7 +60,7 @@ package struct ServerSideApply: Sendable {
         var object = typedFields.merged(live, config, shape)
         if let before = previous?.fields, before != manager.fields {
             let owned = others.reduce(manager.fields.union(Self.identity)) { $0.union($1.fields) }
-            object = typedFields.pruned(object, shape, before: before, owned: owned)
+            object = typedFields.pruned(object, shape, before: before, owned: owned, config: config)
         }
         let difference = others.isEmpty ? TypedFields.Difference() : typedFields.difference(live, object, shape)
         let changed = writable.filter(difference.changed)
@@ -81,7 +81,8 @@ package struct ServerSideApply: Sendable {
         let difference = typedFields.difference(old ?? [:], new, shape)
         let changed = writable.filter(difference.changed)
         let lost = changed.union(writable.filter(difference.removed))
-        if lost.isEmpty { return managers }
+        // This still drops an entry without fields, which a client may have sent.
+        if lost.isEmpty { return managers.removing(lost) }
         let remaining = reconciled(managers).removing(lost)
         if changed.isEmpty { return remaining }
         var manager = entry(context, .update)
@@ -121,9 +122,14 @@ package struct ServerSideApply: Sendable {
     private func checkedConfiguration(_ config: JSON) throws(StatusError) -> JSON {
         let checked = try checked(config)
         let unknown = checked.unknownPaths.map { ".\($0): field not declared in schema" }
-        let problems = unknown.isEmpty ? typedFields.elementErrors(config, shape) : unknown
+        let problems = unknown.isEmpty ? elementErrors(config) : unknown
         if problems.isEmpty { return checked.object }
         throw untyped(config, problems.joined(separator: "\n"))
+    }
+
+    /// Describes list elements without a key of their own, also inside atomic values.
+    func elementErrors(_ object: JSON) -> [String] {
+        TypedFields(table: typedFields.table, entersAtomicValues: true).elementErrors(object, shape)
     }
 
     private func checked(_ object: JSON) throws(StatusError) -> CheckedObject {

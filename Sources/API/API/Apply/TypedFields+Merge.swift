@@ -1,5 +1,5 @@
-// Merges a configuration into a live object, and prunes what its manager has stopped applying. Nulls and empty values
-// of the configuration stay in the result; the type check that follows removes them.
+// Checks a configuration and merges it into a live object. Nulls and empty values of the configuration stay in the
+// result; the type check that follows removes them.
 
 extension TypedFields {
     /// Merges the configuration into the live value. Null or an empty value leaves a struct, a map or a keyed list as
@@ -50,45 +50,6 @@ extension TypedFields {
         take(upTo: config.count)
         return result
     }
-
-    /// Removes each path that its manager applied `before` and that no manager has among the `owned` paths now, with
-    /// everything below it: defaults, and fields that others have set in a list's element.
-    func pruned(_ value: JSON, _ shape: Shape, before: FieldSet, owned: FieldSet) -> JSON {
-        guard before.hasChildren, let children = children(value, shape) else { return value }
-        let kept = children.compactMap { child -> Child? in
-            guard let before = before[child.step] else { return child }
-            let owned = owned[child.step] ?? FieldSet()
-            if (before.isMember || child.isNamed) && !isOwned(child, owned) { return nil }
-            var child = child
-            child.value = pruned(child.value, child.shape, before: before, owned: owned)
-            return child
-        }
-        if case .array = value { return .array(kept.map(\.value)) }
-        return .object(
-            JSONObject(uniqueMembers: kept.map { .init(key: FieldSet.payload(of: $0.step), value: $0.value) }))
-    }
-
-    /// Whether pruning leaves the child. A named field stays if an owned path is left at or below it, or if it has no
-    /// path to lose. An empty keyed list has no path, so a list goes with its last owned element, and so does a struct
-    /// that has only such lists left.
-    private func isOwned(_ child: Child, _ owned: FieldSet) -> Bool {
-        func hasPath(_ child: Child) -> Bool {
-            guard child.isNamed else { return true }
-            if case .list = child.shape.form, case .array(let items) = child.value { return !items.isEmpty }
-            guard let below = children(child.value, child.shape), !below.isEmpty else { return true }
-            return below.contains(where: hasPath)
-        }
-        func keepsPath(_ child: Child, _ owned: FieldSet) -> Bool {
-            guard child.isNamed else { return owned.isMember }
-            guard !owned.isEmpty else { return false }
-            guard let below = children(child.value, child.shape) else { return true }
-            if below.contains(where: { keepsPath($0, owned[$0.step] ?? FieldSet()) }) { return true }
-            // A struct or a map that loses all its members is a path itself.
-            return child.value.object != nil
-                && below.allSatisfy { hasPath($0) && !($0.isNamed && owned[$0.step] != nil) }
-        }
-        return keepsPath(child, owned) || !hasPath(child)
-    }
 }
 
 // Checks of a configuration.
@@ -102,7 +63,7 @@ extension TypedFields {
         guard let children = children(value, shape) else { return [] }
         var errors: [String] = []
         var path: String { parentSteps.map(FieldSet.text).joined() }
-        if case .array = value {
+        if case .list(let elements) = shape.form, !elements.isIndexed {
             var seen: Set<String> = []
             for (index, child) in children.enumerated() where errors.count < Self.elementErrorsMax {
                 if child.value.isNull {

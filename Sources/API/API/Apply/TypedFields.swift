@@ -3,12 +3,16 @@
 
 struct TypedFields {
     let table: SchemaTable
+    /// Whether values that are owned as a whole have children too. Only checks of a configuration need them.
+    var entersAtomicValues: Bool = false
 
     /// How one value of an object is owned and merged.
     struct Shape {
         var form: Form
         /// The number of steps from the root.
         var depth = 0
+        /// Whether a custom resource's schema refuses a null here.
+        var refusesNull: Bool = false
     }
 
     enum Form {
@@ -28,6 +32,10 @@ struct TypedFields {
     enum Elements {
         case set
         case keyed(FieldType, keys: [String])
+        /// The elements of an atomic list, with `entersAtomicValues`.
+        case indexed(FieldType)
+
+        var isIndexed: Bool { if case .indexed = self { true } else { false } }
     }
 
     /// Deeper values are owned as a whole. `managedFields` nests four levels deeper than its object, and must stay
@@ -54,15 +62,23 @@ struct TypedFields {
             if isResource, name == "metadata", let metadata = table.type(named: ObjectNormalizer.metadataType) {
                 return (child(.object(.builtIn(metadata)), of: parent), true)
             }
-            if let property = schema.properties[name] { return (child(form(property), of: parent), true) }
-            if case .schema(let entry) = schema.additionalProperties { return (child(form(entry), of: parent), false) }
+            if let property = schema.properties[name] { return (child(property, of: parent), true) }
+            if case .schema(let entry) = schema.additionalProperties { return (child(entry, of: parent), false) }
             return (child(form(.open), of: parent), false)
         }
     }
 
     func element(_ elements: Elements, in parent: Shape) -> Shape {
-        guard case .keyed(let element, _) = elements else { return child(.atomic, of: parent) }
-        return child(form(element), of: parent)
+        switch elements {
+        case .set: child(.atomic, of: parent)
+        case .keyed(let element, _), .indexed(let element): child(form(element), of: parent)
+        }
+    }
+
+    private func child(_ schema: StructuralSchema, of parent: Shape) -> Shape {
+        var shape: Shape = child(form(schema), of: parent)
+        shape.refusesNull = schema.refusesNull
+        return shape
     }
 
     private func child(_ form: Form, of parent: Shape) -> Shape {
@@ -71,7 +87,7 @@ struct TypedFields {
 
     private func form(_ field: FieldSchema) -> Form {
         switch field.type {
-        case .map(let element): return field.isAtomicMap ? .atomic : .object(.map(element))
+        case .map(let element): return field.isAtomicMap && !entersAtomicValues ? .atomic : .object(.map(element))
         case .list(let element): return form(field.listType, of: element)
         case .reference(let id) where GoShapes.isGranular(field): return .object(.builtIn(table.type(id)))
         default: return form(field.type)
@@ -82,7 +98,7 @@ struct TypedFields {
         switch type {
         case .reference(let id):
             let schema = table.type(id)
-            return schema.isAtomic ? .atomic : .object(.builtIn(schema))
+            return schema.isAtomic && !entersAtomicValues ? .atomic : .object(.builtIn(schema))
         case .structural(let schema, _): return form(schema)
         case .open: return .object(.map(.open))
         case .map(let element): return .object(.map(element))
@@ -94,7 +110,8 @@ struct TypedFields {
         if let items = schema.items {
             return form(schema.listType, of: .structural(items, isResource: items.isEmbeddedResource))
         }
-        guard !schema.isAtomicMap, schema.type == "object" || schema.preservesUnknownFields else { return .atomic }
+        if schema.isAtomicMap && !entersAtomicValues { return .atomic }
+        guard schema.type == "object" || schema.preservesUnknownFields else { return .atomic }
         return .object(.custom(schema, isResource: schema.isEmbeddedResource))
     }
 
@@ -102,7 +119,7 @@ struct TypedFields {
         switch listType {
         case .set: .list(.set)
         case .map(let keys): .list(.keyed(element, keys: keys))
-        default: .atomic
+        default: entersAtomicValues ? .list(.indexed(element)) : .atomic
         }
     }
 
@@ -142,7 +159,6 @@ struct TypedFields {
         var step: String
         var value: JSON
         var shape: Shape
-        var isNamed = false
     }
 
     /// The children that have separate owners; nil if the value is owned as a whole.
@@ -150,12 +166,13 @@ struct TypedFields {
         switch (shape.form, value) {
         case (.object(let members), .object(let object)):
             return object.members.map {
-                let (shape, isNamed) = member($0.key, of: members, in: shape)
-                return Child(step: "f:" + $0.key, value: $0.value, shape: shape, isNamed: isNamed)
+                Child(step: "f:" + $0.key, value: $0.value, shape: member($0.key, of: members, in: shape).shape)
             }
         case (.list(let elements), .array(let items)):
             let shape = element(elements, in: shape)
-            return items.map { Child(step: step(of: $0, elements), value: $0, shape: shape) }
+            return items.enumerated().map { index, item in
+                Child(step: elements.isIndexed ? "i:\(index)" : step(of: item, elements), value: item, shape: shape)
+            }
         default: return nil
         }
     }

@@ -5,7 +5,7 @@ extension SchemaTable {
     /// Converts a client's object into the stored form. The metadata is checked as ObjectMeta, the rest against the
     /// CRD's schema.
     package func check(
-        _ json: JSON, as custom: CustomKind, fillsDefaults: Bool = true
+        _ json: JSON, as custom: CustomKind, fillsDefaults: Bool = true, keepsRefusedNulls: Bool = false
     ) throws(DecodeError) -> CheckedObject {
         var object = json
         var unknown: [String] = []
@@ -16,6 +16,7 @@ extension SchemaTable {
         }
         // The normalizer removes fields that the schema does not declare, and records their paths in `unknown`.
         var normalizer = ObjectNormalizer(self, fillsDefaults: fillsDefaults)
+        normalizer.keepsRefusedNulls = keepsRefusedNulls
         object = normalizer.normalize(object, custom.schema)
         return CheckedObject(object: object, unknownPaths: unknown + normalizer.unknown)
     }

@@ -6,6 +6,8 @@ package struct ObjectNormalizer {
     /// The table with the ObjectMeta type, for embedded resources. Nil if their metadata was already checked on write.
     private let table: SchemaTable?
     private let fillsDefaults: Bool
+    /// Whether a null that the schema refuses stays, so that validation reports it.
+    var keepsRefusedNulls: Bool = false
     /// The paths of the removed fields, in the notation of strict validation.
     package private(set) var unknown: [String] = []
     /// The path from the root to the current value.
@@ -101,6 +103,7 @@ package struct ObjectNormalizer {
         }
         var effectiveValue = member.value
         if effectiveValue.isNull, let memberSchema, !memberSchema.isNullable {
+            if keepsRefusedNulls && memberSchema.refusesNull { return member }
             // The null counts as absent and is replaced by the default.
             guard let schemaDefault = defaultValue(memberSchema) else { return nil }
             effectiveValue = schemaDefault

@@ -84,6 +84,9 @@ package final class StructuralSchema: Sendable {
         return nil
     }
 
+    /// Whether validation refuses a null that is still here after defaulting.
+    var refusesNull: Bool { !isNullable && defaultValue == nil && (!type.isEmpty || isIntOrString) }
+
     /// Members that every resource has, even if its schema does not name them.
     static let metaMembers: Set<String> = ["apiVersion", "kind", "metadata"]
 }

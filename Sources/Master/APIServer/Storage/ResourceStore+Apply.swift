@@ -22,7 +22,8 @@ extension ResourceStore {
         let config = try Self.validatedConfig(request.config, call, as: call.resource.kind)
         // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
         let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
-            var call = call
+            var (call, decoder) = (call, decoder)
+            decoder.keepsRefusedNulls = true
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planApplyCreate(call, config, decoder, view)
             }

@@ -20,6 +20,9 @@ package struct BodyDecoder: Sendable {
     /// Strict decoding problems that were found in a patch. They are reported together with those of the patched
     /// object.
     package var problems: [String] = []
+    /// Whether validation sees the nulls that a custom resource's schema forbids. In Kubernetes it does so only after
+    /// an apply; in other writes they count as absent.
+    package var keepsRefusedNulls: Bool = false
 
     package init(schema: SchemaTable, validation: FieldValidation = .warn, problems: [String] = []) {
         self.schema = schema
@@ -156,7 +159,7 @@ package struct BodyDecoder: Sendable {
         tree["kind"] = .string(kind.kind)
         tree["apiVersion"] = .string(kind.apiVersion)
         let checked: CheckedObject
-        do { checked = try schema.check(tree, as: custom) } catch {
+        do { checked = try schema.check(tree, as: custom, keepsRefusedNulls: keepsRefusedNulls) } catch {
             throw Status.cannotHandle(kind, as: kind.kind, error.message)
         }
         return try decoded(checked, kind, duplicateKeys)
