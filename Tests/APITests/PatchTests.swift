@@ -107,6 +107,14 @@ import Testing
         #expect(try strategic(patch, start) == expected)
     }
 
+    @Test func `a new element keeps its nulls, and a test for null needs the parent`() throws {
+        let added: JSON = ["name": "b", "resources": ["limits": ["cpu": .null]]]
+        #expect(try strategic(template([added]), template([["name": "a"]])) == template([added, ["name": "a"]]))
+        let test: JSON = [["op": "test", "path": "/a/b", "value": .null]]
+        #expect(try patched(test, ["a": [:]]) == ["a": [:]])
+        #expect(throws: StatusError.self) { try patched(test, [:]) }
+    }
+
     @Test func `new elements of a patch go first, the others keep the server's order`() throws {
         let start = template([["name": "a"], ["name": "b"], ["name": "c"]])
         let merged = try strategic(template([["name": "new"], ["name": "b", "image": "i"]]), start)

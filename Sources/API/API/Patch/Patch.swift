@@ -121,7 +121,10 @@ struct JSONPatchOperation {
         case .replace(let value):
             try budget.checkInsertDepth(value, at: path.count, in: document)
             return document.replace(value, at: path[...])
-        case .test(let value): return (document.value(atPointer: path[...]) ?? .null) == value
+        case .test(let value):
+            if let found = document.value(atPointer: path[...]) { return found == value }
+            // A missing member equals null, but its object must exist.
+            return value.isNull && document.value(atPointer: path.dropLast())?.object != nil
         case .remove: return document.remove(at: path[...])
         case .copy(let from):
             try budget.chargeLookup(from, in: document)

@@ -172,13 +172,27 @@ extension StrategicMerge {
                 result[index] = merged
             } else {
                 indexByKey[keyValue] = result.count
-                result.append(merged)
+                result.append(withNulls(of: item, in: merged))
             }
         }
         let elementOrder = order ?? .array(items.filter { $0["$patch"] != "delete" })
         // With `$setElementOrder`, Kubernetes counts as many new elements as it has deleted among the server's last.
         let serverOrder: [JSON] = order == nil ? old : Array(result.prefix(old.count))
         return ordered(result, by: elementOrder, key: key, serverOrder: serverOrder)
+    }
+
+    /// Kubernetes takes a new element as it is, so a null in one of its maps is an entry with the zero value.
+    private func withNulls(of patch: JSON, in merged: JSON) -> JSON {
+        guard let changes = patch.object, let object = merged.object else { return merged }
+        var result = MemberTable(object)
+        for change in changes where !change.key.hasPrefix("$") {
+            if change.value.isNull {
+                result[change.key] = .some(.null)
+            } else if let value = result[change.key] {
+                result[change.key] = withNulls(of: change.value, in: value)
+            }
+        }
+        return .object(result.object)
     }
 
     private func mergeKeyValue(_ item: JSON, _ key: String) throws(StatusError) -> JSON {
