@@ -10,8 +10,8 @@ extension Defaults {
                 names.setDefault("singular", .string(kind.lowercased()))
                 names.setDefault("listKind", .string(kind + "List"))
             }
-            spec.withObject("conversion") { conversion in
-                conversion.setDefault("strategy", "None")
+            spec.setDefault("conversion", ["strategy": "None"])
+            spec.ifPresent("conversion") { conversion in
                 conversion.ifPresent("webhook") { webhook in
                     webhook.ifPresent("clientConfig") { $0.ifPresent("service") { $0.setDefault("port", 443) } }
                 }

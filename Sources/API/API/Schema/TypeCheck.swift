@@ -171,7 +171,9 @@ struct TypeCheck {
             var value =
                 member.value.isNull ? Self.zeroValue(element) : try checkValue(member.value, element, field, owner)
             // Only the core group's defaults round a list of resources.
-            if element == .quantity, owner.name.hasPrefix("io.k8s.api.core."), let amount = Quantity(value) {
+            if element == .quantity, owner.name.hasPrefix("io.k8s.api.core."), let amount = Quantity(value),
+                !amount.isAtLimit
+            {
                 value = .string(amount.roundedUpToMilli.text)
             }
             members.append(.init(key: member.key, value: value))
@@ -230,6 +232,9 @@ struct TypeCheck {
 
 // Values that have a canonical form.
 extension TypeCheck {
+    /// A longer quantity beyond 2^63 - 1 is stored as that limit.
+    private static let amountBytesMax: Int = 32
+
     private func canonicalQuantity(_ json: JSON) throws(DecodeError) -> JSON {
         let text: String
         switch json {
@@ -237,7 +242,10 @@ extension TypeCheck {
         default: text = json.text
         }
         do throws(QuantityError) {
-            return .string(try Quantity(parsing: text.trimmedSpaces).text)
+            let amount: Quantity = try Quantity(parsing: text.trimmedSpaces)
+            // Kubernetes keeps an amount such as `100E`. An exponent or very many digits would be costly for clients.
+            let isKept: Bool = amount.isAtLimit && amount.format == .decimal && text.utf8.count <= Self.amountBytesMax
+            return .string(isKept ? text.trimmedSpaces : amount.text)
         } catch {
             throw DecodeError(message: error.rawValue)
         }

@@ -1,6 +1,6 @@
 // Resource quantities (`500m`, `1Gi`, `2e3`), exact to 1e-9, compared and added without floating point. The canonical
 // form is upstream's: the largest suffix that needs no fraction, from the suffix family of the input. Values never
-// overflow: they saturate at ±(2^63 - 1), as upstream's do.
+// overflow: they saturate at ±(2^63 - 1).
 
 /// A quantity.
 package struct Quantity: Sendable {
@@ -57,6 +57,8 @@ package struct Quantity: Sendable {
     package var roundedUpToMilli: Quantity {
         Quantity(nano: dividedRoundingUp(by: 1_000_000) * 1_000_000, format: format)
     }
+    /// Whether the amount is ±(2^63 - 1), which also stands for every larger one.
+    var isAtLimit: Bool { abs(nano) == Self.nanoMax }
     package var isWhole: Bool { nano % 1_000_000_000 == 0 }
 
     private func dividedRoundingUp(by unit: Int128) -> Int128 {

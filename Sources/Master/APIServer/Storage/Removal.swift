@@ -141,7 +141,8 @@ extension Removal {
             object["metadata", "deletionGracePeriodSeconds"] = .int(Int64(end < now ? 1 : grace))
             return .keep(object)
         }
-        return object == stored ? .unchanged(stored) : .keep(object)
+        // A request that does not shorten the grace period has no effect, nor has its propagation policy.
+        return .unchanged(stored)
     }
 
     private static func markForDeletion(_ object: inout JSON, grace: Int, now: Double) {

@@ -96,6 +96,8 @@ extension ResourceStore {
         try throwIfInvalid(behavior.validateCreate(write), call, write)
         try admission.validate(&write)
         if view.get(call.key) != nil {
+            // Kubernetes reports a taken address or port first. The master's own clients create their Services again.
+            if call.gvr == .services && !call.isInProcess { try behavior.allocate(&write, reader: reader, view: view) }
             let existing: JSON? = reader.get(call.gvr, namespace: call.namespace, name: call.name)
             var refusal = Status.alreadyExists(call.gvr, call.name, isBeingDeleted: existing?.isBeingDeleted == true)
             refusal.warnings = write.warnings + behavior.warnings(write)

@@ -54,10 +54,11 @@ extension ResourceStore {
         }
         let now = now()
         let outcome = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+            let (posted, notes) = try admitPosted(call, .create, binding, view)
+            try PodBinding.checkTarget(of: posted, name: call.name)
             guard let kv = view.get(call.key),
                 let pod = StoredObject(kv.value, revision: kv.modRevision)?.tree(call.resource)
             else { throw Status.notFound(call.gvr, call.name) }
-            let (posted, notes) = try admitPosted(call, .create, binding, view)
             let node = reader(view).get(.nodes, namespace: nil, name: posted["target", "name"]?.string ?? "")
             let bound = try PodBinding.bound(pod, by: posted, node: node, now: now)
             var plan = try planUpdate(call, old: pod, kv: kv, bound, view)

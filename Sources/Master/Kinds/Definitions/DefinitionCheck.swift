@@ -145,7 +145,7 @@ struct DefinitionCheck {
 
     private mutating func validateConversion(_ path: FieldPath) {
         guard let conversion = specJSON["conversion"] else { return }
-        issues.oneOf(path["strategy"], conversion["strategy"], ["None", "Webhook"])
+        issues.requireOneOf(conversion, "strategy", ["None", "Webhook"], at: path)
         let client = conversion["webhook", "clientConfig"]
         let reviewVersions = conversion["webhook", "conversionReviewVersions"]?.elements ?? []
         guard conversion["strategy"] == "Webhook" else {

@@ -8,7 +8,7 @@ package enum PodBinding {
     /// Returns the pod assigned to the node that the Binding names. `node` is that Node, or nil if it does not exist.
     package static func bound(_ pod: JSON, by binding: JSON, node: JSON?, now: Double) throws(StatusError) -> JSON {
         let target = binding["target", "name"]?.string ?? ""
-        try check(pod, binding: binding, target: target)
+        try check(pod, binding: binding)
         var pod = pod
         pod["spec", "nodeName"] = .string(target)
         for (key, value) in binding.annotations.sorted(by: { $0.key < $1.key }) {
@@ -24,19 +24,23 @@ package enum PodBinding {
         return pod
     }
 
-    private static func check(_ pod: JSON, binding: JSON, target: String) throws(StatusError) {
+    /// Throws unless the Binding of the pod `name` names a node. Call it before `bound`.
+    package static func checkTarget(of binding: JSON, name: String) throws(StatusError) {
         let kind = GroupVersionKind("", "v1", "Binding")
-        if target.isEmpty {
+        if (binding["target", "name"]?.string ?? "").isEmpty {
             throw Status.invalid(
-                kind, pod.name,
+                kind, name,
                 [StatusCause(reason: "FieldValueRequired", message: "Required value", field: "target.name")])
         }
         let targetKind = binding["target", "kind"]?.string ?? ""
         if !targetKind.isEmpty && targetKind != "Node" {
             let message = "Unsupported value: \(Go.quote(targetKind)): supported values: \"Node\", \"<empty>\""
             throw Status.invalid(
-                kind, pod.name, [StatusCause(reason: "FieldValueNotSupported", message: message, field: "target.kind")])
+                kind, name, [StatusCause(reason: "FieldValueNotSupported", message: message, field: "target.kind")])
         }
+    }
+
+    private static func check(_ pod: JSON, binding: JSON) throws(StatusError) {
         if !binding.uid.isEmpty && binding.uid != pod.uid {
             let detail = "Precondition failed: UID in precondition: \(binding.uid), UID in object meta: \(pod.uid)"
             throw Status.conflict(resource, pod.name, detail)

@@ -13,7 +13,10 @@ struct EndpointSliceKind: StoredKind {
     func prepareNewObject(_ write: inout WriteRequest) { dropDeprecatedTopology(&write.object) }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        if write.object["endpoints"] != old["endpoints"] { dropDeprecatedTopology(&write.object) }
+        if write.object["endpoints"] == old["endpoints"] { return }
+        // As in Kubernetes, the generation rises even if the only change is then dropped.
+        write.object["metadata", "generation"] = .int(old.nextGeneration)
+        dropDeprecatedTopology(&write.object)
     }
 
     /// Removes `deprecatedTopology`: this version has fields of its own for node and zone.
