@@ -4,6 +4,7 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
+from circumstances import Circumstance
 from compare import Difference
 
 FILE = Path(__file__).with_name("accepted.toml")
@@ -11,7 +12,7 @@ FILE = Path(__file__).with_name("accepted.toml")
 
 @dataclass(frozen=True)
 class Accepted:
-    """Each field but `reason` is a regular expression: see accepted.toml."""
+    """Each field but `reason` and `when` is a regular expression: see accepted.toml."""
     reason: str
     signature: str
     kind: str = ""
@@ -19,8 +20,12 @@ class Accepted:
     kubernetes: str = ""
     command: str = ""
     apart_from: str = ""
+    when: str = ""
 
-    def covers(self, kind: str, difference: Difference, command: str = "") -> bool:
+    def covers(self, kind: str, difference: Difference, command: str = "",
+               circumstances: frozenset[Circumstance] = frozenset()) -> bool:
+        if self.when and Circumstance(self.when) not in circumstances:
+            return False
         rests = {re.sub(self.apart_from, "", side) for side in (difference.ours, difference.theirs)}
         if self.apart_from and len(rests) > 1:
             return False

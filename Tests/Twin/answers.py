@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from random import Random
 
 from actions import NAMESPACE, Action, Verb, Walk
+from circumstances import circumstances
 from client import Answer
 from compare import Outcome, content, differences
 from kinds import NAMES
@@ -53,16 +54,18 @@ class Answers:
             list(self.pool.map(lambda plane: _define(plane, walk), self.planes))
             self.defined.add(walk.definition["metadata"]["name"])
         ours, theirs = self.pool.map(lambda plane: _play(plane, walk), self.planes)
-        return [self._step(*pair) for pair in zip(ours, theirs, strict=True)]
+        befores = [None, *(each.stored for each in theirs)][:-1]
+        return [self._step(*each) for each in zip(walk.actions, befores, ours, theirs, strict=True)]
 
     def _source(self, seed: int) -> Source:
         return self.sources[seed % len(self.sources)]
 
-    def _step(self, ours: Outcome, theirs: Outcome) -> Step:
+    def _step(self, action: Action, before: JSON, ours: Outcome, theirs: Outcome) -> Step:
         found = differences(ours, theirs)
         states = [Outcome(Answer(0), each.stored if self.compares_owners else content(each.stored), False)
                   for each in (ours, theirs)]
-        return Step(found, bool(found and differences(*states)), theirs.answer.code)
+        holding = circumstances(action, before, theirs) if found else frozenset()
+        return Step(found, bool(found and differences(*states)), theirs.answer.code, holding)
 
 
 def _prepare(plane: ControlPlane) -> None:

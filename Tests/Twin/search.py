@@ -7,6 +7,7 @@ from typing import Protocol
 
 from accepted import Accepted
 from actions import Walk
+from circumstances import Circumstance
 from commands import commands
 from compare import Aspect, Difference
 from shrink import shrink
@@ -21,6 +22,7 @@ class Step:
     differences: list[Difference]
     has_diverged: bool
     reference_code: int
+    circumstances: frozenset[Circumstance]
 
 
 class Mode(Protocol):
@@ -97,7 +99,7 @@ class Search(Tally):
         for index, step in enumerate(self._steps(whole)):
             walk = replace(whole, actions=whole.actions[:index + 1])
             self.codes[step.reference_code] += 1
-            self.excused.update({reason for each in step.differences if (reason := self._excuse(walk, each))})
+            self.excused.update({self._excuse(walk, step, each) for each in step.differences} - {""})
             # Only the gravest difference of a step counts: the others mostly follow from it.
             for difference in self._unlisted(walk, step)[:1]:
                 self._record(seed, walk, difference)
@@ -109,12 +111,14 @@ class Search(Tally):
         steps = self.mode.play(walk)
         return steps[:next((index + 1 for index, step in enumerate(steps) if step.has_diverged), len(steps))]
 
-    def _excuse(self, walk: Walk, difference: Difference) -> str:
+    def _excuse(self, walk: Walk, step: Step, difference: Difference) -> str:
         kind, command = walk.subject.kind, commands(replace(walk, definition=None))[-1]
-        return next((entry.reason for entry in self.accepted if entry.covers(kind, difference, command)), "")
+        reasons = (each.reason for each in self.accepted if each.covers(kind, difference, command, step.circumstances))
+        return next(reasons, "")
 
     def _unlisted(self, walk: Walk, step: Step) -> list[Difference]:
-        return [each for each in step.differences if each.aspect not in self.ignored and not self._excuse(walk, each)]
+        return [each for each in step.differences
+                if each.aspect not in self.ignored and not self._excuse(walk, step, each)]
 
     def _shown(self, walk: Walk, signature: str) -> list[Difference]:
         """The differences of the walk's last step, if one of them has this signature; that one comes first."""

@@ -7,6 +7,7 @@ import accepted
 import definitions
 import manifests
 from actions import Action, Subject, Verb, Walk
+from circumstances import Circumstance, circumstances
 from client import Answer
 from commands import commands
 from compare import Outcome, differences
@@ -61,6 +62,54 @@ class Comparing(unittest.TestCase):
 
     def test_each_accepted_difference_has_a_reason_and_a_signature(self) -> None:
         self.assertTrue(all(entry.reason and entry.signature for entry in accepted.read()))
+
+
+class Excusing(unittest.TestCase):
+    BEFORE: JSON = {"kind": "Custom", "metadata": {"generation": 1}, "spec": {"probe": {"port": 1}}}
+    NULL = 'spec.probe: Invalid value: "null": spec.probe in body must be of type object: "null"'
+
+    def unlisted(self, action: Action, ours: Outcome, theirs: Outcome, kind: str = "Custom") -> list[str]:
+        holding, command = circumstances(action, self.BEFORE, theirs), commands(Walk(SUBJECT, (action,)))[-1]
+        return [each.signature for each in differences(ours, theirs)
+                if not any(entry.covers(kind, each, command, holding) for entry in accepted.read())]
+
+    def stores(self, **changes: JSON) -> Outcome:
+        return Outcome(Answer(200, self.BEFORE | changes), self.BEFORE | changes, True)
+
+    def refuses(self, complaints: str, code: int = 422) -> Outcome:
+        return Outcome(Answer(code, {"kind": "Status", "message": f"a is invalid: {complaints}"}), self.BEFORE, False)
+
+    def test_an_emptied_block_is_excused_only_if_the_reference_refuses_its_null_and_nothing_else(self) -> None:
+        empty, null = {"spec": {"probe": {}}}, {"spec": {"probe": None}}
+        apply, ours = Action(Verb.APPLY, empty), self.stores(**empty)
+        self.assertEqual(self.unlisted(apply, ours, self.refuses(self.NULL)), [])
+        for case in [(Action(Verb.APPLY, null), ours, self.refuses(self.NULL)),
+                     (Action(Verb.REPLACE, empty), ours, self.refuses(self.NULL)),
+                     (apply, ours, self.refuses(f"[{self.NULL}, spec.a: Required value]")),
+                     (apply, ours, self.refuses(self.NULL.replace("probe", "other"))),
+                     (apply, self.refuses("", 409), self.refuses(self.NULL))]:
+            self.assertEqual(len(self.unlisted(*case)), 1, case)
+
+    def test_a_block_that_only_tern_keeps_is_never_excused(self) -> None:
+        for kind in ("Custom", "Pod"):
+            for kept in ({}, {"port": 1}):
+                found = self.unlisted(
+                    Action(Verb.APPLY, {"spec": {}}), self.stores(spec={"probe": kept}), self.stores(spec={}), kind)
+                self.assertEqual(found, ["object: adds spec.probe"])
+
+    def test_a_generation_is_excused_only_if_the_reference_raises_it_without_a_change(self) -> None:
+        apply, raised = Action(Verb.APPLY, {"spec": {"ingress": []}}), {"generation": 2}
+        cases = [(self.stores(), self.stores(metadata=raised)), (self.stores(metadata=raised), self.stores()),
+                 (self.stores(spec={}), self.stores(spec={}, metadata=raised))]
+        self.assertEqual([len(self.unlisted(apply, *case, "NetworkPolicy")) for case in cases], [0, 1, 1])
+
+    def test_lost_owners_are_excused_only_after_a_write_with_an_ignored_part(self) -> None:
+        ours = self.stores(metadata=self.BEFORE["metadata"] | owners(("a", {"f:spec": {}}))["metadata"])
+        actions = [Action(Verb.MERGE, {"spec": {"a": 1}}, subresource=part) for part in ("status", "")]
+        self.assertEqual([len(self.unlisted(action, ours, self.stores())) for action in actions], [0, 1])
+
+    def test_each_circumstance_has_an_entry_and_no_entry_names_another(self) -> None:
+        self.assertEqual({entry.when for entry in accepted.read()} - {""}, set(Circumstance))
 
 
 class Shrinking(unittest.TestCase):
