@@ -31,7 +31,8 @@ private func write(
         behavior.prepareForUpdate(&request, subresource: subresource)
         faults = behavior.validateUpdate(request, subresource: subresource)
     }
-    return (request.object, faults.map { "\($0.field): \($0.message)" }, request.warnings + behavior.warnings(request))
+    let warnings = subresource == "status" ? behavior.statusWarnings(request.object) : behavior.warnings(request)
+    return (request.object, faults.map { "\($0.field): \($0.message)" }, request.warnings + warnings)
 }
 
 /// Puts the text of each case in the place of `@` in the template, and expects a fault with the case's words, or none

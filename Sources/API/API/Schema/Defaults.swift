@@ -229,9 +229,11 @@ extension Defaults {
     private static func defaultDaemonSet(_ spec: inout JSON) {
         spec.withObject("updateStrategy") { strategy in
             strategy.setDefault("type", "RollingUpdate")
-            guard strategy["type"] == "RollingUpdate" else { return }
+            // With another type, upstream writes 0 for the numbers that a `rollingUpdate` lacks.
+            let isRolling: Bool = strategy["type"] == "RollingUpdate"
+            guard isRolling || strategy["rollingUpdate"]?.object != nil else { return }
             strategy.withObject("rollingUpdate") { update in
-                update.setDefault("maxUnavailable", 1, keepEmpty: true)
+                update.setDefault("maxUnavailable", isRolling ? 1 : 0, keepEmpty: true)
                 update.setDefault("maxSurge", 0, keepEmpty: true)
             }
         }
@@ -255,8 +257,8 @@ extension Defaults {
         }
         spec.setDefault("revisionHistoryLimit", 10)
         spec.forEachElement("volumeClaimTemplates") { claim in
-            claim.setDefault("apiVersion", "v1")
-            claim.setDefault("kind", "PersistentVolumeClaim")
+            claim["apiVersion"] = "v1"
+            claim["kind"] = "PersistentVolumeClaim"
             claim.withObject("status") { $0.setDefault("phase", "Pending") }
             claim.ifPresent("spec") { $0.setDefault("volumeMode", "Filesystem", keepEmpty: true) }
         }

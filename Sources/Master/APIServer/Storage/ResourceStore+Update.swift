@@ -93,6 +93,7 @@ extension ResourceStore {
         // `write.effects`, which both go into the transaction.
         try behavior.allocate(&write, reader: reader, view: view)
         if call.subresource.isEmpty { write.warnings += behavior.warnings(write) }
+        if call.subresource == "status" { write.warnings += behavior.statusWarnings(write.object) }
         write.warnings += policy.admission.warnings(write, reader: reader)
         let charge = try quotaCharge(write, view)
         var plan = planSave(call, old: old, kv: kv, write, admission.owners, behavior, view)

@@ -26,7 +26,7 @@ struct CronJobKind: StoredKind {
     func warnings(_ write: WriteRequest) -> [String] {
         if write.attributes.subresource == "status" { return [] }
         var warnings = PodWarnings.forName(write, use: "Pod names and hostnames")
-        warnings += JobValidation.warnings(write.object["spec", "jobTemplate", "spec"], at: "spec.jobTemplate.spec")
+        warnings += JobValidation.warnings(write, at: "spec.jobTemplate.spec")
         warnings += PodWarnings.forTemplate(write, at: "spec.jobTemplate.spec.template")
         if write.old != nil, write.object["spec"]?[text: "schedule"].contains("TZ") == true {
             // The doubled `spec.spec` is in Kubernetes' message too.

@@ -43,7 +43,7 @@ struct JobKind: StoredKind {
 
     func warnings(_ write: WriteRequest) -> [String] {
         PodWarnings.forName(write, use: "Pod names and hostnames")
-            + JobValidation.warnings(write.object["spec"], at: "spec") + PodWarnings.forTemplate(write)
+            + JobValidation.warnings(write, at: "spec") + PodWarnings.forTemplate(write)
     }
 
     func check(_ object: JSON, _ issues: inout Issues) { validateJob(object, old: nil, &issues) }
@@ -127,11 +127,8 @@ struct JobKind: StoredKind {
         for field in ["nodeSelector", "tolerations", "schedulingGates"] {
             allowedTemplate["spec", field] = newTemplate["spec", field]
         }
-        allowedTemplate["spec", "affinity", "nodeAffinity"] = newTemplate["spec", "affinity", "nodeAffinity"]
-        // An `affinity` that is now empty must compare equal to an absent one.
-        if allowedTemplate["spec", "affinity"] == [:] {
-            allowedTemplate["spec", "affinity"] = newTemplate["spec", "affinity"]
-        }
+        allowedTemplate["spec", "affinity"] = AffinityValidation.replacingNodeAffinity(
+            of: oldTemplate["spec", "affinity"], from: newTemplate["spec", "affinity"])
         for list in ["containers", "initContainers"] {
             let (newContainers, oldContainers) = (
                 newTemplate["spec"]?[list: list] ?? [], allowedTemplate["spec"]?[list: list] ?? []

@@ -15,8 +15,11 @@ struct JobValidation {
     let spec: JSON
     let path: FieldPath
 
-    static func warnings(_ spec: JSON?, at path: FieldPath) -> [String] {
-        guard let spec, spec["completionMode"] == "Indexed", (spec["completions"]?.int ?? 0) > completionsSoftMax,
+    /// The warnings about the Job's spec at `path` in a new or changed object.
+    static func warnings(_ write: WriteRequest, at path: FieldPath) -> [String] {
+        guard write.object.generation != write.old?.generation,
+            let spec = write.object.value(at: path.text.split(separator: ".").map(String.init)),
+            spec["completionMode"] == "Indexed", (spec["completions"]?.int ?? 0) > completionsSoftMax,
             (spec["parallelism"]?.int ?? 0) > limitForHighCompletions
         else { return [] }
         return [

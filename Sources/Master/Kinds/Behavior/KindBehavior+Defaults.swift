@@ -8,6 +8,7 @@ import Objects
 extension KindBehavior {
     package func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {}
     package func warnings(_ write: WriteRequest) -> [String] { [] }
+    package func statusWarnings(_ object: JSON) -> [String] { [] }
     package var createsOnUpdate: Bool { false }
     package var allowsUnconditionalUpdate: Bool { true }
     package var deleteReturnsObject: Bool { false }

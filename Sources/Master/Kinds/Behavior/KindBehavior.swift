@@ -21,6 +21,8 @@ package protocol KindBehavior: Sendable {
     func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError)
     /// The texts of the response's `Warning` headers.
     func warnings(_ write: WriteRequest) -> [String]
+    /// The same for a valid write to `status`.
+    func statusWarnings(_ object: JSON) -> [String]
     /// Whether PUT creates an absent object (Lease, Role, Endpoints, Event, ...).
     var createsOnUpdate: Bool { get }
     /// Whether an update without a resourceVersion is accepted.

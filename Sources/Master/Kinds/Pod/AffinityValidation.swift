@@ -13,6 +13,14 @@ enum AffinityValidation {
         }
     }
 
+    /// `affinity` with the node affinity of `other`. An empty result is absent if `other` is.
+    static func replacingNodeAffinity(of affinity: JSON?, from other: JSON?) -> JSON? {
+        var result: JSON = affinity ?? [:]
+        result["nodeAffinity"] = other?["nodeAffinity"]
+        if case .none = other, result == [:] { return JSON?.none }
+        return result
+    }
+
     private static func validateNodeAffinity(_ affinity: JSON, at path: FieldPath, _ issues: inout Issues) {
         if let selector = affinity[required], !selector.isNull {
             validateNodeSelector(selector, at: path[required], &issues)

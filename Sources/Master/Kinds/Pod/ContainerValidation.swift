@@ -69,7 +69,7 @@ package struct ContainerValidation {
             for field in [
                 "ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules", "livenessProbe",
                 "readinessProbe", "startupProbe", "lifecycle"
-            ] where container.has(field) && container[field] != [:] {
+            ] where container.has(field) && (field != "resources" || container[field] != [:]) {
                 issues.forbidden(path[i][field], "cannot be set for an Ephemeral Container")
             }
             for (j, mount) in container[list: "volumeMounts"].enumerated() {

@@ -39,19 +39,12 @@ struct PodKind: StoredKind {
             }
             keepObservedGenerations(&write.object, old)
             GatedFields.dropFromStatus(&write.object, old: old)
-            // The API server asks for `warnings` only for the object itself, and may prepare a write twice.
-            let warnings: [String] = PodStatusValidation.warnings(write.object).filter { !write.warnings.contains($0) }
-            write.warnings += warnings
         case "ephemeralcontainers":
             restoreSpec(&write.object, old, except: "ephemeralContainers")
         case "resize":
             restoreSpecExceptResources(&write.object, old)
         case "":
             write.object.modify("spec") { GatedFields.drop(&$0, old: old["spec"]) }
-            // Validation refuses other ephemeral containers than the stored ones.
-            if write.object["spec", "ephemeralContainers"] == nil {
-                write.object["spec", "ephemeralContainers"] = old["spec", "ephemeralContainers"]
-            }
         default: break
         }
     }
@@ -165,4 +158,6 @@ struct PodKind: StoredKind {
         if write.old != nil { return [] }
         return PodWarnings.forName(write, use: "the Pod's hostname") + PodWarnings.forPod(write.object, at: .root)
     }
+
+    func statusWarnings(_ object: JSON) -> [String] { PodStatusValidation.warnings(object) }
 }

@@ -97,7 +97,8 @@ enum PodStatusValidation {
                 newStatus["state", "terminated"].map(\.isNull) ?? true
             else { continue }
             let container = spec[list: containersField].first { $0["name"] == oldStatus["name"] }
-            if !RestartRules.allowsRestart(container, in: spec, exitCode: terminated["exitCode"]?.int ?? 0) {
+            let exitCode: Int64 = terminated["exitCode"]?.int ?? 0
+            if containersField.isEmpty || !RestartRules.allowsRestart(container, in: spec, exitCode: exitCode) {
                 issues.forbidden(path[i]["state"], "may not be transitioned to non-terminated state")
             }
         }
@@ -121,7 +122,7 @@ enum PodStatusValidation {
 
 /// Decides whether a terminated container may be restarted, by its own restart rules or the pod's `restartPolicy`.
 enum RestartRules {
-    /// `container` is nil for an ephemeral container, or if the spec has no container of that name.
+    /// `container` is nil if the spec has no container of that name.
     static func allowsRestart(_ container: JSON?, in spec: JSON, exitCode: Int64) -> Bool {
         let allContainers = ContainerValidation.all(of: spec, at: .root).map(\.value)
         let restartsAll = allContainers.contains { container in

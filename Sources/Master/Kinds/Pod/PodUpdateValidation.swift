@@ -124,9 +124,9 @@ enum PodUpdateValidation {
         }
         guard isGated else { return spec }
         spec["nodeSelector"] = old["nodeSelector"]
-        spec.setValue(old["affinity", "nodeAffinity"], at: ["affinity", "nodeAffinity"])
-        // An `affinity` that is now empty must compare equal to an absent one.
-        if spec["affinity"] == [:] { spec["affinity"] = old["affinity"] }
+        if new["affinity", "nodeAffinity"] != old["affinity", "nodeAffinity"] {
+            spec["affinity"] = AffinityValidation.replacingNodeAffinity(of: new["affinity"], from: old["affinity"])
+        }
         return spec
     }
 }

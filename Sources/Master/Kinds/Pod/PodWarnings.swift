@@ -237,7 +237,7 @@ extension PodWarnings {
     }
 
     /// The warnings for a node selector term. In preferred terms they include invalid values, which validation accepts.
-    private static func termWarnings(_ term: JSON, isPreferred: Bool, at path: FieldPath) -> [String] {
+    static func termWarnings(_ term: JSON, isPreferred: Bool, at path: FieldPath) -> [String] {
         term[list: "matchExpressions"].enumerated().flatMap { i, expression in
             let requirementPath = path["matchExpressions"][i]
             let key = expression[text: "key"]
@@ -275,17 +275,11 @@ extension PodWarnings {
             }
         }
         for (i, server) in (spec["dnsConfig"]?[list: "nameservers"] ?? []).enumerated() {
-            warnings += Self.addressWarnings(server.string ?? "", at: path["dnsConfig"]["nameservers"][i])
+            warnings += AddressRules.warnings(server.string ?? "", at: path["dnsConfig"]["nameservers"][i])
         }
         for (i, alias) in spec[list: "hostAliases"].enumerated() {
-            warnings += Self.addressWarnings(alias[text: "ip"], at: path["hostAliases"][i]["ip"])
+            warnings += AddressRules.warnings(alias[text: "ip"], at: path["hostAliases"][i]["ip"])
         }
         return warnings
-    }
-
-    private static func addressWarnings(_ text: String, at path: FieldPath) -> [String] {
-        guard let address = IPAddress(text), !address.isV4, address.description != text else { return [] }
-        let canonical = Go.quote(address.description)
-        return ["\(path.text): IPv6 address \(Go.quote(text)) should be in RFC 5952 canonical format (\(canonical))"]
     }
 }

@@ -31,11 +31,10 @@ enum ResizeValidation {
     }
 
     private static func validatePodLevelResources(_ new: JSON?, _ old: JSON?, _ issues: inout Issues) {
-        guard let old, !old.isNull else { return }
+        if new == old { return }
         let path: FieldPath = "spec.resources"
-        guard let new, !new.isNull else {
-            return issues.forbidden(path, "pod-level resources cannot be removed")
-        }
+        guard let new, !new.isNull else { return issues.forbidden(path, "pod-level resources cannot be removed") }
+        let old: JSON = old ?? [:]
         for list in ["requests", "limits"] where removesResource(new[list], old[list]) {
             issues.forbidden(path[list], "pod-level resource \(list) cannot be removed")
         }
@@ -59,7 +58,10 @@ enum ResizeValidation {
             for list in ["requests", "limits"] where removesResource(newResources[list], oldResources[list]) {
                 issues.forbidden(path[i]["resources"][list], "resource \(list) cannot be removed")
             }
-            if immutableAmounts(newResources) != immutableAmounts(oldResources) {
+            if immutableAmounts(newResources) != immutableAmounts(oldResources)
+                || container["resizePolicy"] != old[i]["resizePolicy"]
+                || newResources["claims"] != oldResources["claims"]
+            {
                 if list == "containers" {
                     issues.forbidden("spec", "only cpu and memory resources are mutable")
                 } else {

@@ -59,7 +59,7 @@ enum SecurityValidation {
 
     private static let ipcSysctls: Set<String> = [
         "kernel.sem", "kernel.shmall", "kernel.shmmax", "kernel.shmmni", "kernel.shm_rmid_forced", "kernel.msgmax",
-        "kernel.msgmnb", "kernel.msgmni"
+        "kernel.msgmnb", "kernel.msgmni", "kernel.shm", "kernel.msg"
     ]
 
     private static func isIPCSysctl(_ name: String) -> Bool {

@@ -81,6 +81,12 @@ enum VolumeWarnings {
         if let token = source["serviceAccountToken"] {
             return [ProjectedFile(path: token[text: "path"], source: "ServiceAccountToken")]
         }
+        if let certificate = source["podCertificate"] {
+            let roles: [(field: String, name: String)] = [
+                ("certificateChainPath", "chain"), ("keyPath", "key"), ("credentialBundlePath", "credential bundle")
+            ]
+            return roles.map { ProjectedFile(path: certificate[text: $0.field], source: "PodCertificate \($0.name)") }
+        }
         guard let bundle = source["clusterTrustBundle"] else { return [] }
         let name = bundle["name"]?.string ?? bundle[text: "signerName"]
         return [ProjectedFile(path: bundle[text: "path"], source: "ClusterTrustBundle \(Go.quote(name))")]

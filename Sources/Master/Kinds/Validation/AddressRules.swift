@@ -35,9 +35,14 @@ enum AddressRules {
         return canonical == text ? [] : ["must be in canonical form (\(Go.quote(canonical)))"]
     }
 
-    /// The warnings about a valid address in an unusual form.
+    /// The warnings about an address in an unusual form.
     static func warnings(_ text: String, at path: FieldPath) -> [String] {
-        guard let address = IPAddress(text), !address.isV4, address.description != text else { return [] }
+        guard let address = IPAddress(text) ?? IPAddress(withoutLeadingZeros(text)), address.description != text
+        else { return [] }
+        if address.isV4 {
+            let advice: String = "use \(Go.quote(address.description))"
+            return ["\(path.text): non-standard IP address \(Go.quote(text)) is invalid: \(advice)"]
+        }
         return [
             "\(path.text): IPv6 address \(Go.quote(text)) should be in RFC 5952 canonical format "
                 + "(\(Go.quote(address.description)))"

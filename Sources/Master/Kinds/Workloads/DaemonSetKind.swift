@@ -30,7 +30,9 @@ struct DaemonSetKind: StoredKind {
             String(isChanged ? oldGeneration &+ 1 : oldGeneration))
     }
 
-    func warnings(_ write: WriteRequest) -> [String] { PodWarnings.forTemplate(write) }
+    func warnings(_ write: WriteRequest) -> [String] {
+        write.object["spec", "template"] == write.old?["spec", "template"] ? [] : PodWarnings.forTemplate(write)
+    }
 
     func check(_ object: JSON, _ issues: inout Issues) { validateSpec(object["spec"] ?? [:], old: nil, &issues) }
 

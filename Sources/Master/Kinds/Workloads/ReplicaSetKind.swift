@@ -31,7 +31,7 @@ struct ReplicaSetKind: StoredKind {
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" {
             return WorkloadValidation.validateStatusCounters(
-                new["status"], all: Self.counts, bounded: Self.bounded, &issues)
+                new["status"], all: Self.counts + ["terminatingReplicas"], bounded: Self.bounded, &issues)
         }
         validateSpec(new["spec"] ?? [:], old: old["spec"], &issues)
         issues.immutable(

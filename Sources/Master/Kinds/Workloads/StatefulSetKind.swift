@@ -29,6 +29,12 @@ struct StatefulSetKind: StoredKind {
 
     func warnings(_ write: WriteRequest) -> [String] {
         var warnings = PodWarnings.forTemplate(write)
+        for (i, claim) in (write.object["spec", "volumeClaimTemplates"]?.elements ?? []).enumerated() {
+            // Kubernetes omits `spec` from the path on a create, and capitalizes it on an update.
+            let claimPath: FieldPath = FieldPath("spec.volumeClaimTemplates")[i]
+            let path: FieldPath = write.old == nil ? claimPath : claimPath["Spec"]
+            warnings += VolumeWarnings.forFractionalStorage(claim["spec", "resources"], at: path["resources"])
+        }
         if (write.object["spec", "revisionHistoryLimit"]?.int ?? 0) < 0 {
             let advice = "a negative value retains all historical revisions; a value >= 0 is recommended"
             warnings.append("spec.revisionHistoryLimit: \(advice)")
@@ -51,7 +57,7 @@ struct StatefulSetKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" { return validateStatus(new, old, &issues) }
-        let (spec, oldSpec) = (new["spec"] ?? [:], old["spec"] ?? [:])
+        let (spec, oldSpec) = (Self.comparableSpec(new), Self.comparableSpec(old))
         validatePolicies(spec, &issues)
         validateNonNegativeFields(spec, &issues)
         validateSelectorAndTemplate(spec, old: oldSpec, &issues)
@@ -63,6 +69,15 @@ struct StatefulSetKind: StoredKind {
                 + "'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds'"
             issues.forbidden("spec", "updates to statefulset spec for fields other than \(allowed) are forbidden")
         }
+    }
+
+    /// The spec without the types of its claims. Defaulting overwrites them, but a stored set may have others.
+    private static func comparableSpec(_ set: JSON) -> JSON {
+        var spec: JSON = set["spec"] ?? [:]
+        spec.editElements("volumeClaimTemplates") { (claim: inout JSON) in
+            for field in ["apiVersion", "kind"] { claim[field] = JSON?.none }
+        }
+        return spec
     }
 
     private func validatePolicies(_ spec: JSON, _ issues: inout Issues) {

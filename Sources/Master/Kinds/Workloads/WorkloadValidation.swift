@@ -82,8 +82,9 @@ enum WorkloadValidation {
     /// Checks that `collisionCount` does not decrease, since names of objects are derived from it.
     static func validateCollisionCount(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         guard let oldCount = old["status", "collisionCount"]?.int else { return }
-        let newCount = new["status", "collisionCount"]?.int ?? 0
-        if newCount < oldCount { issues.invalid("status.collisionCount", .int(newCount), "cannot be decremented") }
+        let newCount: Int64? = new["status", "collisionCount"]?.int
+        if let newCount, newCount >= oldCount { return }
+        issues.invalid("status.collisionCount", .int(newCount ?? 0), "cannot be decremented")
     }
 
     /// Checks that the counts in `all` are not negative, and that those in `bounded` do not exceed `status.replicas`.
