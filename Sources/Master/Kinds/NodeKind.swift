@@ -29,10 +29,19 @@ struct NodeKind: StoredKind {
 
     func warnings(_ write: WriteRequest) -> [String] {
         let hasExternalID = write.object["spec", "externalID"]?.string?.isEmpty == false
-        return hasExternalID ? ["spec.externalID: this field is deprecated, and is unused by Kubernetes"] : []
+        var warnings: [String] =
+            hasExternalID ? ["spec.externalID: this field is deprecated, and is unused by Kubernetes"] : []
+        for (i, range) in (write.object["spec", "podCIDRs"]?.elements ?? []).enumerated() {
+            warnings += AddressRules.rangeWarnings(range.string ?? "", at: FieldPath("spec.podCIDRs")[i])
+        }
+        return warnings
     }
 
-    func check(_ object: JSON, _ issues: inout Issues) { check(object, oldRanges: [], &issues) }
+    func check(_ object: JSON, _ issues: inout Issues) {
+        check(object, oldRanges: [], &issues)
+        // As in Kubernetes, the error is reported under `metadata`.
+        issues.positive("metadata.nodeSwapStatus.capacity", object["status", "nodeInfo", "swap", "capacity"])
+    }
 
     private func check(_ object: JSON, oldRanges: [JSON], _ issues: inout Issues) {
         validateTaints(object["spec", "taints"], &issues)

@@ -17,6 +17,21 @@ struct EndpointsKind: StoredKind {
         if new["subsets"] != old["subsets"] { check(new, &issues) }
     }
 
+    func warnings(_ write: WriteRequest) -> [String] {
+        if write.object["metadata", "labels", "endpoints.kubernetes.io/managed-by"] == "endpoint-controller" {
+            return []
+        }
+        var warnings: [String] = []
+        for (i, subset) in write.object[list: "subsets"].enumerated() {
+            for list in ["addresses", "notReadyAddresses"] {
+                for (j, address) in subset[list: list].enumerated() {
+                    warnings += AddressRules.warnings(address[text: "ip"], at: FieldPath("subsets")[i][list][j]["ip"])
+                }
+            }
+        }
+        return warnings
+    }
+
     private func validateSubset(_ subset: JSON, at path: FieldPath, _ issues: inout Issues) {
         let lists = ["addresses", "notReadyAddresses"]
         if lists.allSatisfy({ subset[list: $0].isEmpty }) {

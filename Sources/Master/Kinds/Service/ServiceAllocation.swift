@@ -68,11 +68,13 @@ struct ServiceAllocation {
     /// Writes the allocated addresses and ports into `service`, and releases those that it no longer uses. `heldKeys`,
     /// here and below, are the records that the stored Service already owns.
     mutating func allocate() throws(StatusError) {
-        let heldKeys = old.map { Self.keys(of: $0, in: view) } ?? []
+        var heldKeys = old.map { Self.keys(of: $0, in: view) } ?? []
+        // A Service of the type ExternalName may name node ports that it does not hold.
+        if let old, !ServiceKind.needsClusterIP(old) { heldKeys = heldKeys.filter { view.get($0) != nil } }
         if ServiceKind.needsClusterIP(service) && !ServiceKind.isHeadless(service) { try allocateClusterIPs(heldKeys) }
         if ServiceKind.needsNodePort(service) {
             try allocateNodePorts(heldKeys)
-        } else {
+        } else if ServiceKind.hasNodePorts(service) {
             try reserveRequestedNodePorts(heldKeys)
         }
         if ServiceKind.needsHealthCheckNodePort(service) { try allocateHealthCheckPort(heldKeys) }
@@ -227,7 +229,7 @@ extension ServiceAllocation {
         guard var ports = service["spec", "ports"]?.array else { return }
         for i in ports.indices {
             let portProtocol = ports[i]["protocol"]?.string ?? "TCP"
-            if let requested = ports[i]["nodePort"]?.int, requested > 0 {
+            if let requested = ports[i]["nodePort"]?.int, requested != 0 {
                 try reserveRequestedPort(requested, portProtocol, heldKeys, FieldPath("spec.ports")[i]["nodePort"])
             } else {
                 // Uses one node port for both protocols of a port, as Kubernetes does, for example for DNS.
@@ -245,7 +247,7 @@ extension ServiceAllocation {
     /// Reserves the node ports that the client chose for a load balancer with `allocateLoadBalancerNodePorts: false`.
     private mutating func reserveRequestedNodePorts(_ heldKeys: Set<Key>) throws(StatusError) {
         for (i, port) in (service["spec", "ports"]?.elements ?? []).enumerated() {
-            guard let requested = port["nodePort"]?.int, requested > 0 else { continue }
+            guard let requested = port["nodePort"]?.int, requested != 0 else { continue }
             try reserveRequestedPort(
                 requested, port["protocol"]?.string ?? "TCP", heldKeys, FieldPath("spec.ports")[i]["nodePort"])
         }
@@ -296,7 +298,7 @@ extension ServiceAllocation {
     }
 
     private mutating func allocateHealthCheckPort(_ heldKeys: Set<Key>) throws(StatusError) {
-        if let requested = service["spec", "healthCheckNodePort"]?.int, requested > 0 {
+        if let requested = service["spec", "healthCheckNodePort"]?.int, requested != 0 {
             let path: FieldPath = "spec.healthCheckNodePort"
             // Earlier versions stored such Services, and those can still be updated.
             if Self.sharesHealthCheckPort(service), !(old.map(Self.sharesHealthCheckPort) ?? false) {

@@ -52,10 +52,13 @@ struct ServiceKind: StoredKind {
             || (service["spec", "type"] == "ClusterIP" && !(service["spec", "externalIPs"]?.elements ?? []).isEmpty)
     }
 
-    /// Updates `clusterIPs` if the client changed or cleared only `clusterIP`, as clients that know only that field do.
+    /// Updates or restores `clusterIPs` for clients that know only `clusterIP`.
     private func syncClusterIPs(_ service: inout JSON, _ old: JSON) {
         let address = service["spec", "clusterIP"]?.string ?? ""
         let oldAddress = old["spec", "clusterIP"]?.string ?? ""
+        if address == oldAddress, (service["spec", "clusterIPs"]?.elements ?? []).isEmpty {
+            service["spec", "clusterIPs"] = old["spec", "clusterIPs"]
+        }
         guard address != oldAddress, service["spec", "clusterIPs"] == old["spec", "clusterIPs"] else { return }
         if address.isEmpty {
             service.setValue(nil, at: ["spec", "clusterIPs"])
@@ -110,7 +113,7 @@ struct ServiceKind: StoredKind {
                 service["spec", "clusterIPs"] = old["spec", "clusterIPs"]
             }
         }
-        if Self.hasNodePorts(old), Self.hasNodePorts(service) { keepNodePorts(&service, old) }
+        if Self.needsNodePort(old), Self.needsNodePort(service) { keepNodePorts(&service, old) }
         if Self.needsHealthCheckNodePort(old), Self.needsHealthCheckNodePort(service),
             (service["spec", "healthCheckNodePort"]?.int ?? 0) == 0
         {
@@ -122,11 +125,11 @@ struct ServiceKind: StoredKind {
     private func keepNodePorts(_ service: inout JSON, _ old: JSON) {
         guard var ports = service["spec", "ports"]?.array else { return }
         let oldPorts = old["spec", "ports"]?.elements ?? []
+        let requested: [JSON] = ports.compactMap { $0["nodePort"] }
         for i in ports.indices where (ports[i]["nodePort"]?.int ?? 0) == 0 {
             guard
                 let oldPort = oldPorts.first(where: { $0[text: "name"] == ports[i][text: "name"] }),
-                let number = oldPort["nodePort"],
-                !ports.contains(where: { $0["nodePort"] == number && $0["protocol"] == oldPort["protocol"] })
+                let number = oldPort["nodePort"], !requested.contains(number)
             else { continue }
             ports[i]["nodePort"] = number
         }
@@ -134,7 +137,12 @@ struct ServiceKind: StoredKind {
     }
 
     private func setDefaultTrafficPolicies(_ service: inout JSON) {
-        guard Self.needsClusterIP(service) else { return }
+        guard Self.needsClusterIP(service) else {
+            // The policy means nothing without a cluster IP. An invalid one stays, for validation to refuse.
+            let policy: String? = service["spec", "internalTrafficPolicy"]?.string
+            if policy == "Cluster" || policy == "Local" { service["spec", "internalTrafficPolicy"] = JSON?.none }
+            return
+        }
         if Self.hasNodePorts(service) && service["spec", "externalTrafficPolicy"] == nil {
             service["spec", "externalTrafficPolicy"] = "Cluster"
         }
@@ -180,6 +188,12 @@ struct ServiceKind: StoredKind {
 
     func warnings(_ write: WriteRequest) -> [String] {
         write.attributes.subresource.isEmpty ? ServiceWarnings(service: write.object).list : []
+    }
+
+    func statusWarnings(_ object: JSON) -> [String] {
+        let path: FieldPath = "status.loadBalancer.ingress"
+        let entries: [JSON] = object["status", "loadBalancer", "ingress"]?.elements ?? []
+        return entries.enumerated().flatMap { AddressRules.warnings($1[text: "ip"], at: path[$0]) }
     }
 
     /// Releases only records that belong to this Service: an address that it merely names belongs to another one.
