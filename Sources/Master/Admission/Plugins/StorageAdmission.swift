@@ -1,6 +1,7 @@
 // Admission plugins for storage. StorageObjectInUseProtection adds the finalizers that keep volumes and claims while
 // they are in use. PersistentVolumeClaimResize lets a claim grow only if its class allows expansion.
 import API
+import Kinds
 import Objects
 
 struct StorageProtection: AdmissionPlugin {
@@ -29,7 +30,7 @@ struct ClaimResize: AdmissionPlugin {
         guard old["status", "phase"] == "Bound" else {
             throw write.forbidden("Only bound persistent volume claims can be expanded")
         }
-        let name = old["spec", "storageClassName"]?.string ?? ""
+        let name = old.annotations[ClaimWarnings.classAnnotation] ?? old["spec", "storageClassName"]?.string ?? ""
         let storageClass = name.isEmpty ? nil : reader.get(.storageClasses, namespace: nil, name: name)
         if storageClass?["allowVolumeExpansion"] == true { return }
         throw write.forbidden(

@@ -49,11 +49,11 @@ struct PersistentVolumeClaimKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         if subresource == "status" { return ClaimStatusValidation.check(new["status"] ?? [:], &issues) }
-        check(new, &issues)
+        issues.addNewFaults(of: new, since: old, check)
         let annotation = ClaimWarnings.classAnnotation
         let spec = new["spec"] ?? [:]
         let oldSpec = old["spec"] ?? [:]
-        if Self.withoutMutableFields(spec, oldSpec, new) != Self.withoutMutableFields(oldSpec, oldSpec, new) {
+        if Self.withoutMutableFields(spec, old, new) != Self.withoutMutableFields(oldSpec, old, new) {
             let detail =
                 "spec is immutable after creation except resources.requests and volumeAttributesClassName for "
                 + "bound claims"
@@ -62,7 +62,7 @@ struct PersistentVolumeClaimKind: StoredKind {
         // The deprecated class annotation may change only in the update that moves its value to `storageClassName`.
         let movesClassToField =
             !oldSpec.has("storageClassName") && old.annotations[annotation] != nil
-            && spec["storageClassName"]?.string == old.annotations[annotation]
+            && spec["storageClassName"]?.string == old.annotations[annotation] && new.annotations[annotation] == nil
         if new.annotations[annotation] != old.annotations[annotation] && !movesClassToField {
             issues.invalid(
                 FieldPath("metadata.annotations").key(annotation), new["metadata", "annotations", annotation],
@@ -82,11 +82,14 @@ struct PersistentVolumeClaimKind: StoredKind {
     }
 
     /// The spec without the fields that this update may change.
-    /// `old` is the stored spec and `claim` the whole updated claim; they decide which fields those are.
+    /// `old` is the stored claim and `claim` the updated one; they decide which fields those are.
     private static func withoutMutableFields(_ spec: JSON, _ old: JSON, _ claim: JSON) -> JSON {
         var immutablePart = spec
-        if old[text: "volumeName"].isEmpty { immutablePart["volumeName"] = nil }
-        if !old.has("storageClassName") { immutablePart["storageClassName"] = nil }
+        let oldSpec: JSON = old["spec"] ?? [:]
+        if oldSpec[text: "volumeName"].isEmpty { immutablePart["volumeName"] = nil }
+        let annotatedClass: String? = old.annotations[ClaimWarnings.classAnnotation]
+        let fitsAnnotation: Bool = annotatedClass == nil || annotatedClass == claim["spec", "storageClassName"]?.string
+        if !oldSpec.has("storageClassName") && fitsAnnotation { immutablePart["storageClassName"] = nil }
         if claim["status", "phase"] == "Bound" {
             immutablePart["resources", "requests", "storage"] = nil
             immutablePart["volumeAttributesClassName"] = nil

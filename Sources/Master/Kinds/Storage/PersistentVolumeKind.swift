@@ -9,6 +9,18 @@ struct PersistentVolumeKind: StoredKind {
     var hasStatus: Bool { true }
     var deleteReturnsObject: Bool { true }
 
+    private static let sourcesWithMountAnnotation: [String] = [
+        "gcePersistentDisk", "awsElasticBlockStore", "glusterfs", "nfs", "rbd", "quobyte", "iscsi", "cinder", "cephfs",
+        "azureFile", "vsphereVolume", "azureDisk", "photonPersistentDisk"
+    ]
+    /// The labels of nodes that have replaced beta labels.
+    private static let stableLabels: [String: String] = [
+        "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
+        "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
+        "beta.kubernetes.io/os": "kubernetes.io/os", "beta.kubernetes.io/arch": "kubernetes.io/arch",
+        "beta.kubernetes.io/instance-type": "node.kubernetes.io/instance-type"
+    ]
+
     func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = [
             "phase": "Pending", "lastPhaseTransitionTime": .string(Timestamp.text(write.now))
@@ -30,7 +42,13 @@ struct PersistentVolumeKind: StoredKind {
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let validation = PersistentVolumeValidation(name: object.name, isInline: false)
-        validation.check(object["spec"] ?? [:], at: "spec", &issues)
+        let spec: JSON = object["spec"] ?? [:]
+        validation.check(spec, at: "spec", &issues)
+        let key: String = ClaimWarnings.mountOptionsAnnotation
+        if object.annotations[key] != nil && !Self.sourcesWithMountAnnotation.contains(where: spec.has) {
+            let path: FieldPath = FieldPath("metadata.annotations")[key]
+            issues.forbidden(path, "may not specify mount options for this volume type")
+        }
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
@@ -38,17 +56,36 @@ struct PersistentVolumeKind: StoredKind {
         issues.addNewFaults(of: new, since: old, check)
         let spec = new["spec"] ?? [:]
         let oldSpec = old["spec"] ?? [:]
-        if PersistentVolumeValidation.source(of: spec) != PersistentVolumeValidation.source(of: oldSpec) {
+        let source: [String: JSON] = PersistentVolumeValidation.source(of: spec, replacing: oldSpec)
+        if source != PersistentVolumeValidation.source(of: oldSpec, replacing: oldSpec) {
             issues.forbidden("spec.persistentvolumesource", "spec.persistentvolumesource is immutable after creation")
         }
         issues.immutable("volumeMode", spec["volumeMode"], oldSpec["volumeMode"])
-        if oldSpec.has("nodeAffinity") && spec["nodeAffinity"] != oldSpec["nodeAffinity"] {
+        if oldSpec.has("nodeAffinity") && !Self.keepsTerms(Self.nodeTerms(spec), Self.nodeTerms(oldSpec)) {
             let detail = "field is immutable, except for updating from beta label to GA"
             issues.invalid("nodeAffinity", spec["nodeAffinity"], detail)
         }
         if oldSpec.has("volumeAttributesClassName") && !spec.has("volumeAttributesClassName") {
             issues.forbidden("spec.volumeAttributesClassName", "update from non-nil value to nil is forbidden")
         }
+    }
+
+    private static func nodeTerms(_ spec: JSON) -> [JSON] {
+        spec["nodeAffinity", "required", "nodeSelectorTerms"]?.elements ?? []
+    }
+
+    /// Whether the terms are the old ones, except that beta labels may have become stable.
+    private static func keepsTerms(_ new: [JSON], _ old: [JSON]) -> Bool {
+        new.elementsEqual(old) { (term: JSON, oldTerm: JSON) -> Bool in
+            term["matchFields"] == oldTerm["matchFields"]
+                && term[list: "matchExpressions"].elementsEqual(oldTerm[list: "matchExpressions"], by: keepsRequirement)
+        }
+    }
+
+    private static func keepsRequirement(_ new: JSON, _ old: JSON) -> Bool {
+        var renamed: JSON = old
+        if stableLabels[old[text: "key"]] == new[text: "key"] { renamed["key"] = new["key"] }
+        return new == renamed
     }
 
     func warnings(_ write: WriteRequest) -> [String] {
@@ -59,6 +96,12 @@ struct PersistentVolumeKind: StoredKind {
                 "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
                     + "Instead, the recommended approach is to use dynamic provisioning.")
         }
+        for (i, term) in Self.nodeTerms(spec).enumerated() {
+            let path: FieldPath = FieldPath("spec.nodeAffinity.required.nodeSelectorTerms")[i]
+            warnings += PodWarnings.termWarnings(term, isPreferred: false, at: path)
+        }
+        // Kubernetes warns about these two only in pods.
+        if spec.has("flocker") || spec.has("quobyte") { return warnings }
         return warnings + VolumeWarnings.forRemovedDrivers(of: spec, at: "spec")
     }
 }
@@ -66,9 +109,10 @@ struct PersistentVolumeKind: StoredKind {
 /// Warnings that volumes and claims share.
 package enum ClaimWarnings {
     package static let classAnnotation = "volume.beta.kubernetes.io/storage-class"
+    static let mountOptionsAnnotation: String = "volume.beta.kubernetes.io/mount-options"
     private static let deprecatedAnnotations: [(key: String, advice: String)] = [
         (classAnnotation, "deprecated since v1.8; use \"storageClassName\" attribute instead"),
-        ("volume.beta.kubernetes.io/mount-options", "deprecated since v1.31; use \"mountOptions\" attribute instead")
+        (mountOptionsAnnotation, "deprecated since v1.31; use \"mountOptions\" attribute instead")
     ]
 
     /// The warnings about the object's deprecated annotations.

@@ -16,11 +16,12 @@ struct PersistentVolumeValidation {
         "portworxVolume", "azureDisk", "scaleIO", "local", "storageos", "csi"
     ]
 
-    /// The source of the volume, without the secret for growing a CSI volume, which may be added later.
-    static func source(of spec: JSON) -> [String: JSON] {
+    /// The volume's source. A CSI volume may gain a secret for growing, so that is left out unless `old` has one.
+    static func source(of spec: JSON, replacing old: JSON) -> [String: JSON] {
         var result: [String: JSON] = [:]
         for source in sources where spec.has(source) { result[source] = spec[source] }
-        result["csi"]?["controllerExpandSecretRef"] = nil
+        let secret: String = "controllerExpandSecretRef"
+        if old["csi"]?.has(secret) != true { result["csi"]?[secret] = JSON?.none }
         return result
     }
 
@@ -37,10 +38,14 @@ struct PersistentVolumeValidation {
         }
         if !isInline { validateNodeAffinity(spec, at: path["nodeAffinity"], &issues) }
         validateExactlyOneSource(spec, at: path, &issues)
-        if policy == "Recycle", spec["hostPath", "path"] == "/" {
+        if policy == "Recycle", Self.isRoot(spec["hostPath", "path"]?.string ?? "") {
             issues.forbidden(policyPath, "may not be 'recycle' for a hostPath mount of '/'")
         }
         validateClassesAndVolumeMode(spec, at: path, &issues)
+    }
+
+    private static func isRoot(_ path: String) -> Bool {
+        path.hasPrefix(bytes: "/") && path.pathSteps.allSatisfy { $0.isEmpty || $0 == "." }
     }
 
     private func validateInlineSpec(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {
@@ -119,10 +124,22 @@ struct PersistentVolumeValidation {
             named["name"] = .string(name)
             StorageValidation.check(source, named, at: specPath, &issues)
         }
+        validateSecretReference(source, value, at: path, &issues)
         guard source == "glusterfs", let namespace = value["endpointsNamespace"]?.string else { return }
         let emptyDetail: String = "if the endpointnamespace is set, it must be a valid namespace name"
         let problems: [String] = namespace.isEmpty ? [emptyDetail] : Names.label(namespace)
         issues.invalid(path["endpointsNamespace"], .string(namespace), problems)
+    }
+
+    /// Checks the references to Secrets that differ from those in a pod's volume, which need no namespace.
+    private func validateSecretReference(_ source: String, _ value: JSON, at path: FieldPath, _ issues: inout Issues) {
+        if source == "azureFile", value["secretNamespace"] == "" { issues.required(path["secretNamespace"]) }
+        guard let secret = value["secretRef"], !secret.isNull else { return }
+        switch source {
+        case "iscsi": issues.requireString(secret, "name", at: path["secretRef"])
+        case "cinder", "storageos": issues.requireString(secret, "namespace", at: path["secretRef"])
+        default: break
+        }
     }
 
     private func validateCSI(_ value: JSON, at path: FieldPath, _ issues: inout Issues) {
