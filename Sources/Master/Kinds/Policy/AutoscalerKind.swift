@@ -27,7 +27,7 @@ struct AutoscalerKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        guard subresource == "status" else { return check(new, &issues) }
+        guard subresource == "status" else { return issues.addNewFaults(of: new, since: old, check) }
         for field in ["currentReplicas", "desiredReplicas"] {
             issues.nonNegative(FieldPath("status")[field], new["status", field])
         }
@@ -90,7 +90,8 @@ enum AutoscalerValidation {
         if slashes > 1 {
             issues.invalid(
                 path["apiVersion"], .string(version), "unexpected GroupVersion string: \(version)")
-        } else if needsGroup && slashes == 0 && reference["kind"] != "ReplicationController" {
+        } else if needsGroup && (slashes == 0 || version.hasPrefix("/")) && reference["kind"] != "ReplicationController"
+        {
             issues.invalid(path["apiVersion"], .string(version), "apiVersion must specify API group")
         }
     }
@@ -151,6 +152,10 @@ enum AutoscalerValidation {
         case "resource": issues.requiredText(source, "name", "must specify a resource name", at: path)
         case "containerResource":
             issues.requiredText(source, "name", "must specify a resource name", at: path)
+            let resource: String = source[text: "name"]
+            if !resource.isEmpty {
+                ResourceValidation.validateContainerResourceName(resource, at: path["name"], &issues)
+            }
             issues.requiredText(source, "container", "must specify a container", at: path)
             let container = source[text: "container"]
             if !container.isEmpty { issues.invalid(path["container"], .string(container), Names.dnsLabel(container)) }

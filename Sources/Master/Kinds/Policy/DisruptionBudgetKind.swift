@@ -7,6 +7,9 @@ struct DisruptionBudgetKind: StoredKind {
     var hasStatus: Bool { true }
     var hasGeneration: Bool { true }
     var allowsUnconditionalUpdate: Bool { false }
+    var nameRule: NameRule { .pathSegment }
+
+    func requiresQualifiedFinalizers(of object: JSON) -> Bool { false }
     private static let statusCounters = ["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"]
 
     func prepareNewObject(_ write: inout WriteRequest) {
@@ -34,7 +37,7 @@ struct DisruptionBudgetKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        guard subresource == "status" else { return check(new, &issues) }
+        guard subresource == "status" else { return issues.addNewFaults(of: new, since: old, check) }
         ConditionValidation.checkUpdate(new, old, &issues)
         for field in Self.statusCounters { issues.nonNegative(FieldPath("status")[field], new["status", field]) }
     }

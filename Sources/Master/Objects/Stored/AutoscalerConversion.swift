@@ -56,7 +56,7 @@ enum AutoscalerConversion {
         if current.isEmpty, let percent = input["status", "currentCPUUtilizationPercentage"], !percent.isNull {
             current = [["type": "Resource", "resource": ["name": "cpu", "current": ["averageUtilization": percent]]]]
         }
-        let behavior = removeAnnotation("behavior")
+        let behavior: JSON? = removeAnnotation("behavior").map(withFieldNames)
         let conditions = removeAnnotation("conditions")
         object["metadata", "annotations"] = annotations.isEmpty ? JSON?.none : JSON(annotations)
         object["spec", "metrics"] = .array(metrics.isEmpty ? [cpuMetric(defaultCPUPercent)] : metrics)
@@ -67,6 +67,17 @@ enum AutoscalerConversion {
         object["status", "conditions"] = conditions
         if object["status", "currentReplicas"] == 0 { object["status", "currentReplicas"] = nil }
         return object
+    }
+
+    /// Kubernetes writes the annotation `behavior` with capitalized names, and with null for what is not set.
+    private static func withFieldNames(_ value: JSON) -> JSON {
+        if let elements = value.array { return .array(elements.map(withFieldNames)) }
+        guard let object = value.object else { return value }
+        var renamed = MemberTable([:])
+        for member in object where !member.value.isNull {
+            renamed[member.key.prefix(1).lowercased() + member.key.dropFirst()] = withFieldNames(member.value)
+        }
+        return .object(renamed.object)
     }
 
     private static func isCPU(_ metric: JSON) -> Bool {
