@@ -17,5 +17,8 @@ extension Defaults {
                 }
             }
         }
+        // Kubernetes' decoder loses a `webhook` without members, so that no manager owns it.
+        let path: [String] = ["spec", "conversion", "webhook"]
+        if object.value(at: path)?.object?.isEmpty == true { object.setValue(nil, at: path) }
     }
 }

@@ -28,9 +28,9 @@ private struct OpenAPISchema {
     let json: JSON
     let isResourceRoot: Bool
 
-    init(_ json: JSON, isResourceRoot: Bool? = nil) {
+    init(_ json: JSON, isResourceRoot: Bool = false) {
         self.json = json
-        self.isResourceRoot = isResourceRoot ?? (json["x-kubernetes-embedded-resource"]?.bool == true)
+        self.isResourceRoot = isResourceRoot || json["x-kubernetes-embedded-resource"]?.bool == true
     }
 
     private var isNullable: Bool { json["nullable"]?.bool == true }

@@ -26,11 +26,8 @@ struct APIServiceKind: StoredKind {
         let spec = object["spec"] ?? [:]
         let (group, version) = (spec[text: "group"], spec[text: "version"])
         let expectedName = "\(version).\(group)"
-        if object.name != expectedName {
-            issues.invalid(
-                "metadata.name", .string(object.name),
-                "must be `spec.version+\".\"+spec.group`: \(Go.quote(expectedName))")
-        }
+        Metadata.requireName(
+            expectedName, of: object, "must be `spec.version+\".\"+spec.group`: \(Go.quote(expectedName))", &issues)
         if group.isEmpty && version != "v1" {
             issues.required("spec.group", "only v1 may have an empty group and it better be legacy kube")
         }
@@ -76,7 +73,7 @@ struct APIServiceKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource.isEmpty { return check(new, &issues) }
+        if subresource.isEmpty { return issues.addNewFaults(of: new, since: old, check) }
         for (i, condition) in (new["status", "conditions"]?.elements ?? []).enumerated() {
             let path = FieldPath("status.conditions")[i]["status"]
             let status = condition[text: "status"]

@@ -19,10 +19,40 @@ package struct CustomResourceDefinitionKind: StoredKind {
     package func prepareNewObject(_ write: inout WriteRequest) {
         write.object["status"] = ["conditions": nil, "acceptedNames": ["plural": "", "kind": ""], "storedVersions": []]
         Self.recordStorageVersion(&write.object)
+        Self.dropEmptyWebhook(&write.object)
     }
 
     package func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        if subresource.isEmpty { Self.recordStorageVersion(&write.object) }
+        guard subresource.isEmpty else { return }
+        Self.recordStorageVersion(&write.object)
+        Self.dropEmptyWebhook(&write.object)
+    }
+
+    /// Kubernetes stores only the members of `webhook`, so the block is lost if they are empty.
+    private static func dropEmptyWebhook(_ object: inout JSON) {
+        guard let webhook = object["spec", "conversion", "webhook"], !webhook.has("clientConfig"),
+            webhook[list: "conversionReviewVersions"].isEmpty
+        else { return }
+        object.setValue(nil, at: ["spec", "conversion", "webhook"])
+    }
+
+    /// Warns about the formats that have no effect, unless the stored definition has them too.
+    package func warnings(_ write: WriteRequest) -> [String] {
+        func formats(_ definition: JSON?) -> Set<String> {
+            var found: Set<String> = []
+            for version in definition?["spec", "versions"]?.elements ?? [] {
+                Self.addUnknownFormats(of: version["schema", "openAPIV3Schema"] ?? [:], to: &found)
+            }
+            return found
+        }
+        let added: Set<String> = formats(write.object).subtracting(formats(write.old))
+        return added.sorted().map { "unrecognized format \(Go.quote($0))" }
+    }
+
+    private static func addUnknownFormats(of node: JSON, to found: inout Set<String>) {
+        let format: String = node[text: "format"]
+        if !format.isEmpty && !TextFormat.isKnown(format, type: node[text: "type"]) { found.insert(format) }
+        for child in SchemaStructure.children(of: node) { addUnknownFormats(of: child, to: &found) }
     }
 
     /// Adds the current storage version to `status.storedVersions`.
@@ -35,9 +65,7 @@ package struct CustomResourceDefinitionKind: StoredKind {
 
     package func check(_ object: JSON, _ issues: inout Issues) {
         let expectedName = "\(object["spec", "names", "plural"]?.string ?? "").\(object["spec", "group"]?.string ?? "")"
-        if object.name != expectedName {
-            issues.invalid("metadata.name", .string(object.name), "must be spec.names.plural+\".\"+spec.group")
-        }
+        Metadata.requireName(expectedName, of: object, "must be spec.names.plural+\".\"+spec.group", &issues)
         var check = DefinitionCheck(object, language)
         check.validateSpec()
         issues.add(check.issues.list)
@@ -56,7 +84,9 @@ package struct CustomResourceDefinitionKind: StoredKind {
 
     /// The fields in which a stored definition may keep a fault. A fault in the structure of a schema is not among
     /// them, because it would hide the faults of the schema's rules.
-    private static let toleratedFields: [String] = ["conversionReviewVersions", "deprecationWarning", "optionalOldSelf"]
+    private static let toleratedFields: [String] = [
+        "conversionReviewVersions", "deprecationWarning", "jsonPath", "optionalOldSelf", "x-kubernetes-validations"
+    ]
 
     private func validateSpecUpdate(_ new: JSON, _ old: JSON, _ issues: inout Issues) {
         issues.addNewFaults(of: new, since: old) { object, issues in
@@ -66,7 +96,8 @@ package struct CustomResourceDefinitionKind: StoredKind {
             issues.add(
                 check.issues.list.filter { (fault: FieldError) in
                     let field: Substring = fault.field.split(byte: ".").last ?? ""
-                    return !isStored || Self.toleratedFields.contains { field.hasPrefix($0) }
+                    let isInDefault: Bool = fault.field.contains(".default")
+                    return !isStored || isInDefault || Self.toleratedFields.contains { field.hasPrefix($0) }
                 })
         }
         issues.addNewFaults(of: new, since: old, Self.validatePruning)

@@ -139,7 +139,7 @@ package struct CustomResourceKind: KindBehavior {
         field: "<nil>")
 
     /// Checks the metadata of an embedded resource.
-    private static func validateEmbeddedMetadata(_ resource: JSON, at path: String) -> [FieldError] {
+    static func validateEmbeddedMetadata(_ resource: JSON, at path: String) -> [FieldError] {
         var named = resource
         // An embedded resource needs no name, but `Metadata.check` requires one.
         if named.name.isEmpty { named["metadata", "name"] = "fakename" }

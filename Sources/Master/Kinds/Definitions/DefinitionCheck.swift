@@ -139,7 +139,9 @@ struct DefinitionCheck {
     /// Here and in the other checks of a version's field, `version` is the whole element of `spec.versions`.
     private mutating func validateSchema(_ version: JSON, _ path: FieldPath) {
         guard let openAPISchema = version["schema", "openAPIV3Schema"], !openAPISchema.isNull else { return }
-        let hasStatus = version["subresources", "status"] != nil
+        // A schema that all versions share must suit each of them.
+        let users: [JSON] = isSameInAllVersions("schema") ? versions : [version]
+        let hasStatus: Bool = users.contains { $0["subresources"]?.has("status") == true }
         issues.add(SchemaCheck.problems(openAPISchema, at: path["openAPIV3Schema"], hasStatus: hasStatus, language))
     }
 
@@ -243,14 +245,12 @@ extension DefinitionCheck {
                 issues.required(fieldPath)
                 continue
             }
-            let segments = jsonPath.split(separator: ".").map(String.init)
             if jsonPath.contains("[") {
                 issues.invalid(fieldPath, .string(jsonPath), "is an invalid path: array notation is not allowed")
                 continue
             }
-            var schema = version["schema", "openAPIV3Schema"]
-            for segment in segments { schema = schema?["properties"]?[segment] }
-            if segments.first == "metadata" {
+            let schema: JSON? = SchemaCheck.field(jsonPath, in: version["schema", "openAPIV3Schema"] ?? [:])
+            if jsonPath.split(separator: ".").first == "metadata" {
                 issues.invalid(fieldPath, .string(jsonPath), "must not point to fields in metadata")
             } else if schema == nil {
                 issues.invalid(fieldPath, .string(jsonPath), "is an invalid path: does not refer to a valid field")

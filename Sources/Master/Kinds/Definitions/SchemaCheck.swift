@@ -5,6 +5,9 @@ import Objects
 
 struct SchemaCheck {
     private var issues = Issues()
+    /// Checks defaults against the extensions, with one budget for all rules. Its faults count only if the schema and
+    /// its rules are valid.
+    private var defaultsCheck: StructureCheck = StructureCheck()
 
     /// All errors in a version's schema. `hasStatus`: the version has a status subresource.
     static func problems(
@@ -16,12 +19,16 @@ struct SchemaCheck {
         if SchemaStructure.isSupported(root) {
             let structure = SchemaStructure.problems(root, at: path, language)
             check.issues.add(structure)
-            if structure.isEmpty { check.validateDefaults(root, path, language, isInsideMetadata: false) }
+            // A default at the root is a whole resource.
+            var resource: JSON = root
+            resource["x-kubernetes-embedded-resource"] = true
+            if structure.isEmpty { check.validateDefaults(resource, path, language, isInsideMetadata: false) }
         }
         check.validateNode(root, path, Context(isRoot: true))
         // Compile the rules only if the schema is valid, because an invalid schema would cause follow-up errors in the
         // rules.
         if check.issues.isEmpty { check.issues.add(language.problems(ofRulesIn: root, at: path.text)) }
+        if check.issues.isEmpty { check.issues.add(check.defaultsCheck.causes) }
         return check.issues.list
     }
 
@@ -258,14 +265,14 @@ extension SchemaCheck {
             if !fieldPath.isEmpty && isBlank("fieldPath") {
                 issues.invalid(path["fieldPath"], .string(fieldPath), "must be non-empty if specified")
             }
-            if !Self.leadsToField(fieldPath, in: node) {
+            if Self.field(fieldPath, in: node) == .none {
                 issues.invalid(path["fieldPath"], .string(fieldPath), "must be a valid path")
             }
         }
     }
 
-    /// Whether a path such as `.a['b.c']` names a field of the schema.
-    private static func leadsToField(_ path: String, in schema: JSON) -> Bool {
+    /// The schema of the field that a path such as `.a['b.c']` names; nil if there is no such field.
+    static func field(_ path: String, in schema: JSON) -> JSON? {
         var (rest, node): (ArraySlice<UInt8>, JSON) = (ArraySlice(path.utf8), schema)
         while !rest.isEmpty {
             var name: [UInt8] = []
@@ -274,17 +281,17 @@ extension SchemaCheck {
                 while let byte = rest.popFirst(), byte != UInt8(ascii: "'") {
                     name.append(byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
                 }
-                guard rest.popFirst() == UInt8(ascii: "]") else { return false }
+                guard rest.popFirst() == UInt8(ascii: "]") else { return .none }
             } else {
-                guard rest.popFirst() == UInt8(ascii: "."), !rest.isEmpty else { return false }
+                guard rest.popFirst() == UInt8(ascii: "."), !rest.isEmpty else { return .none }
                 name = Array(rest.prefix { !".[]".utf8.contains($0) })
                 rest.removeFirst(name.count)
             }
             guard let next = node["properties"]?[String(decoding: name, as: UTF8.self)] ?? node["additionalProperties"]
-            else { return false }
+            else { return .none }
             node = next
         }
-        return true
+        return node
     }
 }
 
@@ -308,6 +315,10 @@ extension SchemaCheck {
             var check = ValueCheck(base: defaultPath.text)
             check.check(value, schema)
             issues.add(check.causes)
+            defaultsCheck.validateEmbeddedResources(value, schema, at: defaultPath.text) {
+                CustomResourceKind.validateEmbeddedMetadata($0, at: $1)
+            }
+            if issues.isEmpty { defaultsCheck.rules(value, schema, old: .none, at: defaultPath.text) }
         }
         validateDefaults(node["items"], path["items"], language, isInsideMetadata: isInsideMetadata)
         let isEmbedded = node["x-kubernetes-embedded-resource"] == true

@@ -20,10 +20,15 @@ struct SchemaStructure {
         if unsupportedFields.contains(where: { node[$0] != nil }) { return false }
         if case .array = node["items"] { return false }
         if node["x-kubernetes-preserve-unknown-fields"] == false { return false }
+        return children(of: node).allSatisfy(isSupported)
+    }
+
+    /// The schemas directly inside a schema.
+    static func children(of node: JSON) -> [JSON] {
         let nested = ["allOf", "anyOf", "oneOf"].flatMap { node[$0]?.elements ?? [] }
         let single = ["items", "additionalProperties", "not"].compactMap { node[$0] }
         let properties = node["properties"]?.object?.map(\.value) ?? []
-        return (nested + single + properties).allSatisfy { $0.object == nil || isSupported($0) }
+        return (nested + single + properties).filter { $0.object != nil }
     }
 
     static func problems(_ root: JSON, at path: FieldPath, _ language: any SchemaLanguage) -> [FieldError] {

@@ -32,6 +32,14 @@ extension Metadata {
         }
     }
 
+    /// Checks the name of a kind whose spec dictates it. A `generateName` must be that name too.
+    static func requireName(_ expected: String, of object: JSON, _ detail: String, _ issues: inout Issues) {
+        if let prefix = object["metadata", "generateName"]?.string, !prefix.isEmpty, prefix != expected {
+            issues.invalid("metadata.generateName", .string(prefix), detail)
+        }
+        if object.name != expected { issues.invalid("metadata.name", .string(object.name), detail) }
+    }
+
     /// Checks a `generateName` that an update changes.
     static func validatePrefixUpdate(_ new: JSON, _ old: JSON, kind: String, _ rule: NameRule, _ issues: inout Issues) {
         guard let prefix = new["metadata", "generateName"]?.string, !prefix.isEmpty,

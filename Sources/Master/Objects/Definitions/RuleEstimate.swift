@@ -68,7 +68,13 @@ struct RuleEstimate {
     ) {
         guard let celSchema = CELSchema(openAPI: json, isResourceRoot: isRoot),
             let compiled = CompiledRules(json, isRoot: isRoot)
-        else { return }
+        else {
+            let message: String =
+                "Internal error: internal error: failed to construct type information for x-kubernetes-validations "
+                + "rules: unable to convert structural schema to CEL declarations"
+            return causes.append(
+                StatusCause(reason: "InternalError", message: message, field: "\(path).x-kubernetes-validations"))
+        }
         // Without a declared limit, assume as many values as fit into one request.
         let occurrences = cardinality ?? celSchema.cardinalityMax
         for (index, rule) in compiled.rules.enumerated() {
