@@ -57,7 +57,7 @@ struct RoleBindingKind: StoredKind {
     var createsOnUpdate: Bool { true }
     private static let group = "rbac.authorization.k8s.io"
 
-    func prepareForCreate(_ write: inout WriteRequest) { setDefaultAPIGroups(&write.object) }
+    func prepareNewObject(_ write: inout WriteRequest) { setDefaultAPIGroups(&write.object) }
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
         setDefaultAPIGroups(&write.object)
     }

@@ -31,6 +31,12 @@ struct RuntimeClassKind: StoredKind {
         }
     }
 
+    func warnings(_ write: WriteRequest) -> [String] {
+        (write.object["scheduling", "nodeSelector"]?.sortedMembers ?? []).compactMap { label in
+            PodWarnings.deprecatedLabels[label.key].map { "scheduling.nodeSelector: \($0)" }
+        }
+    }
+
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         check(new, &issues)
         issues.immutable("handler", new["handler"], old["handler"])

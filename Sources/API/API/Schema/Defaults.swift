@@ -170,8 +170,11 @@ enum Defaults {
 
     private static func defaultNetworkPolicy(_ object: inout JSON) {
         object.withObject("spec") { spec in
-            spec.forEachElement("ingress") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
-            spec.forEachElement("egress") { $0.forEachElement("ports") { $0.setDefault("protocol", "TCP") } }
+            for list in ["ingress", "egress"] {
+                spec.forEachElement(list) { rule in
+                    rule.forEachElement("ports") { $0.setDefault("protocol", "TCP", keepEmpty: true) }
+                }
+            }
             let hasEgress = !(spec["egress"]?.elements ?? []).isEmpty
             spec.setDefault("policyTypes", hasEgress ? ["Ingress", "Egress"] : ["Ingress"])
         }

@@ -61,7 +61,8 @@ extension ResourceStore {
         let (call, requested) = try adaptedToDefinition(originalCall, written, view)
         let behavior = behavior(call)
         try checkPreconditions(call, old: old, requested, behavior)
-        let (object, duplicateWarnings) = OwnerReferences.unique(requested, verb: call.attributes.verb)
+        let defaulted: JSON = behavior.withTimedDefaults(requested, now: call.consultation.now(now))
+        let (object, duplicateWarnings) = OwnerReferences.unique(defaulted, verb: call.attributes.verb)
         let reader = reader(view)
         var write = WriteRequest(
             operation: .update, attributes: call.attributes, kind: call.resource.kind,

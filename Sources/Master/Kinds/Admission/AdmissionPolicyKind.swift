@@ -54,11 +54,7 @@ struct AdmissionPolicyKind: StoredKind {
         AdmissionRuleValidation.validateMatchResources(match, at: path, &issues)
         let rules = match[list: "resourceRules"]
         if rules.isEmpty { issues.required(path["resourceRules"]) }
-        guard isMutating else { return }
-        let allowed = ["*", "CONNECT", "CREATE", "UPDATE"]
-        for operation in rules.flatMap({ $0[list: "operations"] }) where !allowed.contains(operation.string ?? "") {
-            issues.unsupported(path["resourceRules"]["operations"], operation, allowed)
-        }
+        if isMutating { AdmissionRuleValidation.validateMutatingOperations(match, at: path, &issues) }
     }
 
     private func validateReinvocationPolicy(_ spec: JSON, at path: FieldPath, _ issues: inout Issues) {

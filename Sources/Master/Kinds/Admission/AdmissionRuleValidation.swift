@@ -87,6 +87,14 @@ enum AdmissionRuleValidation {
         }
     }
 
+    /// A mutating policy or its binding cannot match deletions, which have no object to change.
+    static func validateMutatingOperations(_ match: JSON, at path: FieldPath, _ issues: inout Issues) {
+        let allowed: [String] = operations.filter { $0 != "DELETE" }
+        for operation in match[list: "resourceRules"].flatMap({ $0[list: "operations"] }) {
+            issues.oneOf(path["resourceRules"]["operations"], operation, allowed)
+        }
+    }
+
     private static func validateNamedRule(_ rule: JSON, at path: FieldPath, _ issues: inout Issues) {
         var seen: Set<String> = []
         for (i, name) in rule[list: "resourceNames"].enumerated() {

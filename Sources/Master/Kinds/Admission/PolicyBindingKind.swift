@@ -29,7 +29,15 @@ struct PolicyBindingKind: StoredKind {
             AdmissionRuleValidation.validateMatchResources(
                 spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
         }
-        if !isMutating { validateActions(spec[list: "validationActions"], at: path["validationActions"], &issues) }
+        guard isMutating else {
+            return validateActions(spec[list: "validationActions"], at: path["validationActions"], &issues)
+        }
+        AdmissionRuleValidation.validateMutatingOperations(
+            spec["matchResources"] ?? [:], at: path["matchResources"], &issues)
+    }
+
+    func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
+        issues.addNewFaults(of: new, since: old, check)
     }
 
     private func validateParamRef(_ reference: JSON, at path: FieldPath, _ issues: inout Issues) {

@@ -16,6 +16,7 @@ extension KindBehavior {
     package var defaultPropagationWarning: String? { nil }
     package func graceSeconds(_ object: JSON, requested: Int?) -> Int { 0 }
     package func prepareForDelete(_ object: JSON, now: Double) -> JSON { object }
+    package func withTimedDefaults(_ object: JSON, now: Double) -> JSON { object }
     package func release(_ object: JSON, view: KVView) -> [Op] { [] }
 }
 

@@ -13,6 +13,8 @@ package protocol KindBehavior: Sendable {
     /// Called before an update is validated; `subresource` is empty for the object itself. Restores the fields that
     /// this subresource may not change, and raises the generation.
     func prepareForUpdate(_ write: inout WriteRequest, subresource: String)
+    /// The object with the defaults that depend on the time. Called before an update's changes get their owner.
+    func withTimedDefaults(_ object: JSON, now: Double) -> JSON
     /// The errors for a 422 response; empty if the object is valid.
     func validateCreate(_ write: WriteRequest) -> [FieldError]
     func validateUpdate(_ write: WriteRequest, subresource: String) -> [FieldError]

@@ -69,15 +69,18 @@ struct CertificateSigningRequestKind: StoredKind {
         return .array(conditions)
     }
 
-    /// Fills in each condition's missing timestamps, from the stored condition of the same type or else with `now`.
+    /// Fills in each condition's missing timestamps, with `now`. An unchanged status keeps its transition time.
     private func withTimestamps(_ list: JSON, _ old: JSON, _ now: Double) -> JSON {
         let oldConditions = conditions(of: old)
         return .array(
             list.elements.map { condition in
                 var condition = condition
-                let oldCondition = oldConditions.first { $0["type"] == condition["type"] }
+                let oldCondition = oldConditions.first {
+                    $0["type"] == condition["type"] && $0["status"] == condition["status"]
+                        && $0.has("lastTransitionTime")
+                }
                 if (condition["lastUpdateTime"]?.string ?? "").isEmpty {
-                    condition["lastUpdateTime"] = oldCondition?["lastUpdateTime"] ?? .string(Timestamp.text(now))
+                    condition["lastUpdateTime"] = .string(Timestamp.text(now))
                 }
                 if (condition["lastTransitionTime"]?.string ?? "").isEmpty {
                     condition["lastTransitionTime"] =

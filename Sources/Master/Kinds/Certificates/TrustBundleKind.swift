@@ -14,11 +14,13 @@ struct TrustBundleKind: StoredKind {
 
     func check(_ object: JSON, _ issues: inout Issues) {
         validateNames(object, &issues)
+        validatePrefix(object, &issues)
         Self.check(bundle: object["spec", "trustBundle"]?.string ?? "", at: "spec.trustBundle", &issues)
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         validateNames(new, &issues)
+        issues.addNewFaults(of: new, since: old, validatePrefix)
         if new["spec", "trustBundle"] != old["spec", "trustBundle"] {
             Self.check(bundle: new["spec", "trustBundle"]?.string ?? "", at: "spec.trustBundle", &issues)
         }
@@ -34,18 +36,24 @@ struct TrustBundleKind: StoredKind {
         if !signer.isEmpty { SignerName.check(signer, at: "spec.signerName", &issues) }
     }
 
+    private func validatePrefix(_ object: JSON, _ issues: inout Issues) {
+        guard let prefix = object["metadata", "generateName"]?.string, !prefix.isEmpty else { return }
+        let signer: String = object["spec", "signerName"]?.string ?? ""
+        issues.invalid("metadata.generateName", .string(prefix), Self.problems(ofName: prefix, signer, isPrefix: true))
+    }
+
     /// Checks a bundle's name. A bundle of the signer `example.com/signer` must have a name that begins with
     /// `example.com:signer:`. A bundle without a signer must have no colon in its name.
-    private static func problems(ofName name: String, _ signer: String) -> [String] {
+    private static func problems(ofName name: String, _ signer: String, isPrefix: Bool = false) -> [String] {
         guard !signer.isEmpty else {
             if name.contains(":") { return ["ClusterTrustBundle without signer name must not have \":\" in its name"] }
-            return Names.dnsSubdomain(name)
+            return NameRule.subdomain.problems(name, isPrefix: isPrefix)
         }
         let prefix = String(signer.map { $0 == "/" ? ":" : $0 }) + ":"
         guard name.hasPrefix(prefix) else {
             return ["ClusterTrustBundle for signerName \(signer) must be named with prefix \(prefix)"]
         }
-        return Names.dnsSubdomain(String(name.dropFirst(prefix.count)))
+        return NameRule.subdomain.problems(String(name.dropFirst(prefix.count)), isPrefix: isPrefix)
     }
 
     private static func check(bundle: String, at path: FieldPath, _ issues: inout Issues) {

@@ -231,7 +231,9 @@ enum DeviceNames {
     static func validateAttributeName(
         _ text: String, requiresDomain: Bool = false, at path: FieldPath, _ issues: inout Issues
     ) {
-        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        // Kubernetes accepts any name with several slashes.
+        if parts.count > 2 { return }
         if parts.count == 2 {
             if parts[0].isEmpty {
                 issues.invalid(path, "", "the domain must not be empty")

@@ -31,10 +31,11 @@ enum DeviceStatusValidation {
         var seen: Set<[String]> = []
         for (index, device) in status[list: "devices"].enumerated() {
             let isFirst: Bool = seen.insert(identity(device)).inserted
-            guard !unchanged.contains(device) else { continue }
             let path: FieldPath = FieldPath("status.devices")[index]
             let name: JSON = .string(identity(device).prefix(3).joined(separator: "/"))
-            if !isFirst { issues.duplicate(path, name) }
+            let isStoredTwice: Bool = unchanged.contains(device) && (stored[identity(device)]?.count ?? 0) > 1
+            if !isFirst && !isStoredTwice { issues.duplicate(path, name) }
+            guard !unchanged.contains(device) else { continue }
             if !allocated.contains(identity(device)) {
                 issues.invalid(path, name, "must be an allocated device in the claim")
             }

@@ -21,12 +21,12 @@ struct ResourceSliceKind: StoredKind {
     private static let nodeSelectionFields = ["nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection"]
 
     func prepareNewObject(_ write: inout WriteRequest) {
-        dateTaints(&write)
+        write.object = withTimedDefaults(write.object, now: write.now)
         dropGatedFields(&write.object, old: nil)
     }
 
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
-        dateTaints(&write)
+        write.object = withTimedDefaults(write.object, now: write.now)
         dropGatedFields(&write.object, old: old)
     }
 
@@ -56,16 +56,18 @@ struct ResourceSliceKind: StoredKind {
     }
 
     /// Gives each taint a `timeAdded`, from which tolerations count.
-    private func dateTaints(_ write: inout WriteRequest) {
-        guard var devices = write.object["spec", "devices"]?.array else { return }
+    func withTimedDefaults(_ object: JSON, now: Double) -> JSON {
+        guard var devices = object["spec", "devices"]?.array else { return object }
         for index in devices.indices {
             guard var taints = devices[index]["taints"]?.array else { continue }
             for place in taints.indices where !taints[place].has("timeAdded") {
-                taints[place]["timeAdded"] = .string(Timestamp.text(write.now))
+                taints[place]["timeAdded"] = .string(Timestamp.text(now))
             }
             devices[index]["taints"] = .array(taints)
         }
-        write.object["spec", "devices"] = .array(devices)
+        var slice: JSON = object
+        slice["spec", "devices"] = .array(devices)
+        return slice
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {

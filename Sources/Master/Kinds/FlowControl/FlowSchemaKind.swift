@@ -12,6 +12,10 @@ struct FlowSchemaKind: StoredKind {
         "create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"
     ]
 
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if subresource == "status" { write.object["metadata", "generateName"] = old["metadata", "generateName"] }
+    }
+
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"

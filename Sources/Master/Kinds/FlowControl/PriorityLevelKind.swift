@@ -11,10 +11,19 @@ struct PriorityLevelKind: StoredKind {
     static let queuesMax: Int64 = 10_000_000
     /// The bits of a flow's hash that are available for choosing its queues.
     static let hashBitsMax = 60
+    /// Kubernetes reserves this annotation for conversions from an old version.
+    private static let reservedAnnotation: String = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares"
+
+    func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if subresource == "status" { write.object["metadata", "generateName"] = old["metadata", "generateName"] }
+    }
 
     func check(_ object: JSON, _ issues: inout Issues) {
         let spec = object["spec"] ?? [:]
         let path: FieldPath = "spec"
+        if object.annotations[Self.reservedAnnotation] != nil {
+            issues.forbidden("metadata.annotations", "annotation '\(Self.reservedAnnotation)' is forbidden")
+        }
         let type = spec[text: "type"]
         if (object.name == "exempt") != (type == "Exempt") {
             issues.invalid(path["type"], .string(type), "must be 'Exempt' if and only if `name` is 'exempt'")
@@ -36,7 +45,7 @@ struct PriorityLevelKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource.isEmpty { return check(new, &issues) }
+        if subresource.isEmpty { return issues.addNewFaults(of: new, since: old, check) }
         FlowConditions.check(new, &issues)
     }
 
@@ -89,21 +98,12 @@ struct PriorityLevelKind: StoredKind {
             issues.invalid(path["handSize"], .int(handSize), "must be positive")
         } else if handSize > queues {
             issues.invalid(path["handSize"], .int(handSize), "should not be greater than queues (\(queues))")
-        } else if let bits = Self.requiredEntropyBits(queues, handSize), bits > Self.hashBitsMax {
+        } else if Self.log2(Double(queues)) * Double(handSize) > Double(Self.hashBitsMax) {
             issues.invalid(
                 path["handSize"], .int(handSize),
                 "required entropy bits of deckSize \(queues) and handSize \(handSize) should not be greater than "
                     + "\(Self.hashBitsMax)")
         }
-    }
-
-    /// The number of hash bits that shuffle sharding needs to choose `handSize` different queues out of `deckSize`.
-    /// For a very large hand, it returns just a number above the limit.
-    static func requiredEntropyBits(_ deckSize: Int64, _ handSize: Int64) -> Int? {
-        if handSize > Int64(hashBitsMax) && deckSize > handSize { return hashBitsMax + 1 }
-        var bits = 0.0
-        for card in 0..<min(handSize, Int64(hashBitsMax) * 2) { bits += Self.log2(Double(max(1, deckSize - card))) }
-        return Int(bits.rounded(.up))
     }
 
     /// The binary logarithm, accurate to nine digits.

@@ -1,6 +1,7 @@
 // Validation of Ingresses. The API server only stores them; an ingress controller that the user installs routes the
 // traffic.
 import API
+import KVCore
 import Objects
 
 struct IngressKind: StoredKind {
@@ -21,13 +22,27 @@ struct IngressKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        if subresource.isEmpty { return validateSpec(new["spec"] ?? [:], at: "spec", &issues) }
-        for (i, entry) in (new["status", "loadBalancer", "ingress"]?.elements ?? []).enumerated() {
+        issues.addNewFaults(of: new, since: old) { ingress, issues in
+            if subresource.isEmpty { return validateSpec(ingress["spec"] ?? [:], at: "spec", &issues) }
+            validateStatus(of: ingress, &issues)
+        }
+    }
+
+    /// Warns about the addresses of a valid status. The API server asks for `warnings` only for the object itself.
+    func allocate(_ write: inout WriteRequest, reader: any ObjectReader, view: KVView) throws(StatusError) {
+        guard write.attributes.subresource == "status" else { return }
+        for (i, entry) in (write.object["status", "loadBalancer", "ingress"]?.elements ?? []).enumerated() {
+            write.warnings += AddressRules.warnings(entry[text: "ip"], at: FieldPath("status.loadBalancer.ingress")[i])
+        }
+    }
+
+    private func validateStatus(of ingress: JSON, _ issues: inout Issues) {
+        for (i, entry) in (ingress["status", "loadBalancer", "ingress"]?.elements ?? []).enumerated() {
             let path = FieldPath("status.loadBalancer.ingress")[i]
             let address = entry[text: "ip"]
             if !address.isEmpty { issues.invalid(path["ip"], .string(address), AddressRules.problems(address)) }
             let host = entry[text: "hostname"]
-            if !host.isEmpty { IngressHosts.check(host, at: path["hostname"], &issues) }
+            if !host.isEmpty { IngressHosts.check(host, allowsWildcard: false, at: path["hostname"], &issues) }
         }
     }
 
@@ -109,9 +124,11 @@ enum IngressHosts {
     }
 
     /// Reports the `problems` of the host, and also rejects an IP address.
-    static func check(_ host: String, at path: FieldPath, _ issues: inout Issues) {
-        if IPAddress(host) != nil { issues.invalid(path, .string(host), "must be a DNS name, not an IP address") }
-        issues.invalid(path, .string(host), problems(host))
+    static func check(_ host: String, allowsWildcard: Bool = true, at path: FieldPath, _ issues: inout Issues) {
+        // An address with leading zeros counts too.
+        let isAddress: Bool = !AddressRules.problems(host).contains(Names.addressText)
+        if isAddress { issues.invalid(path, .string(host), "must be a DNS name, not an IP address") }
+        issues.invalid(path, .string(host), allowsWildcard ? problems(host) : Names.dnsSubdomain(host))
     }
 }
 

@@ -28,6 +28,27 @@ struct NetworkPolicyKind: StoredKind {
         for (i, type) in types.enumerated() { issues.oneOf(path["policyTypes"][i], type, ["Ingress", "Egress"]) }
     }
 
+    func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
+        issues.addNewFaults(of: new, since: old, check)
+    }
+
+    func warnings(_ write: WriteRequest) -> [String] {
+        var warnings: [String] = []
+        for (list, peersField) in [("ingress", "from"), ("egress", "to")] {
+            for (i, rule) in (write.object["spec", list]?.elements ?? []).enumerated() {
+                for (j, peer) in rule[list: peersField].enumerated() {
+                    guard let block = peer["ipBlock"] else { continue }
+                    let path: FieldPath = FieldPath("spec")[list][i][peersField][j]["ipBlock"]
+                    warnings += AddressRules.rangeWarnings(block[text: "cidr"], at: path["cidr"])
+                    for (k, exception) in block[list: "except"].enumerated() {
+                        warnings += AddressRules.rangeWarnings(exception.string ?? "", at: path["except"][k])
+                    }
+                }
+            }
+        }
+        return warnings
+    }
+
     private func validatePort(_ port: JSON, at path: FieldPath, _ issues: inout Issues) {
         issues.oneOf(path["protocol"], port["protocol"], ["TCP", "UDP", "SCTP"])
         let endPort = port["endPort"]?.int

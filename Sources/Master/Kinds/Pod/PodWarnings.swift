@@ -196,7 +196,7 @@ extension PodWarnings {
 extension PodWarnings {
     private static let required = "requiredDuringSchedulingIgnoredDuringExecution"
     private static let preferred = "preferredDuringSchedulingIgnoredDuringExecution"
-    private static let deprecatedLabels: [String: String] = [
+    static let deprecatedLabels: [String: String] = [
         "beta.kubernetes.io/arch": #"deprecated since v1.14; use "kubernetes.io/arch" instead"#,
         "beta.kubernetes.io/os": #"deprecated since v1.14; use "kubernetes.io/os" instead"#,
         "failure-domain.beta.kubernetes.io/region":

@@ -15,10 +15,14 @@ struct StorageClassKind: StoredKind {
             issues.oneOf("reclaimPolicy", object["reclaimPolicy"], ["Delete", "Retain"])
         }
         issues.requireOneOf(object, "volumeBindingMode", ["Immediate", "WaitForFirstConsumer"], at: .root)
-        // Kubernetes calls an empty term a duplicate too.
-        var terms: Set<Set<JSON>> = [[]]
+        // Kubernetes calls an empty term a duplicate too. The order of keys and of values means nothing.
+        var terms: Set<[String: Set<JSON>]> = [[:]]
         for (i, term) in object[list: "allowedTopologies"].enumerated() {
-            if !terms.insert(Set(term[list: "matchLabelExpressions"])).inserted {
+            var valuesByKey: [String: Set<JSON>] = [:]
+            for requirement in term[list: "matchLabelExpressions"] {
+                valuesByKey[requirement[text: "key"]] = Set(requirement[list: "values"])
+            }
+            if !terms.insert(valuesByKey).inserted {
                 issues.duplicate(FieldPath("allowedTopologies")[i]["matchLabelExpressions"], "")
             }
             validateTopologyTerm(term, at: FieldPath("allowedTopologies")[i], &issues)
@@ -43,10 +47,21 @@ struct StorageClassKind: StoredKind {
     }
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
-        check(new, &issues)
+        issues.addNewFaults(of: new, since: old, check)
         for field in ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] {
             issues.immutable(FieldPath(field), new[field], old[field])
         }
+    }
+
+    func warnings(_ write: WriteRequest) -> [String] {
+        var warnings: [String] = []
+        for (i, term) in write.object[list: "allowedTopologies"].enumerated() {
+            for (j, requirement) in term[list: "matchLabelExpressions"].enumerated() {
+                guard let advice = PodWarnings.deprecatedLabels[requirement[text: "key"]] else { continue }
+                warnings.append("allowedTopologies[\(i)].matchLabelExpressions[\(j)].key: \(advice)")
+            }
+        }
+        return warnings
     }
 }
 

@@ -9,9 +9,26 @@ struct CSIDriverKind: StoredKind {
     var allowsUnconditionalUpdate: Bool { false }
     static let tokenSecondsRange: ClosedRange<Int64> = 600...(1 << 32)
 
+    /// Kubernetes' feature gate for this field is off by default.
+    private static let gatedField: [String] = ["spec", "preventPodSchedulingIfMissing"]
+
+    func prepareNewObject(_ write: inout WriteRequest) { write.object.setValue(nil, at: Self.gatedField) }
+
     /// Only updates raise the generation; a new driver begins without one.
     func prepareUpdatedObject(_ write: inout WriteRequest, old: JSON, subresource: String) {
+        if old.value(at: Self.gatedField)?.bool == nil { write.object.setValue(nil, at: Self.gatedField) }
         if write.object["spec"] != old["spec"] { write.object["metadata", "generation"] = .int(old.nextGeneration) }
+    }
+
+    func warnings(_ write: WriteRequest) -> [String] {
+        let spec: JSON = write.object["spec"] ?? [:]
+        let requests: [JSON] = spec[list: "tokenRequests"]
+        let stored: [JSON] = write.old?["spec", "tokenRequests"]?.elements ?? []
+        guard !requests.isEmpty, requests != stored, !spec.has("serviceAccountTokenInSecrets") else { return [] }
+        return [
+            "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent "
+                + "possible logging of tokens in volume attributes"
+        ]
     }
 
     func check(_ object: JSON, _ issues: inout Issues) {
@@ -128,6 +145,21 @@ struct CSIStorageCapacityKind: StoredKind {
             issues.immutable(FieldPath(field), new[field], old[field])
         }
     }
+
+    func warnings(_ write: WriteRequest) -> [String] {
+        let selector: JSON = write.object["nodeTopology"] ?? [:]
+        var warnings: [String] = []
+        for (i, requirement) in selector[list: "matchExpressions"].enumerated() {
+            let key: String = requirement[text: "key"]
+            guard let advice = PodWarnings.deprecatedLabels[key] else { continue }
+            warnings.append("nodeTopology.matchExpressions[\(i)].key: \(key) is \(advice)")
+        }
+        for label in selector["matchLabels"]?.sortedMembers ?? [] {
+            guard let advice = PodWarnings.deprecatedLabels[label.key] else { continue }
+            warnings.append("nodeTopology.matchLabels.\(label.key): \(advice)")
+        }
+        return warnings
+    }
 }
 
 struct VolumeAttachmentKind: StoredKind {
@@ -185,6 +217,7 @@ struct VolumeAttachmentKind: StoredKind {
 
     func checkUpdate(_ new: JSON, _ old: JSON, subresource: String, _ issues: inout Issues) {
         check(new, &issues)
+        if !subresource.isEmpty { Metadata.validatePrefixUpdate(new, old, kind: "VolumeAttachment", nameRule, &issues) }
         if new["spec"] == old["spec"] { return }
         let source = new["spec", "source"]
         let printedSpec: JSON = [
