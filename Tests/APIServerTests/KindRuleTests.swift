@@ -221,8 +221,62 @@ struct DeviceRuleTests {
                 (#""networkData":{"interfaceName":"\#(long(257))"}"#, "256 bytes"),
                 (#""networkData":{"hardwareAddress":"\#(long(129))"}"#, "128 bytes"),
                 (#""data":[1]"#, "must be a valid JSON object"), (#""data":{"a":"\#(long(10240))"}"#, "Too long"),
-                (#""conditions":[\#(many(9, "{}"))]"#, "at most 8 items")
+                (#""conditions":[\#(many(9, "{}"))]"#, "at most 8 items"),
+                (#""data":{}},{\#(identity),"data":{}"#, "Duplicate")
             ])
+    }
+
+    @Test func `an attribute's name may have several slashes`() throws {
+        let claim = #"{"spec":{"devices":{"constraints":[{"matchAttribute":"@"}]}}}"#
+        try expect("ResourceClaim", claim, [("a/b/c", ""), ("a/-", "C identifier")])
+    }
+}
+
+struct PlatformUpdateTests {
+    @Test func `terms of a storage class are equal whatever the order of their values`() throws {
+        let term = #"{"matchLabelExpressions":[{"key":"a","values":["a","b"]}]}"#
+        try expect(
+            "StorageClass",
+            #"""
+            {"provisioner":"a","volumeBindingMode":"Immediate",
+            "allowedTopologies":[\#(term),{"matchLabelExpressions":[{"key":"a","values":[@]}]}]}
+            """#, [(#""b""#, ""), (#""b","a""#, "Duplicate")])
+    }
+
+    @Test func `a hand of queues may need at most 60 bits of a hash`() throws {
+        try expect(
+            "PriorityLevelConfiguration",
+            #"""
+            {"spec":{"type":"Limited","limited":{"limitResponse":{"type":"Queue",
+            "queuing":{"queueLengthLimit":1,"queues":16,"handSize":@}}}}}
+            """#, [("15", ""), ("16", "entropy")])
+    }
+
+    @Test func `a binding of a mutating policy cannot match deletions`() throws {
+        try expect(
+            "MutatingAdmissionPolicyBinding",
+            #"""
+            {"spec":{"policyName":"a","matchResources":{"matchPolicy":"Exact","resourceRules":[
+            {"apiGroups":["*"],"apiVersions":["*"],"resources":["*"],"operations":["@"]}]}}}
+            """#, [("CREATE", ""), ("DELETE", "Unsupported")])
+    }
+
+    @Test func `a certificate request's condition keeps its transition time only with its status`() throws {
+        let (then, now): (JSON, JSON) = ("2020-01-01T00:00:00Z", "1970-01-01T00:00:00Z")
+        let stored: JSON = ["type": "A", "status": "True", "lastUpdateTime": then, "lastTransitionTime": then]
+        let old: JSON = ["status": ["conditions": [stored]]]
+        for (status, time) in [("True", then), ("False", now)] {
+            let new: JSON = ["status": ["conditions": [["type": "A", "status": .string(status)]]]]
+            let written = try write("CertificateSigningRequest", new, old: old, to: "status").object
+            let condition: JSON = written["status", "conditions"]?[0] ?? [:]
+            #expect(condition["lastUpdateTime"] == now && condition["lastTransitionTime"] == time)
+        }
+    }
+
+    @Test func `a field of a CSI driver behind a feature gate is dropped unless it is stored`() throws {
+        let driver: JSON = ["spec": ["preventPodSchedulingIfMissing": true]]
+        #expect(try write("CSIDriver", driver).object["spec"] == [:])
+        #expect(try write("CSIDriver", driver, old: driver).object["spec"] == driver["spec"])
     }
 }
 
