@@ -69,4 +69,24 @@ import Testing
         #expect(seen.refusal?.code == 504)
         #expect(seen.value == "later")
     }
+
+    @Test func `a lagging master stores a write that would change nothing in its old state`() async throws {
+        let base = try await TestServer()
+        let store = MeddledStore(base.replica)
+        var configuration = APIServerConfiguration(name: "m2")
+        configuration.conflictRetryWindow = .seconds(600)
+        let lagging = APIServer(
+            configuration, store: store, schema: SchemaTable(), policy: base.policy, metrics: MetricsRegistry(),
+            group: base.group, logger: base.logger)
+        let object: JSON = ["apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "a"], "data": ["k": "on"]]
+        _ = try await base.client.create(.configMaps, namespace: "default", object)
+        store.lag()
+        for (client, value) in [(base.server.client(), "off"), (lagging.client(), "on")] {
+            _ = try await client.patch(
+                .configMaps, namespace: "default", name: "a", subresource: nil, type: .merge,
+                ["data": ["k": .string(value)]])
+        }
+        #expect(try await base.client.get(.configMaps, namespace: "default", name: "a")["data", "k"] == "on")
+        await base.stop()
+    }
 }

@@ -1,4 +1,4 @@
-// A replica with which a test meddles: it runs other work before the next transaction, or ends all watches.
+// A replica with which a test meddles: it runs other work before the next transaction, lags, or ends all watches.
 import KVCore
 import KVReplica
 import Objects
@@ -10,10 +10,14 @@ final class MeddledStore: ReplicatedStore {
     private let before = Mutex<(@Sendable () async -> Void)?>(nil)
     private let watches = Mutex<[WatchID: @Sendable (WatchDelivery) -> Void]>([:])
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
+    private let oldView = Mutex<KVView?>(nil)
 
     init(_ replica: Replica) { self.replica = replica }
 
     func beforeNextProposal(_ f: @escaping @Sendable () async -> Void) { before.withLock { $0 = f } }
+
+    /// Shows the present state until the next ReadIndex.
+    func lag() { oldView.withLock { $0 = replica.view() } }
 
     var watchCount: Int { watches.withLock { $0.count } }
 
@@ -42,8 +46,11 @@ final class MeddledStore: ReplicatedStore {
         }
     }
 
-    func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void) { replica.barrier(done) }
-    func view() -> KVView { replica.view() }
+    func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void) {
+        oldView.withLock { $0 = nil }
+        replica.barrier(done)
+    }
+    func view() -> KVView { oldView.withLock { $0 } ?? replica.view() }
     func view(at revision: Revision) throws(ReadError) -> KVView { try replica.view(at: revision) }
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID {
         let watch = replica.watch(range, after: after) { [self] delivery in

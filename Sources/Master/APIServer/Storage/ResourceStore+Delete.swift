@@ -56,7 +56,8 @@ extension ResourceStore {
     ) -> WritePlan {
         let guards: [Compare] = [.modRevision(of: call.key, is: kv.modRevision)] + write.guards
         switch decision {
-        case .unchanged(let object): return .answer(WriteOutcome(object: object, warnings: write.warnings))
+        case .unchanged(let object):
+            return .unchanged(WriteOutcome(object: object, warnings: write.warnings), at: call.key)
         case .remove(let object):
             var outcome = WriteOutcome.of(object, call.resource.kind, write.warnings)
             outcome.isRemoved = true

@@ -137,7 +137,7 @@ extension ResourceStore {
         if write.effects.isEmpty && !isStale
             && StoredObject.haveSameContent(value, kv.value, if: unchanged.object == old)
         {
-            return .answer(unchanged)
+            return .unchanged(unchanged, at: call.key)
         }
         return WritePlan(
             txn: Txn(compares: guards, success: [.put(call.key, value, lease: call.lease)] + write.effects),

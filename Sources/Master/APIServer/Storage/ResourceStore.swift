@@ -1,7 +1,7 @@
 // The single write path of the API server. A write reads the current state from memory and *plans* a transaction, whose
 // guards (conditions) assert what it read. If a guard fails because of a concurrent write, it is planned again. This
-// lets all masters write at once without locks. An error that is based on local state is returned only after a
-// ReadIndex has confirmed it: a lagging master must not deny an object that another master has just created.
+// lets all masters write at once without locks. An error or "nothing changes" is returned only after a ReadIndex has
+// confirmed the state: a lagging master must not deny an object that another master has just created, nor skip a write.
 import API
 import Access
 import Admission
@@ -164,6 +164,8 @@ struct WritePlan: Sendable {
     var annotations: [(key: String, value: String)] = []
     /// The new object, when it has to be converted before the transaction is proposed.
     var unconverted: UnconvertedObject?
+    /// The object that already is as requested, if that is why there is no transaction.
+    var unchangedKey: Key?
 
     /// The most that one step of a deletion adds to a stored object: a timestamp, conditions, their owners.
     private static let deletionBytesMax: Int = 4096
@@ -177,11 +179,16 @@ struct WritePlan: Sendable {
         }
     }
 
-    /// A plan that writes nothing: a dry run, or an update that changes nothing.
+    /// A plan that writes nothing: a dry run or a review.
     static func answer(
         _ outcome: WriteOutcome, _ annotations: [(key: String, value: String)] = []
     ) -> WritePlan {
         WritePlan(txn: nil, outcome: outcome, annotations: annotations)
+    }
+
+    /// A plan that writes nothing, because the object under `key` already is as requested.
+    static func unchanged(_ outcome: WriteOutcome, at key: Key) -> WritePlan {
+        WritePlan(txn: nil, outcome: outcome, unchangedKey: key)
     }
 }
 
@@ -198,11 +205,20 @@ extension ResourceStore {
         let began = ContinuousClock.now
         // The time spent waiting for webhooks, which does not count against `conflictRetryWindow`.
         var webhookTime = Duration.zero
+        var isConfirmed: Bool = false
         for _ in 0..<Self.attemptsMax {
             let planned = try await makePlan(view, consultation, call, &webhookTime, plan)
             let finalPlan = try await inStorageVersion(planned, view)
             recordAuditAnnotations(finalPlan)
-            guard var txn = finalPlan.txn else { return finalPlan.outcome }
+            guard var txn = finalPlan.txn else {
+                guard let key = finalPlan.unchangedKey, !isConfirmed else { return finalPlan.outcome }
+                try await store.barrier()
+                let confirmed: KVView = store.view()
+                if confirmed.get(key)?.modRevision == view.get(key)?.modRevision { return finalPlan.outcome }
+                try checkMayPlanAgain(after: .now - began - webhookTime)
+                (view, isConfirmed) = (confirmed, true)
+                continue
+            }
             txn.isPartOfDeletion = finalPlan.isPartOfDeletion(in: view)
             // Lets the other writes of the group make their plans, so that all proposals come together.
             if call?.isBatched == true { await Task.yield() }
@@ -216,9 +232,7 @@ extension ResourceStore {
                 consultation.times.commit(result.revision)
                 return finalPlan.outcome.stamped(result.revision)
             }
-            guard !Task.isCancelled, .now - began - webhookTime < conflictRetryWindow else {
-                throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
-            }
+            try checkMayPlanAgain(after: .now - began - webhookTime)
             view = store.view()
             // Catches up (ReadIndex) if this master has not yet applied the write that made the guard fail.
             if view.revision < result.revision {
@@ -227,6 +241,12 @@ extension ResourceStore {
             }
         }
         throw Status.failure("Conflict", "the object is written too often by others; please try again", details: [:])
+    }
+
+    private func checkMayPlanAgain(after time: Duration) throws(StatusError) {
+        guard !Task.isCancelled, time < conflictRetryWindow else {
+            throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
+        }
     }
 
     /// Proposes the plan. Returns nil if the write had to wait for others that use the same quota, and must be planned
