@@ -9,7 +9,7 @@ struct Binding: Sendable {
         case done
         /// The pod was not bound, and is tried again after its back-off.
         case failed
-        /// The pod does not exist any more.
+        /// The pod does not exist any more, or is being deleted.
         case gone
     }
 
@@ -39,9 +39,12 @@ struct Binding: Sendable {
         ]
         var mayHaveCommitted = false
         while let error = await send(binding) {
-            if error.isNotFound { return .gone }
-            // The pod has a node or is being deleted, which the cache will show.
-            if mayHaveCommitted && error.isConflict { break }
+            // Admission gives these codes too. A pod that is wrongly dropped or stays assumed is never scheduled.
+            if error.isNotFound || (mayHaveCommitted && error.isConflict) {
+                let outcome: Outcome = await storedOutcome()
+                if outcome == .done { break }
+                if outcome == .gone { return .gone }
+            }
             recordEvent(warning: true, "FailedScheduling", "running Bind plugin \"DefaultBinder\": \(error.message)")
             let isGatewayTimeout = error.code == 504
             guard isGatewayTimeout else { return .failed }
@@ -49,6 +52,18 @@ struct Binding: Sendable {
         }
         recordEvent("Scheduled", "Successfully assigned \(pod.namespace)/\(pod.name) to \(node)")
         return .done
+    }
+
+    /// The outcome that the stored pod shows; `failed` if it cannot be read.
+    private func storedOutcome() async -> Outcome {
+        do throws(StatusError) {
+            let stored: JSON = try await client.get(.pods, namespace: pod.namespace, name: pod.name)
+            guard stored.uid == pod.uid else { return .gone }
+            if stored["spec", "nodeName"]?.string?.isEmpty == false { return .done }
+            return stored.isBeingDeleted ? .gone : .failed
+        } catch {
+            return error.isNotFound ? .gone : .failed
+        }
     }
 
     /// Posts the binding. Returns the error, or nil on success.

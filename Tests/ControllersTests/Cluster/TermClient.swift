@@ -13,6 +13,7 @@ final class TermClient: ObjectClient {
         var timesOut: (resource: GroupVersionResource, subresource: String?)?
         /// The write that timed out.
         var late: LateWrite?
+        var bindingRefusals: [StatusError] = []
     }
     private struct LateWrite {
         var resource: GroupVersionResource
@@ -38,6 +39,9 @@ final class TermClient: ObjectClient {
     func timeOutNextWrite(of resource: GroupVersionResource, subresource: String? = nil) {
         state.withLock { $0.timesOut = (resource, subresource) }
     }
+
+    /// The next bindings get these answers, and have no effect.
+    func refuseBindings(with errors: [StatusError]) { state.withLock { $0.bindingRefusals = errors.reversed() } }
 
     private func timeOutOrKeepOrder(
         _ resource: GroupVersionResource, _ subresource: String?, _ run: @escaping @Sendable () async throws -> Void
@@ -99,6 +103,7 @@ final class TermClient: ObjectClient {
     func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
+        if subresource == "binding", let refusal = state.withLock({ $0.bindingRefusals.popLast() }) { throw refusal }
         try await timeOutOrKeepOrder(resource, subresource) { [base] in
             _ = try await base.create(resource, namespace: namespace, name: name, subresource: subresource, object)
         }

@@ -76,4 +76,29 @@ struct UnknownOutcomeTests {
             #expect(names.count == 3, "\(names)")
         }
     }
+
+    @Test(arguments: [[404], [504, 409]])
+    func `the scheduler binds a pod that still waits after a refusal`(codes: [Int]) async throws {
+        try await withCluster { cluster in
+            try await cluster.join("w1")
+            func make(_ name: String) async throws {
+                var object = pod(name, cpu: "100m")
+                for field in ["uid", "resourceVersion", "creationTimestamp"] { object["metadata", field] = nil }
+                _ = try await cluster.make(.pods, object)
+            }
+            func nodes() async throws -> [String] {
+                try await cluster.pods().compactMap { $0["spec", "nodeName"]?.string }
+            }
+            try await make("first")
+            try await cluster.until("the node takes pods") { try await nodes().count == 1 }
+            let client = TermClient(cluster.client)
+            client.refuseBindings(with: codes.map { Status.failure($0 == 409 ? "Conflict" : "", "no", code: $0) })
+            try await cluster.deactivate()
+            try await make("refused")
+            cluster.scheduler.activate(client: client)
+            try await cluster.until("the refused pod is bound") { try await nodes().count == 2 }
+            let bound = try await nodes()
+            #expect(bound == ["w1", "w1"])
+        }
+    }
 }
