@@ -21,16 +21,18 @@ private final class LoopExecutor: TaskExecutor {
     }
 }
 
-struct WritePlacement: Sendable {
+package struct WritePlacement: Sendable {
     /// The size limit of the body and of the stored object.
     private static let bytesMax: Int = 8 << 10
     /// With more writes under way, the loops are kept free for reads and health checks.
     private static let writesMax: Int = 64
     /// Frequent writes, whose plans run no expression of the client's and visit few other objects.
     private static let resources: Set<String> = ["configmaps", "secrets", "pods", "events", "endpoints"]
-    private static let policies: [KeyRange] = ["mutating", "validating"].map {
-        .prefix(Key("/registry/admissionregistration.k8s.io/\($0)admissionpolicies/"))
-    }
+    /// The objects whose CEL expressions run in a plan.
+    private static let admissionRanges: [KeyRange] = [
+        "mutatingadmissionpolicies", "validatingadmissionpolicies", "mutatingwebhookconfigurations",
+        "validatingwebhookconfigurations"
+    ].map { (plural: String) -> KeyRange in .prefix(Key("/registry/admissionregistration.k8s.io/\(plural)/")) }
 
     private var executors: [ObjectIdentifier: LoopExecutor] = [:]
 
@@ -42,26 +44,27 @@ struct WritePlacement: Sendable {
 
     /// The executor of the request's own loop; nil if the write belongs on the pool.
     func executor(for exchange: Exchange, _ view: KVView, writes: Int) -> (any TaskExecutor)? {
-        let path: RequestPath = exchange.path
-        guard writes <= Self.writesMax, path.group.isEmpty, Self.resources.contains(path.resource),
-            path.subresource.isEmpty || path.subresource == "status", Self.isSmall(exchange),
-            Self.policies.allSatisfy({ view.count($0) == 0 })
-        else { return nil }
-        if !path.name.isEmpty {
-            let resource: GroupVersionResource = GroupVersionResource("", path.version, path.resource)
-            let key: Key = StoreKey.object(resource, namespace: path.scope, name: path.name)
-            guard view.get(key)?.value.count ?? 0 <= Self.bytesMax else { return nil }
-        }
+        guard Self.staysOnLoop(exchange.request, exchange.path, view, writes: writes) else { return nil }
         return executors[ObjectIdentifier(exchange.response.eventLoop)]
     }
 
+    /// Whether the plan is sure to be short. `writes` is the number of writes under way.
+    package static func staysOnLoop(_ request: HTTPRequest, _ path: RequestPath, _ view: KVView, writes: Int) -> Bool {
+        guard writes <= writesMax, path.group.isEmpty, resources.contains(path.resource),
+            path.subresource.isEmpty || path.subresource == "status", isSmall(request, verb: path.verb),
+            admissionRanges.allSatisfy({ view.count($0) == 0 })
+        else { return false }
+        if path.name.isEmpty { return true }
+        let resource: GroupVersionResource = GroupVersionResource("", path.version, path.resource)
+        let key: Key = StoreKey.object(resource, namespace: path.scope, name: path.name)
+        return view.get(key)?.value.count ?? 0 <= bytesMax
+    }
+
     /// Whether the body is short, and cannot grow: by the `copy` of a JSON patch, or by YAML's aliases.
-    private static func isSmall(_ exchange: Exchange) -> Bool {
-        let body: ByteBuffer = exchange.request.body
-        guard ["create", "update", "patch"].contains(exchange.path.verb), body.readableBytes <= bytesMax else {
-            return false
-        }
-        let type: String = exchange.request.header("content-type") ?? ""
+    private static func isSmall(_ request: HTTPRequest, verb: String) -> Bool {
+        let body: ByteBuffer = request.body
+        guard ["create", "update", "patch"].contains(verb), body.readableBytes <= bytesMax else { return false }
+        let type: String = request.header("content-type") ?? ""
         if type.hasPrefix(bytes: PatchType.apply.rawValue) {
             return !body.readableBytesView.contains(UInt8(ascii: "*"))
         }

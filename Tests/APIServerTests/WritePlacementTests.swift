@@ -1,0 +1,54 @@
+// Which writes are planned on their connection's event loop.
+import API
+import APIServer
+import KVCore
+import KVReplica
+import NIOCore
+import NetHTTP
+import Objects
+import Testing
+
+@Suite struct WritePlacementTests {
+    private func staysOnLoop(
+        _ server: TestServer, _ target: String = "configmaps/a", type: PatchType = .merge, body: String = "{}",
+        writes: Int = 1
+    ) throws -> Bool {
+        let url = "/api/v1/namespaces/default/\(target)"
+        let path = try #require(RequestPath.parse(method: "PATCH", target: url, isWatch: false, fieldName: nil))
+        let request = HTTPRequest(
+            method: "PATCH", target: url, path: url, headers: ["content-type": type.rawValue],
+            body: ByteBuffer(string: body))
+        return WritePlacement.staysOnLoop(request, path, server.replica.view(), writes: writes)
+    }
+
+    @Test func `only a small write of a small object stays on the loop`() async throws {
+        let server = try await TestServer()
+        let long = String(repeating: "x", count: 9000)
+        let large: JSON = [
+            "apiVersion": "v1", "kind": "ConfigMap", "metadata": ["name": "large"], "data": ["k": .string(long)]
+        ]
+        _ = try await server.client.create(.configMaps, namespace: "default", large)
+        #expect(try staysOnLoop(server))
+        #expect(try staysOnLoop(server, "pods/a/status", type: .apply))
+        #expect(try !staysOnLoop(server, body: long))
+        #expect(try !staysOnLoop(server, "configmaps/large"))
+        #expect(try !staysOnLoop(server, "services/a"))
+        #expect(try !staysOnLoop(server, "pods/a/resize"))
+        #expect(try !staysOnLoop(server, type: .json))
+        #expect(try !staysOnLoop(server, type: .apply, body: "a: *b"))
+        #expect(try !staysOnLoop(server, writes: 65))
+        await server.stop()
+    }
+
+    @Test(arguments: ["mutating", "validating"], ["admissionpolicies", "webhookconfigurations"])
+    func `a policy or a webhook moves writes off the loop`(phase: String, plural: String) async throws {
+        let server = try await TestServer()
+        let resource = GroupVersionResource("admissionregistration.k8s.io", "v1", phase + plural)
+        let key = StoreKey.object(resource, namespace: nil, name: "a")
+        let value = StoredObject.encode(["metadata": ["name": "a"]])
+        let store: any ReplicatedStore = server.replica
+        _ = try await store.propose(Txn(success: [.put(key, value)]), fence: nil)
+        #expect(try !staysOnLoop(server))
+        await server.stop()
+    }
+}
