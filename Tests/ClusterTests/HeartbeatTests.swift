@@ -18,9 +18,9 @@ struct HeartbeatTests {
 
     @Test func `a follower passes many heartbeats on in few batches`() async throws {
         let (batches, loop, answered) = (Batches(), UrgentLoop(), Batches())
-        let relay = HeartbeatRelay(on: loop) { _ in
+        let relay = HeartbeatRelay(on: loop, MetricsRegistry()) { _ in
             .unknown
-        } forward: { nodes in
+        } forward: { nodes, _ in
             batches.all.withLock { $0.append(Set(nodes)) }
             return .heard
         }
@@ -36,14 +36,15 @@ struct HeartbeatTests {
 
     @Test(arguments: [HeartbeatRelay.Outcome.notTaken, .unknown])
     func `a heartbeat that no leader has taken is not confirmed`(outcome: HeartbeatRelay.Outcome) async {
-        #expect(
-            await Self.send(
-                "w",
-                HeartbeatRelay(on: UrgentLoop()) { _ in
-                    .unknown
-                } forward: { _ in
-                    outcome
-                }) == outcome)
+        let metrics = MetricsRegistry()
+        let relay = HeartbeatRelay(on: UrgentLoop(), metrics) { _ in
+            .unknown
+        } forward: { _, _ in
+            outcome
+        }
+        #expect(await Self.send("w", relay) == outcome)
+        let line = "tern_heartbeat_relay_failures_total \(outcome == .unknown ? 1 : 0)"
+        #expect(metrics.render().split(separator: "\n").map(String.init).contains(line))
     }
 
     @Test func `a node sends only its own heartbeat, and passes on none`() async throws {

@@ -8,13 +8,13 @@ import Testing
 import Worker
 
 struct KeyFollowerTests {
-    private final class Warnings: Sendable {
+    final class Warnings: Sendable {
         private let lines = Mutex<[String]>([])
         var all: [String] { lines.withLock { $0 } }
         func add(_ line: String) { lines.withLock { $0.append(line) } }
     }
 
-    private struct WarningHandler: LogHandler {
+    struct WarningHandler: LogHandler {
         var metadata = Logger.Metadata()
         var logLevel = Logger.Level.warning
         let warnings: Warnings

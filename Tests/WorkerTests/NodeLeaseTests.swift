@@ -16,11 +16,11 @@ struct NodeLeaseTests {
     private func attempts(
         _ count: Int, _ client: MemoryClient, nodeUID: @Sendable (Int) -> String = { _ in "first" },
         fence: FenceAgent? = nil, refusal: (@Sendable (Int) -> Int?)? = nil,
+        warnings: KeyFollowerTests.Warnings = KeyFollowerTests.Warnings(),
         between: @escaping @Sendable (Int) async throws -> Void
     ) async -> [Nanoseconds] {
         let pauses = Pauses()
-        var logger = Logger(label: "test")
-        logger.logLevel = .error
+        let logger = Logger(label: "test") { _ in KeyFollowerTests.WarningHandler(warnings: warnings) }
         let configuration = KubeletConfiguration(nodeName: "w1", nodeIPs: ["10.0.0.1"])
         let heartbeats = refusal.map { refusal in
             NodeLease.Heartbeats(renewEvery: .seconds(60)) { () async throws(StatusError) in
@@ -62,6 +62,13 @@ struct NodeLeaseTests {
 
     @Test func `renewals begin with the second heartbeat in a row that is not confirmed`() async {
         #expect(await renewals(40) { [2, 5, 6, 7].contains($0) ? 503 : nil }.turns == [0, 6, 7, 37])
+    }
+
+    @Test func `each change from heartbeats to renewals gives one warning`() async {
+        let warnings = KeyFollowerTests.Warnings()
+        let refusal: @Sendable (Int) -> Int? = { [2, 5, 6, 7, 8, 12].contains($0) ? ($0 == 12 ? 404 : 503) : nil }
+        _ = await attempts(20, MemoryClient(), refusal: refusal, warnings: warnings) { _ in }
+        #expect(warnings.all.count == 2)
     }
 
     @Test(arguments: [403, 404]) func `masters without heartbeats get renewals, and are asked again`(code: Int) async {

@@ -134,7 +134,8 @@ package final class MasterNode: Sendable {
                 configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
                 monitor: watchdog.monitor, serving: serving,
                 returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
-                heartbeats: HeartbeatService(controllers, peers, isInSafeMode: configuration.isInSafeMode, on: urgent),
+                heartbeats: HeartbeatService(
+                    controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent),
                 peers: peers),
             group, logger)
         ControllerMetrics.follow(controllers, metrics)

@@ -8,7 +8,7 @@ import NetHTTP
 import NetPKI
 
 struct MasterPeers: Sendable {
-    private static let timeout = TimeAmount.seconds(1)
+    static let timeout = TimeAmount.seconds(1)
 
     private let replica: Replica
     private let http: HTTPClient
@@ -43,12 +43,14 @@ struct MasterPeers: Sendable {
     }
 
     /// The leader's response; nil if no other master is known to lead, or if it does not respond.
-    func askLeader(_ method: String, _ target: String, body: ByteBuffer = ByteBuffer()) async -> HTTPClientResponse? {
+    func askLeader(
+        _ method: String, _ target: String, body: ByteBuffer = ByteBuffer(), timeout: TimeAmount = MasterPeers.timeout
+    ) async -> HTTPClientResponse? {
         let status: ReplicaStatus = replica.status
         guard let leader = status.members.first(where: { $0.id == status.leader && $0.id != status.id }) else {
             return nil
         }
-        return await send(leader, method, target, body)
+        return await send(leader, method, target, body, timeout)
     }
 
     /// The headers for the answer to a request that a worker repeats every so many seconds. About twice an hour they
@@ -58,7 +60,8 @@ struct MasterPeers: Sendable {
     }
 
     private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
-        guard let response = await send(member, "GET", target, ByteBuffer()), response.status == 200 else { return nil }
+        guard let response = await send(member, "GET", target, ByteBuffer(), Self.timeout), response.status == 200
+        else { return nil }
         do { return try JSON.parse(Array(response.body.readableBytesView)) } catch {
             logger.debug("a master's answer is not JSON", metadata: ["name": "\(member.name)", "error": "\(error)"])
             return nil
@@ -66,13 +69,12 @@ struct MasterPeers: Sendable {
     }
 
     private func send(
-        _ member: ReplicaMember, _ method: String, _ target: String, _ body: ByteBuffer
+        _ member: ReplicaMember, _ method: String, _ target: String, _ body: ByteBuffer, _ timeout: TimeAmount
     ) async -> HTTPClientResponse? {
         let endpoint = HTTPEndpoint(host: member.host, port: port, isSecure: true)
         do {
             return try await http.send(
-                HTTPClientRequest(method: method, endpoint: endpoint, target: target, body: body, timeout: Self.timeout)
-            )
+                HTTPClientRequest(method: method, endpoint: endpoint, target: target, body: body, timeout: timeout))
         } catch {
             logger.debug("a master does not answer", metadata: ["name": "\(member.name)", "error": "\(error)"])
             return nil

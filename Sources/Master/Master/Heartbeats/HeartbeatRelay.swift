@@ -26,20 +26,27 @@ package final class HeartbeatRelay: Sendable {
     }
 
     private static let batchInterval: TimeAmount = .milliseconds(50)
-    /// A batch is sent again for so long, which outlasts most elections. The last attempt ends within a worker's 2 s.
+    /// A batch is sent again for so long, which outlasts most elections.
     private static let patience: TimeAmount = .milliseconds(800)
+    /// All attempts of a batch end within a worker's 2 s. On a slow link, the first one may use all that time.
+    private static let deliveryTimeMax: TimeAmount = .milliseconds(1800)
 
     private let loop: UrgentLoop
     private let hear: @Sendable ([String]) -> Outcome
-    private let forward: @Sendable ([String]) async -> Outcome
+    private let forward: @Sendable ([String], TimeAmount) async -> Outcome
+    private let failures: SeriesCounter
     private let state: Mutex<State> = Mutex(State())
 
     /// `hear` gives heartbeats to this master, and returns `unknown` unless it leads. `forward` sends them to the
-    /// leader, and must return within about a second.
+    /// leader, and must return within the given time.
     package init(
-        on loop: UrgentLoop, hear: @escaping @Sendable ([String]) -> Outcome,
-        forward: @escaping @Sendable ([String]) async -> Outcome
+        on loop: UrgentLoop, _ metrics: MetricsRegistry, hear: @escaping @Sendable ([String]) -> Outcome,
+        forward: @escaping @Sendable ([String], TimeAmount) async -> Outcome
     ) {
+        let family: MetricFamily = metrics.counter(
+            "tern_heartbeat_relay_failures_total", help: "Batches of heartbeats that the leader has not answered.")
+        family.add(0)
+        failures = family.tally([])
         (self.loop, self.hear, self.forward) = (loop, hear, forward)
     }
 
@@ -60,6 +67,7 @@ package final class HeartbeatRelay: Sendable {
         while let batch = takeBatch() {
             Task(executorPreference: loop) {
                 let outcome: Outcome = await self.deliver(Array(batch.keys))
+                if outcome == .unknown { self.failures.increment() }
                 for waiter in batch.values { waiter.reply(outcome) }
             }
             await pause()
@@ -74,11 +82,11 @@ package final class HeartbeatRelay: Sendable {
     }
 
     private func deliver(_ nodes: [String]) async -> Outcome {
-        let end: NIODeadline = .now() + Self.patience
+        let began: NIODeadline = .now()
         while true {
             var outcome: Outcome = hear(nodes)
-            if outcome == .unknown { outcome = await forward(nodes) }
-            guard outcome == .unknown, .now() < end else { return outcome }
+            if outcome == .unknown { outcome = await forward(nodes, Self.deliveryTimeMax - (NIODeadline.now() - began)) }
+            guard outcome == .unknown, .now() < began + Self.patience else { return outcome }
             await pause()
         }
     }

@@ -18,13 +18,16 @@ struct HeartbeatService: Sendable {
     private let isInSafeMode: Bool
     private let relay: HeartbeatRelay
 
-    init(_ controllers: ControllerGroup, _ peers: MasterPeers, isInSafeMode: Bool, on loop: UrgentLoop) {
+    init(
+        _ controllers: ControllerGroup, _ peers: MasterPeers, _ metrics: MetricsRegistry, isInSafeMode: Bool,
+        on loop: UrgentLoop
+    ) {
         (self.controllers, self.peers, self.isInSafeMode) = (controllers, peers, isInSafeMode)
-        relay = HeartbeatRelay(on: loop) {
+        relay = HeartbeatRelay(on: loop, metrics) {
             Self.hear($0, controllers, isInSafeMode: isInSafeMode)
-        } forward: { nodes in
+        } forward: { nodes, timeout in
             let body: ByteBuffer = ByteBuffer(string: nodes.joined(separator: "\n"))
-            switch await peers.askLeader("POST", Self.relayPath, body: body)?.status {
+            switch await peers.askLeader("POST", Self.relayPath, body: body, timeout: timeout)?.status {
             case 204: return .heard
             case 403, 404: return .notTaken
             default: return .unknown

@@ -38,6 +38,8 @@ package struct NodeLease {
     private let heartbeats: Heartbeats?
     /// Whether the last heartbeat was confirmed.
     private var isHeard: Bool = false
+    /// Whether renewals have taken the place of heartbeats, and the log says so.
+    private var isFallingBack: Bool = false
     private var retryDelay: Nanoseconds = NodeLease.initialRetryDelay
     private var turnsWithoutHeartbeat: Int = 0
     /// The Node for which the Lease was last written, and the pauses since then. They stand in for a clock.
@@ -69,7 +71,7 @@ package struct NodeLease {
     /// Gives one sign of life, and returns the time until the next.
     private mutating func report(_ owner: String) async -> Nanoseconds {
         let wasHeard: Bool = isHeard
-        isHeard = await beat()
+        isHeard = await beat(isRepeated: !wasHeard)
         // If busy masters got a write for each late heartbeat, they would fall further behind.
         if wasHeard, !isHeard { return Self.initialRetryDelay }
         if !isHeard || written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0 {
@@ -89,8 +91,8 @@ package struct NodeLease {
         return configuration.leaseRenewEvery
     }
 
-    /// Sends a heartbeat, and returns whether the leader has it.
-    private mutating func beat() async -> Bool {
+    /// Sends a heartbeat, and returns whether the leader has it. A renewal follows if a repeated one fails.
+    private mutating func beat(isRepeated: Bool) async -> Bool {
         guard let heartbeats else { return false }
         guard turnsWithoutHeartbeat == 0 else {
             turnsWithoutHeartbeat -= 1
@@ -98,10 +100,17 @@ package struct NodeLease {
         }
         do throws(StatusError) {
             try await heartbeats.send()
+            if isFallingBack { logger.notice("heartbeats are confirmed again") }
+            isFallingBack = false
             return true
         } catch {
-            logger.debug("a heartbeat is not confirmed", metadata: ["error": "\(error)"])
             if error.code == 403 || error.code == 404 { turnsWithoutHeartbeat = Self.refusalTurns }
+            if !isFallingBack, isRepeated || turnsWithoutHeartbeat > 0 {
+                isFallingBack = true
+                logger.warning("heartbeats are not confirmed: renewing the Lease", metadata: ["error": "\(error)"])
+            } else {
+                logger.debug("a heartbeat is not confirmed", metadata: ["error": "\(error)"])
+            }
             return false
         }
     }
