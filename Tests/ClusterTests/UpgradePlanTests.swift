@@ -149,4 +149,12 @@ import Testing
         #expect(BackupName.newest(names) == Timestamp.parse("2026-01-31T13:00:00Z"))
         #expect(BackupName.newest(["notes.txt"]) == nil)
     }
+
+    @Test func `a heartbeat whose time is briefly unknown is no new report`() {
+        var reports = WorkerReports()
+        for reading: [Double] in [[1, 10], [1], [1, 12], [2, 12], [2]] { reports.add(reading) }
+        #expect(!reports.areFromNewProcess)
+        reports.add([2, 14])
+        #expect(reports.areFromNewProcess)
+    }
 }

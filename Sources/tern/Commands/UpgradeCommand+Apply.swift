@@ -73,11 +73,11 @@ extension UpgradeCommand {
         private func waitForReport(
             of worker: MemberVersion, _ target: ProgramVersion, _ client: RESTClient
         ) async throws {
-            var reports: Set<[Double]> = []
+            var reports: WorkerReports = WorkerReports()
             for _ in 0..<max(1, timeout.seconds) {
-                reports.insert(try await client.reportTimes(of: worker.name))
+                reports.add(try await client.reportTimes(of: worker.name))
                 let node: JSON = try await client.get(.nodes, namespace: nil, name: worker.name)
-                if reports.count > 2, MemberVersion(node: node).version == target { return }
+                if reports.areFromNewProcess, MemberVersion(node: node).version == target { return }
                 try await Task.sleep(for: .seconds(1))
             }
             throw CommandFailure("stopped after worker \(worker.name): it does not report to the masters")
