@@ -3,6 +3,7 @@
 import API
 import APIClient
 import Adoption
+import Glibc
 import KVCore
 import KVEtcd
 import Logging
@@ -26,6 +27,8 @@ final class PlaneClient {
 
     let machine: ControlMachine
     let api: RESTClient
+    private let http: HTTPClient
+    private let endpoint: HTTPEndpoint
     private let storeTLS: ClientTLS
 
     /// `pki` is kubeadm's directory.
@@ -41,11 +44,26 @@ final class PlaneClient {
         logger.logLevel = .error
         self.machine = machine
         storeTLS = try tls("etcd/ca", [], alpn: ["h2"])
+        let apiTLS: ClientTLS = try tls("ca", ["system:masters"], alpn: ["h2", "http/1.1"])
         api = try RESTClient(
-            RESTClientConfiguration(
-                servers: ["https://\(machine.address.bracketed):\(port)"],
-                tls: try tls("ca", ["system:masters"], alpn: ["h2", "http/1.1"])),
+            RESTClientConfiguration(servers: ["https://\(machine.address.bracketed):\(port)"], tls: apiTLS),
             group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+        http = HTTPClient(
+            configuration: HTTPClientConfiguration(tls: apiTLS), group: MultiThreadedEventLoopGroup.singleton,
+            logger: logger)
+        endpoint = HTTPEndpoint(host: machine.address, port: port, isSecure: true)
+    }
+
+    /// True after an answer with any status, false if the machine refuses the connection. Throws if it is not known.
+    func hasAPIServer() async throws -> Bool {
+        do throws(HTTPClientError) {
+            _ = try await http.send(
+                HTTPClientRequest(method: "GET", endpoint: endpoint, target: "/version", timeout: .seconds(10)))
+            return true
+        } catch {
+            guard case .connect(_, errno: ECONNREFUSED) = error else { throw error }
+            return false
+        }
     }
 
     func json(_ path: String) async throws -> JSON {

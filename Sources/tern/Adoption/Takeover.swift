@@ -77,12 +77,13 @@ struct Takeover {
     }
 
     /// The roster says that they have stopped. This notices a manifest that somebody has put back: any status counts,
-    /// since a server that is starting refuses requests.
+    /// since a server that is starting refuses requests. A machine that gives no answer may still run one.
     private func requireOthersStopped(_ record: AdoptionRecord) async throws {
         for other in record.others {
             let client: PlaneClient = try site.client(other, port: record.apiPort)
-            do { _ = try await client.api.raw("GET", "/version") } catch { continue }
-            throw Refusal(["the API server on \(other.name) has started again"])
+            let condition: String = "\(other.name) refuses connections to port \(record.apiPort)"
+            let isRunning: Bool = try await site.patience.wait(until: condition) { try await client.hasAPIServer() }
+            if isRunning { throw Refusal(["the API server on \(other.name) has started again"]) }
         }
     }
 
