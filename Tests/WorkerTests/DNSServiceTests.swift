@@ -41,12 +41,13 @@ final class UpstreamServer: Sendable {
 }
 
 @Suite(.serialized) struct DNSServiceTests {
-    func server(_ zone: SharedZone, _ upstreams: [String]) async throws -> (DNSService, MultiThreadedEventLoopGroup) {
+    func server(
+        _ zone: SharedZone, _ upstreams: [String], upstreamTimeout: TimeAmount? = nil
+    ) async throws -> (DNSService, MultiThreadedEventLoopGroup) {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let service = DNSService(
-            configuration: DNSConfiguration(host: "127.0.0.1", port: FreePort.take(), upstreams: upstreams), zone: zone,
-            group: group,
-            logger: Logger(label: "dns"))
+        var configuration = DNSConfiguration(host: "127.0.0.1", port: FreePort.take(), upstreams: upstreams)
+        if let upstreamTimeout { configuration.upstreamTimeout = upstreamTimeout }
+        let service = DNSService(configuration: configuration, zone: zone, group: group, logger: Logger(label: "dns"))
         try await service.start()
         return (service, group)
     }
@@ -139,17 +140,15 @@ final class UpstreamServer: Sendable {
         many.set(ServiceRecord(ZoneTests.service("many", ["clusterIP": "None"])), key: "prod/many")
         many.set(slice: SliceRecord(ZoneTests.slice("many", .array(endpoints))), replacing: nil, key: "prod/many")
         let (large, largeGroup) = try await server(SharedZone(many, isComplete: true), [])
+        // No answer would come if the service waited for the time-out of one of the first two servers.
         let (service, group) = try await server(
-            SharedZone(try ZoneTests.zone(), isComplete: true), ["::1#9", "127.0.0.1#9", "127.0.0.1#\(large.port ?? 0)"]
-        )
+            SharedZone(try ZoneTests.zone(), isComplete: true),
+            ["::1#9", "127.0.0.1#9", "127.0.0.1#\(large.port ?? 0)"], upstreamTimeout: .hours(1))
         let query = try ForwardedAnswerTests.query("many.prod.svc.example.org")
-        let began = ContinuousClock.now
         let short = try exchange(query, service.port)
         #expect(short.count <= 512 && short.count > 2 && short[2] & 2 != 0)
         let whole = try exchange(query, service.port, overTCP: true)
         #expect(whole.count > 3000 && whole[2] & 2 == 0 && whole[7] == 200)
-        // Far below the time-out of one attempt, which each of the first two servers would have cost.
-        #expect(ContinuousClock.now - began < .seconds(2))
         await service.stop()
         await large.stop()
         try await upstream.stop()

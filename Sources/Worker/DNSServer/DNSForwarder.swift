@@ -12,7 +12,6 @@ import Synchronization
 final class DNSForwarder: Sendable {
     static let pendingQueriesMax = 1024
     static let attemptsMax = 3
-    static let attemptTimeout = TimeAmount.seconds(2)
     /// How long a server that failed is tried last.
     static let penaltySeconds = 10
 
@@ -25,11 +24,13 @@ final class DNSForwarder: Sendable {
         /// The time until which each server that failed is tried last.
         var penalizedUntil: [SocketAddress: NIODeadline] = [:]
     }
+    private let attemptTimeout: TimeAmount
     private let loop: any EventLoop
     private let logger: Logger
     private let state = Mutex(State())
 
-    init(upstreams: [String], loop: any EventLoop, logger: Logger) {
+    init(upstreams: [String], attemptTimeout: TimeAmount, loop: any EventLoop, logger: Logger) {
+        self.attemptTimeout = attemptTimeout
         self.loop = loop
         self.logger = logger
         use(upstreams)
@@ -114,8 +115,8 @@ final class DNSForwarder: Sendable {
                 exchange.overTCP
                 ? connectTCP(server, bytes, makeWaiter) : connectUDP(server, bytes, makeWaiter)
             channel.cascadeFailure(to: promise)
-            let timer = loop.scheduleTask(in: Self.attemptTimeout) {
-                promise.fail(ChannelError.connectTimeout(Self.attemptTimeout))
+            let timer = loop.scheduleTask(in: attemptTimeout) { [attemptTimeout] in
+                promise.fail(ChannelError.connectTimeout(attemptTimeout))
             }
             promise.futureResult.whenComplete { [self] result in
                 timer.cancel()
@@ -159,7 +160,7 @@ final class DNSForwarder: Sendable {
         _ server: SocketAddress, _ bytes: [UInt8], _ makeWaiter: @escaping @Sendable () -> AnswerWaiter
     ) -> EventLoopFuture<any Channel> {
         ClientBootstrap(group: loop)
-            .connectTimeout(Self.attemptTimeout)
+            .connectTimeout(attemptTimeout)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandlers([

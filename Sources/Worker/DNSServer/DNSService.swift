@@ -16,6 +16,8 @@ package struct DNSConfiguration: Sendable {
     package var domain: String
     /// The servers for all other names, each an address with an optional `#port`.
     package var upstreams: [String]
+    /// After so long without an answer, a query goes to the next upstream server.
+    package var upstreamTimeout: TimeAmount = .seconds(2)
 
     package init(host: String, port: Int = 53, domain: String = "cluster.local", upstreams: [String]) {
         self.init(hosts: [host], port: port, domain: domain, upstreams: upstreams)
@@ -51,7 +53,8 @@ package final class DNSService: Sendable {
         self.group = group
         self.logger = logger
         forwarder = DNSForwarder(
-            upstreams: configuration.upstreams, loop: (forwardGroup ?? group).next(), logger: logger)
+            upstreams: configuration.upstreams, attemptTimeout: configuration.upstreamTimeout,
+            loop: (forwardGroup ?? group).next(), logger: logger)
     }
 
     /// Switches to other upstream servers and clears the cache, because names may resolve differently in another
