@@ -29,12 +29,12 @@ struct APIClient: Sendable {
 
     /// One request on a connection of its own.
     @discardableResult
-    func ask(_ request: APIRequest, server: Int = 0) throws -> Exchange {
+    func ask(_ request: APIRequest, server: Int = 0, seconds: Double = answerSecondsMax) throws -> Exchange {
         let exchange = Exchange(request.with { $0.keepsBody = true })
         let connection = try loop.submit { dial(server) }.wait()
         defer { loop.execute { connection.close() } }
         loop.execute { connection.send(exchange) }
-        try wait(for: "\(request.method) \(request.path)") { exchange.hasEnded }
+        try wait(for: "\(request.method) \(request.path)", seconds: seconds) { exchange.hasEnded }
         if let fault = exchange.fault { throw BenchError.failed(fault) }
         return exchange
     }

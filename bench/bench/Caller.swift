@@ -27,6 +27,8 @@ final class Caller: @unchecked Sendable {
     private let tally: ScaleTally
     private var server: Int
     private var current: APIConnection?
+    private var openCalls: Int = 0
+    private var lastFailure: (answer: Exchange, at: Double)?
 
     init(_ client: APIClient, server: Int, _ tally: ScaleTally) {
         self.client = client
@@ -46,11 +48,21 @@ final class Caller: @unchecked Sendable {
     /// The index of the master that it is connected to.
     var master: Int? { current?.isReady == true && current?.loss == nil ? server % client.endpoints.count : nil }
 
+    /// Its state, for the report of a pod that does not start.
+    var summary: String {
+        let place: String = master.map { "connected to m\($0 + 1)" } ?? "not connected"
+        let failure: String? = lastFailure.map {
+            "last failure \(Int(Clock.seconds() - $0.at)) s ago: \($0.answer.fault ?? "status \($0.answer.status)")"
+        }
+        return "\(place), \(openCalls) open requests, \(failure ?? "no failure")"
+    }
+
     func close() { current?.close() }
 
     /// The time counts from the first attempt. An attempt whose answer was lost may have had its effect: `repeated` is
     /// the status that a later attempt then gets. `backsOff`: the pause after a failure doubles from 0.2 s up to 2 s.
     func call(_ request: APIRequest, repeated: Int? = nil, backsOff: Bool = false, then: @escaping Then = { _ in }) {
+        openCalls += 1
         attempt(Call(request: request, repeated: repeated, pauseMilliseconds: backsOff ? 200 : nil, then: then))
     }
 
@@ -61,9 +73,11 @@ final class Caller: @unchecked Sendable {
             Exchange(request) { [self] answer in
                 guard answer.loss == nil, answer.status != 429, answer.status < 500 else {
                     tally.retries += 1
+                    lastFailure = (answer, Clock.seconds())
                     let pause: Int64 = call.pauseMilliseconds ?? (answer.loss == nil ? 1000 : .random(in: 20...100))
                     return after(milliseconds: pause) { [self] in attempt(call.next) }
                 }
+                openCalls -= 1
                 if let fault = answer.fault, call.isFirst || answer.status != call.repeated { return tally.fail(fault) }
                 let kind = request.method != "GET" ? \ScaleTally.writes : request.acceptsGzip ? \.gets : \.lists
                 tally[keyPath: kind].add(Clock.nanoseconds() - call.began)

@@ -1,6 +1,6 @@
 // `make bench WHAT=scale`: three masters serve simulated nodes and their pods while the leader is killed again and
 // again. Prints delays beside Kubernetes' objectives, CPU time and memory. A wrong answer or a pod that never starts
-// fails the run; a delay does not.
+// fails the run, the pod only after the last phase; a delay does not.
 import ArgumentParser
 import Glibc
 import NIOCore
@@ -71,6 +71,10 @@ struct ScaleBench: ParsableCommand {
 /// The phases of one run, on the main thread.
 private struct ScaleRun {
     private static let restartSeconds = 5
+    /// After so long a pod is reported, and no longer waited for. It is below the limit of `wait`.
+    private static let startSecondsMax: Int = 90
+    /// The number of overdue pods that are looked up at a time.
+    private static let lookUpsMax: Int = 3
     private let options: ScaleBench
     private let servers: ControlPlane
     private let admin: APIClient
@@ -100,9 +104,10 @@ private struct ScaleRun {
         try wait { nodes - $0.nodes }
         try report("\(nodes) nodes registered", count: nodes, since: before)
         before = usage
-        try wait { pods - $0.startedCount }
+        try wait { pods - $0.startedCount - $0.overdue.count }
         try report("\(pods) pods started", count: pods, since: before)
         guard let data else { return }
+        try requireAllStarted()
         try admin.loop.submit { [cluster] in cluster.end() }.wait()
         try servers.save(to: data)
         say("\nSaved the data. The same command now measures with it.")
@@ -130,6 +135,20 @@ private struct ScaleRun {
             try replacePods { try $0.killLeaders() }
         }
         say("\nKubernetes' objectives: p99 of writes and gets 1,000 ms, of pod starts 5,000 ms")
+        try requireAllStarted()
+    }
+
+    private func requireAllStarted() throws {
+        let names: [String] = try look { $0.overdue.keys.sorted() }
+        try explain(names, "have not started by the end")
+        guard names.isEmpty else { throw BenchError.failed("\(names.count) pods never started") }
+    }
+
+    private func explain(_ pods: [String], _ problem: String) throws {
+        if !pods.isEmpty { say("  \(pods.count) pods \(problem)") }
+        for name in pods.prefix(Self.lookUpsMax) {
+            for line in try OverduePod(name: name, admin: admin, cluster: cluster).lines() { say("    \(line)") }
+        }
     }
 
     /// Replaces pods while `phase` runs, and reports it.
@@ -171,7 +190,7 @@ private struct ScaleRun {
         }.wait()
     }
 
-    /// Sleeps briefly, notes the memory, and prints the progress every 15 s.
+    /// Sleeps briefly, notes the memory, and prints the progress and the overdue pods every 15 s.
     private mutating func pause() throws {
         usleep(100_000)
         try servers.checkRunning()
@@ -181,6 +200,8 @@ private struct ScaleRun {
         guard Clock.seconds() > lastWord + 15 else { return }
         lastWord = Clock.seconds()
         say("  \(state), \(bytes.reduce(0, +) >> 20) MiB")
+        let overdue: [String] = try look { $0.giveUp(after: Self.startSecondsMax) }
+        try explain(overdue, "have not started within \(Self.startSecondsMax) s")
     }
 
     private mutating func pause(seconds: Int) throws {

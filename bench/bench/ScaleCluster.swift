@@ -32,6 +32,8 @@ final class ScaleCluster: @unchecked Sendable {
     private var namespaceCount: Int { (podCount + Self.podsPerNamespace - 1) / Self.podsPerNamespace }
     private func pods(of number: Int) -> String { "/api/v1/namespaces/scale-\(number % namespaceCount)/pods" }
     private func path(of number: Int) -> String { "\(pods(of: number))/web-\(number)" }
+    private static func number(in name: String) -> Int? { Int(name.drop { !$0.isNumber }) }
+    func path(ofPod name: String) -> String { path(of: Self.number(in: name) ?? 0) }
 
     /// On the main thread.
     func start() throws {
@@ -67,8 +69,16 @@ final class ScaleCluster: @unchecked Sendable {
 
     /// A worker corrects its status when it sees that the masters have marked it.
     func reportReady(_ name: String) {
-        guard let number = Int(name.drop { !$0.isNumber }), nodes.indices.contains(number) else { return }
+        guard let number = Self.number(in: name), nodes.indices.contains(number) else { return }
         nodes[number].report()
+    }
+
+    /// The state of the node that has the pod or, without one, of the user that creates it.
+    func progress(with pod: String, on node: String) -> String {
+        if let number = Self.number(in: node), nodes.indices.contains(number) {
+            return nodes[number].progress(with: pod)
+        }
+        return "its user: \(users[(Self.number(in: pod) ?? 0) % users.count].summary)"
     }
 
     /// How many nodes are connected to each master.
@@ -91,7 +101,9 @@ final class ScaleCluster: @unchecked Sendable {
             tally.waiting["web-\(deleted)"] == nil, deleted + podCount / 2 < newest
         {
             let user = users[deleted % users.count]
-            user.call(APIRequest(method: "DELETE", path: path(of: deleted), accept: .protobuf), repeated: 404)
+            if tally.overdue["web-\(deleted)"] == nil {
+                user.call(APIRequest(method: "DELETE", path: path(of: deleted), accept: .protobuf), repeated: 404)
+            }
             user.call(APIRequest(path: path(of: newest), accept: .protobuf, objects: 1))
             deleted += 1
             create()

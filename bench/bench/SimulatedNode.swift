@@ -15,6 +15,8 @@ final class ScaleTally: @unchecked Sendable {
     var startedCount = 0
     /// When each pod that does not run yet was created, by name.
     var waiting: [String: UInt64] = [:]
+    /// The pods that are no longer waited for, in the same form.
+    private(set) var overdue: [String: UInt64] = [:]
     var isRunning = true
     let reconnections = Reconnections()
     let heartbeats: Heartbeats = Heartbeats()
@@ -23,9 +25,17 @@ final class ScaleTally: @unchecked Sendable {
     func fail(_ text: String) { fault = fault ?? text }
 
     func countStart(_ name: String) {
-        guard let began = waiting.removeValue(forKey: name) else { return }
+        guard let began = waiting.removeValue(forKey: name) ?? overdue.removeValue(forKey: name) else { return }
         starts.add(Clock.nanoseconds() - began)
         startedCount += 1
+    }
+
+    /// Stops waiting for the pods that are older than `seconds`, and returns their names.
+    func giveUp(after seconds: Int) -> [String] {
+        let now: UInt64 = Clock.nanoseconds()
+        let names: [String] = waiting.filter { now - $0.value > UInt64(seconds) * 1_000_000_000 }.keys.sorted()
+        for name in names { overdue[name] = waiting.removeValue(forKey: name) }
+        return names
     }
 
     func forgetSamples() {
@@ -52,6 +62,7 @@ final class SimulatedNode: @unchecked Sendable {
     private var version: String?
     /// Whether the watch has ended and waits for its turn to connect.
     private var isWatchWaiting = false
+    private var lastWatch: Exchange?
 
     init(_ number: Int, _ client: APIClient, _ tally: ScaleTally, _ habit: NodeHabit) {
         name = "node-\(number)"
@@ -133,6 +144,13 @@ final class SimulatedNode: @unchecked Sendable {
 
     // MARK: Pods
 
+    /// How far this node has got with a pod that is bound to it.
+    func progress(with pod: String) -> String {
+        let seen: String = reported.contains(pod) ? "has seen it, and its status write is open" : "has not seen it"
+        let watch: String = lastWatch.map { "\($0.hasEnded ? "ended" : "open"), status \($0.status)" } ?? "none"
+        return "\(name) \(seen); watch: \(watch), at revision \(version ?? "none"); \(caller.summary)"
+    }
+
     func resumeWatch() {
         guard isWatchWaiting else { return }
         isWatchWaiting = false
@@ -158,6 +176,7 @@ final class SimulatedNode: @unchecked Sendable {
                 watch.body.discardReadBytes()
             } catch { tally.fail("\(path): \(error)") }
         }
+        lastWatch = watch
         caller.connection.send(watch)
     }
 
