@@ -4,6 +4,7 @@ import APIServer
 import KVCore
 import KVReplica
 import NIOCore
+import NIOHTTP1
 import NetHTTP
 import Objects
 import Testing

@@ -85,7 +85,8 @@ package final class HeartbeatRelay: Sendable {
         let began: NIODeadline = .now()
         while true {
             var outcome: Outcome = hear(nodes)
-            if outcome == .unknown { outcome = await forward(nodes, Self.deliveryTimeMax - (NIODeadline.now() - began)) }
+            let timeLeft: TimeAmount = Self.deliveryTimeMax - (NIODeadline.now() - began)
+            if outcome == .unknown { outcome = await forward(nodes, timeLeft) }
             guard outcome == .unknown, .now() < began + Self.patience else { return outcome }
             await pause()
         }
