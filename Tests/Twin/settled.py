@@ -13,7 +13,7 @@ import sight
 from accepted import Accepted
 from answers import DEFINITIONS
 from compare import Aspect, Difference
-from moves import GLOBAL, HERE, Move, path
+from moves import HERE, VERSIONS, Move, path
 from scenes import HOLD, NODES, PRIORITIES, RELEASE, SCENES
 from search import Finding, Limits, Tally, report
 from servers import ControlPlane
@@ -29,6 +29,9 @@ EQUAL_SECONDS = 1.0
 DIFFERENT_SECONDS = 23
 JOB_DIFFERENT_SECONDS = 85
 MOVE_SECONDS_MAX = 240
+OWNERS = ["HorizontalPodAutoscaler", "CronJob", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet",
+          "DaemonSet", "Job", "Service"]
+KEPT = ["Namespace", "ServiceAccount"]
 
 
 class Play:
@@ -104,14 +107,15 @@ class Play:
         return found
 
     def _clear(self, stage: Stage) -> None:
-        for (kind, name), document in stage.state(self.namespace)[0].items():
-            if HOLD in document["metadata"].get("finalizers", []):
-                stage.client.send("PATCH", path(kind, self.namespace, name), RELEASE, "merge-patch+json")
-        stage.client.send("DELETE", path("Namespace", name=self.namespace))  # The walk may have deleted it.
-        stage.client.require("DELETE", path("Pod", self.namespace), {"gracePeriodSeconds": 0})
-        for kind, name in stage.state(self.namespace)[0]:
-            if kind in GLOBAL - {"Namespace"}:
-                stage.client.send("DELETE", path(kind, name=name))  # The provisioner may have been faster.
+        """Deletes owners before what they own. The namespace stays: deleting it costs Kubernetes more than a walk."""
+        for kind in [*OWNERS, *(each for each in VERSIONS if each not in [*OWNERS, *KEPT])]:
+            for (other, name), document in stage.state(self.namespace)[0].items():
+                at = path(other, self.namespace, name)
+                if other == kind and HOLD in document["metadata"].get("finalizers", []):
+                    stage.client.send("PATCH", at, RELEASE, "merge-patch+json")
+                if other == kind and name != "kube-root-ca.crt":
+                    # A controller may have been faster.
+                    stage.client.send("DELETE", at, {"gracePeriodSeconds": 0, "propagationPolicy": "Background"})
 
 
 class Settled(Tally):
@@ -163,7 +167,7 @@ class Settled(Tally):
         signature = found[0].signature
         name = f"{signature} in {kind}"
         if not all(found[0] in each for count in REPLAYS for each in self._show(kind, [moves] * count, signature)):
-            self.unrepeated[f"{name} (seed {seed})"] += 1
+            self.unrepeated[f"{name} (seed {seed}): Tern {found[0].ours:.300}, Kubernetes {found[0].theirs:.300}"] += 1
             return
         finding = self.findings.setdefault(name, Finding(seed, Counter()))
         finding.kinds[kind] += 1
