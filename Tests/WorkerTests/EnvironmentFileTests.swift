@@ -38,7 +38,10 @@ struct EnvironmentFileTests {
         try await ExecutorBench.with { bench in
             let pod = testPod([
                 "containers": [
-                    ["name": "c", "image": "i:1", "env": [["name": "V", "valueFrom": ["fileKeyRef": reference]]]]
+                    [
+                        "name": "c", "image": "i:1", "env": [["name": "V", "valueFrom": ["fileKeyRef": reference]]],
+                        "volumeMounts": [["name": "d", "mountPath": "/d"]]
+                    ]
                 ],
                 "volumes": [["name": "d", "emptyDir": [:]]]
             ])
@@ -75,7 +78,26 @@ struct EnvironmentFileTests {
     }
 }
 
+extension EnvironmentFileTests {
+    @Test func `an absolute path begins at the volume`() async throws {
+        let reference: JSON = ["volumeName": "d", "path": "/env", "key": "A"]
+        #expect(try await start(reference) { try Files.write(Self.text, to: $0 + "/env") }.1 == "one")
+    }
+
+    @Test func `a volume that no container mounts has no file`() async throws {
+        let (outcome, _) = try await start(["volumeName": "other", "path": "env", "key": "A"]) { _ in }
+        let message: String = "cannot find the volume \"other\" referenced by FileKeyRef"
+        #expect(outcome == .containerFailed(name: "c", reason: "CreateContainerConfigError", message: message, nil))
+    }
+}
+
 struct HostnameTests {
+    @Test func `a pod in the node's network needs no name of its own`() {
+        let long: String = String(repeating: "s", count: 60)
+        let pod: JSON = testPod(["hostNetwork": true, "setHostnameAsFQDN": true, "subdomain": .string(long)])
+        #expect(SandboxSettings.hostnameProblem(pod, domain: "cluster.local") == nil)
+    }
+
     @Test func `an override is the whole name`() {
         let pod = testPod(["hostnameOverride": "db.example", "hostname": "x", "subdomain": "s"])
         #expect(SandboxSettings.hostname(pod, domain: "cluster.local") == "db.example")
@@ -98,6 +120,16 @@ struct HostnameTests {
 }
 
 struct DownwardLimitTests {
+    @Test func `a limit of 0 is none, and a volume does not show the pod's limit`() throws {
+        var facts: PodFacts = PodFacts()
+        facts.allocatableMemoryBytes = 4096
+        let container: JSON = ["name": "c", "resources": ["limits": ["memory": "0"]]]
+        let pod: JSON = testPod(["resources": ["limits": ["memory": "1Ki"]], "containers": [container]])
+        let reference: JSON = ["resource": "limits.memory", "containerName": "c"]
+        #expect(try DownwardFields.resource(reference, pod, container: .some(container), facts) == "1024")
+        #expect(try DownwardFields.resource(reference, pod, container: .none, facts) == "4096")
+    }
+
     @Test func `a container without a limit shows the pod's, then the node's`() throws {
         var facts = PodFacts()
         (facts.allocatableMilliCPU, facts.allocatableMemoryBytes) = (1500, 1 << 30)

@@ -7,6 +7,42 @@ import Testing
 private let simple: JSON = ["containers": [["name": "c", "image": "img"]], "terminationGracePeriodSeconds": 30]
 
 struct PodStatusTests {
+    @Test func `before its sandbox a pod has the node's address if it shares its network, and no resources`() {
+        var spec: JSON = simple
+        spec["hostNetwork"] = true
+        var stage: PodStage = PodStage(testPod(spec))
+        #expect(stage.status["podIP"] == "10.89.0.11")
+        #expect(stage.container(0).object?.keys.contains("resources") == false)
+        stage.settle()
+        #expect(stage.container(0)["resources"] == [:])
+    }
+
+    @Test func `a container's limits show those that it takes from the pod`() {
+        let container: JSON = ["name": "c", "image": "img", "resources": ["limits": ["cpu": "100m"]]]
+        var stage: PodStage = PodStage(testPod(["containers": [container], "resources": ["limits": ["memory": "1Gi"]]]))
+        stage.settle()
+        #expect(stage.container(0)["resources"] == ["limits": ["cpu": "100m", "memory": "1Gi"]])
+    }
+
+    @Test func `a container that failed to start and is not restarted is terminated while others run`() {
+        let containers: JSON = [["name": "a", "image": "img"], ["name": "b", "image": "img"]]
+        var stage: PodStage = PodStage(testPod(["containers": containers, "restartPolicy": "Never"]))
+        stage.settle()
+        stage.exit("a", code: 128)
+        let failure: PodOutcome = .containerFailed(name: "a", reason: "RunContainerError", message: "no", nil)
+        _ = stage.life.finished(failure, now: stage.now)
+        #expect(stage.container(0)["state", "terminated", "exitCode"] == 128)
+    }
+
+    @Test func `a probe that cannot run in a container that has exited gives no event`() {
+        var stage: PodStage = PodStage(testPod(simple))
+        stage.settle()
+        stage.exit("c", code: 0)
+        let outcome: PodOutcome = .probeErrored(name: "c", id: "c1", kind: .readiness, message: "not running")
+        let events: [PodAction] = stage.life.finished(outcome, now: stage.now).actions
+        #expect(events.isEmpty)
+    }
+
     /// The runtime has made the next attempt and not started it yet.
     private func withMadeSuccessor(_ stage: inout PodStage) {
         var next = stage.containers[0]

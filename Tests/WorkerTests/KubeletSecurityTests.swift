@@ -6,6 +6,7 @@ import NodeHost
 import Pods
 import Synchronization
 import System
+import TestSupport
 import Testing
 
 struct KubeletSecurityTests {
@@ -168,6 +169,27 @@ struct RegistryKeyringTests {
         let ring = keyring(["https://index.docker.io/v1/": ["username": "hub", "password": "x"]])
         #expect(names(ring, image) == ["hub"])
         #expect(names(ring, "r.example/nginx").isEmpty)
+    }
+
+    @Test func `a missing pull secret gives an event, even if no image is pulled`() async throws {
+        try await ExecutorBench.with { bench in
+            let pod: JSON = testPod(["imagePullSecrets": [["name": "absent"], ["name": ""]]])
+            _ = await bench.executor.run(.runSandbox(attempt: 0), bench.context(pod))
+            try await eventually("the event names the secret") {
+                bench.client.all(.events).contains { $0["message"]?.string?.contains("secrets (absent);") == true }
+            }
+        }
+    }
+
+    @Test func `a local seccomp profile needs a name`() async throws {
+        try await ExecutorBench.with { bench in
+            let context: JSON = ["seccompProfile": ["type": "Localhost", "localhostProfile": ""]]
+            let pod: JSON = testPod(["securityContext": context, "containers": [["name": "c", "image": "img"]]])
+            let action: PodAction = .startContainer(name: "c", attempt: 0, sandboxID: "s")
+            let outcome: PodOutcome = await bench.executor.run(action, bench.context(pod))
+            let message: String = "localhostProfile must be set if seccompProfile type is Localhost."
+            #expect(outcome == .containerFailed(name: "c", reason: "CreateContainerConfigError", message: message, nil))
+        }
     }
 
     @Test func `every secret of a pod is tried until one opens the registry`() async throws {

@@ -94,6 +94,20 @@ struct KubeletSettingsTests {
         #expect(own == node.hostDNS)
     }
 
+    @Test func `an empty value of a DNS option is none, and omitted servers are reported`() {
+        let servers: JSON = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
+        let pod: JSON = testPod(["dnsConfig": ["nameservers": servers, "options": [["name": "rotate", "value": ""]]]])
+        #expect(SandboxSettings.dns(pod, NodeSettings()).options == ["ndots:5", "rotate"])
+        let warnings: [String] = SandboxSettings.dnsWarnings(pod, NodeSettings())
+        #expect(warnings.map { $0.hasSuffix(": 10.96.0.10 192.0.2.1 192.0.2.2") } == [true])
+        #expect(SandboxSettings.dnsWarnings(testPod([:]), NodeSettings()).isEmpty)
+    }
+
+    @Test func `a probe's command gets the container's variables`() {
+        let action: ProbeAction = .exec(command: ["ping", "$(A)", "$(B)"])
+        #expect(action.expanded(for: ["env": [["name": "A", "value": "1"]]]) == .exec(command: ["ping", "1", "$(B)"]))
+    }
+
     @Test func `limits become shares and quota, the class follows from them`() {
         let pod: JSON = [
             "spec": [

@@ -21,6 +21,33 @@ struct KubeletVolumeOwnerTests {
         return try await bench.executor.volumes.prepare(pod, PodFacts())
     }
 
+    @Test func `a projected volume has the mount points of the volumes inside it`() async throws {
+        try await ExecutorBench.with { bench in
+            let mounts: JSON = [
+                ["name": "outer", "mountPath": "/etc/app/"], ["name": "inner", "mountPath": "/etc/app/a/b"],
+                ["name": "inner", "mountPath": "/etc/app/a/b/c"], ["name": "inner", "mountPath": "/etc/apple"]
+            ]
+            let volumes: JSON = [
+                ["name": "outer", "projected": ["sources": [[:]]]], ["name": "inner", "emptyDir": [:]]
+            ]
+            let pod: JSON = testPod(["containers": [["name": "c", "volumeMounts": mounts]], "volumes": volumes])
+            let ready: [String: ReadyVolume] = try await bench.executor.volumes.prepare(pod, PodFacts())
+            let path: String = try #require(ready["outer"]?.path)
+            #expect(try Files.list(path).filter { !$0.hasPrefix("..") } == ["a"])
+            #expect(try Files.list(path + "/a/b").isEmpty)
+        }
+    }
+
+    @Test func `a volume whose files cannot be written leaves nothing`() async throws {
+        try await ExecutorBench.with { bench in
+            let field: JSON = ["fieldPath": "metadata.name"]
+            let items: JSON = [["path": "a", "fieldRef": field], ["path": "a/b", "fieldRef": field]]
+            let volumes: JSON = [["name": "v", "downwardAPI": ["items": items]]]
+            await #expect(throws: VolumeError.self) { try await prepared(bench, volumes) }
+            #expect(!Files.exists(bench.root + "/lib/pods/u1/volumes/kubernetes.io~downward-api/v"))
+        }
+    }
+
     @Test func `a restarted kubelet leaves the mode of an emptyDir as the pod set it`() async throws {
         try await ExecutorBench.with { bench in
             let volumes: JSON = [

@@ -16,6 +16,22 @@ private func file(_ text: String, mode: UInt32 = 0o644) -> ProjectedFile {
 }
 
 struct KubeletVolumeTests {
+    @Test func `an update keeps directories, takes the longest key, and leaves nothing if it fails`() throws {
+        let directory: String = try scratch()
+        defer { do { try Files.removeTree(directory) } catch { Issue.record("\(error)") } }
+        let key: String = String(repeating: "k", count: 253)
+        try Files.makeDirectory(directory + "/mounted")
+        try AtomicWriter.write([key: file("1")], to: directory, group: nil, stamp: 1)
+        #expect(throws: FileError.self) {
+            try AtomicWriter.write(["a": file("1"), "a/b": file("2")], to: directory, group: nil, stamp: 2)
+        }
+        #expect(try Files.list(directory) == ["..1", "..data", key, "mounted"])
+    }
+
+    @Test func `a relative path in a container begins at the root`() {
+        #expect(["a", "../a/./b", "/a/"].map(VolumeMounts.absolute) == ["/a", "/a/b", "/a/"])
+    }
+
     @Test func `a new set of files takes the place of the old one at once`() throws {
         let directory = try scratch()
         defer { do { try Files.removeTree(directory) } catch { Issue.record("\(error)") } }

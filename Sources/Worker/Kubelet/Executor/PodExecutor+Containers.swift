@@ -76,6 +76,7 @@ extension PodExecutor {
         }
         facts.services = try await services.variables(for: context.pod)
         let volumesByName = try await volumes(of: context.spec.uid).merging(imageVolumes(spec, sandbox, context)) { $1 }
+        facts.volumes = Set(volumesByName.keys)
         facts.files = try await environmentFiles(spec.json, volumesByName)
         let environment = try Environment.variables(spec.json, context.pod, facts)
         let volumeMounts = VolumeMounts(
@@ -135,9 +136,7 @@ extension PodExecutor {
     ) async throws -> [EnvironmentFileName: String] {
         var contents: [EnvironmentFileName: String] = [:]
         for file in Environment.files(container) {
-            guard let volume = volumesByName[file.volume], !volume.path.isEmpty else {
-                throw ConfigurationError("cannot find the volume \"\(file.volume)\" referenced by FileKeyRef")
-            }
+            guard let volume = volumesByName[file.volume], !volume.path.isEmpty else { continue }
             contents[file] = try await TimedFileOperation.run("read", file.path) {
                 try VolumeMounts.text(file.path, in: volume.path)
             }
@@ -217,7 +216,7 @@ extension PodExecutor {
         try Files.makeDirectory(Files.parent(of: messageFile))
         try Files.writeInPlace([], to: messageFile, mode: 0o666)
         let path = spec.json["terminationMessagePath"]?.string?.nonEmpty ?? ContainerSettings.terminationPathDefault
-        mounts.append(VolumeMounts.managedFile(messageFile, at: path))
+        mounts.append(VolumeMounts.managedFile(messageFile, at: VolumeMounts.absolute(path)))
     }
 
     /// Starts the container and runs its postStart hook.
@@ -410,7 +409,8 @@ extension PodExecutor {
             return .probed(name: name, id: id, kind: kind, isSuccess: true, message: "")
         }
         let result = await prober.run(
-            probe.action, container: spec.json, id: id, ip: ip, timeoutSeconds: probe.timeoutSeconds)
+            probe.action.expanded(for: spec.json), container: spec.json, id: id, ip: ip,
+            timeoutSeconds: probe.timeoutSeconds)
         probeCounts.count(result.verdict, kind, container: name, context.spec, now: Clock.steady())
         if result.verdict == .unknown {
             return .probeErrored(name: name, id: id, kind: kind, message: result.message)

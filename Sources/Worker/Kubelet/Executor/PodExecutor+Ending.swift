@@ -73,7 +73,7 @@ extension PodExecutor {
     // MARK: the pod
 
     /// The time limit for removing a pod's volumes. A large emptyDir takes long, and a dead NFS server for ever.
-    private static let removalSecondsMax: Int64 = 3600
+    static let removalSecondsMax: Int64 = 3600
 
     /// Frees what an ended pod holds. Its containers and logs stay.
     func release(_ context: PodContext) async -> PodOutcome {

@@ -341,6 +341,10 @@ package final class PodExecutor: Sendable {
             }
             try makeLogDirectory(config.logDirectory)
             try warnIfBandwidthUnsupported(context)
+            for warning in SandboxSettings.dnsWarnings(context.pod, settings) {
+                recordEvent(context, nil, isWarning: true, "DNSConfigForming", warning)
+            }
+            warnOfMissingPullSecrets(context)
             let id = try await startSandbox(config, handler: handler)
             let status = try await runtime.sandboxStatus(id)
             var sandbox = Sandbox()
@@ -366,6 +370,28 @@ package final class PodExecutor: Sendable {
         else { return }
         let message = "the annotation \(key) has no effect: \(file) on this node has no plugin \"bandwidth\""
         recordEvent(context, nil, isWarning: true, "BandwidthNotLimited", message)
+    }
+
+    /// Reads the pod's pull secrets in a task of its own, because a pod whose images are here needs no master to start.
+    private func warnOfMissingPullSecrets(_ context: PodContext) {
+        let references: [JSON] = context.pod["spec", "imagePullSecrets"]?.elements ?? []
+        let names: [String] = references.compactMap { $0["name"]?.string?.nonEmpty }
+        guard !names.isEmpty else { return }
+        Task {
+            var missing: [String] = []
+            for name in names {
+                do throws(StatusError) {
+                    if try await objects.get(ObjectName(.secret, context.spec.namespace, name)) == nil {
+                        missing.append(name)
+                    }
+                } catch { missing.append(name) }
+            }
+            guard !missing.isEmpty else { return }
+            recordEvent(
+                context, nil, isWarning: true, "FailedToRetrieveImagePullSecret",
+                "Unable to retrieve some image pull secrets (\(missing.joined(separator: ", "))); "
+                    + "attempting to pull the image may not succeed.")
+        }
     }
 
     /// Starts a sandbox and reports the result to the cgroup driver detection. Only the default handler's results are

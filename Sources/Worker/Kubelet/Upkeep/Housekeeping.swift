@@ -154,7 +154,9 @@ package final class Housekeeping: Sendable {
 
     /// Removes one pod's leftovers. Its record is removed last, so that an interrupted cleanup is repeated.
     private func removeLeftovers(of uid: String) async throws {
-        try executor.volumes.tearDown(uid: uid)
+        try await TimedFileOperation.run("remove", "pod \(uid)", seconds: PodExecutor.removalSecondsMax) {
+            try self.executor.volumes.tearDown(uid: uid)
+        }
         executor.users.release(uid)
         try await executor.removeCgroups(uid: uid)
         try executor.volumes.forget(uid: uid)

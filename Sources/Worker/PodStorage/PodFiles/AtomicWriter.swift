@@ -36,7 +36,12 @@ package enum AtomicWriter {
         let version = "..\(stamp)"
         // `.refused` makes a symbolic link in the path an error, and `making` is the mode of missing directories.
         let target = try volume.directory(version, links: .refused, making: group == nil ? 0o755 : 0o2755)
-        for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeFile(name, file, target, group) }
+        do throws(FileError) {
+            for (name, file) in files.sorted(by: { $0.key < $1.key }) { try writeFile(name, file, target, group) }
+        } catch {
+            try volume.remove(version)
+            throw error
+        }
         // Replacing the link `..data` switches all files to the new version at once.
         try volume.link(version, at: "..data")
         try linkTopLevelNames(files.keys, volume)
@@ -76,13 +81,17 @@ package enum AtomicWriter {
     }
 
     /// Links each top-level name to its counterpart under `..data`, and removes names that are no longer projected.
+    /// Directories stay: containers have them mounted as a subPath, or other volumes mounted on them.
     private static func linkTopLevelNames(_ names: some Sequence<String>, _ volume: TenantDirectory) throws(FileError) {
         let topLevelNames = Set(names.compactMap { $0.pathSteps.first })
         for topLevelName in topLevelNames.sorted() where volume.readLink(topLevelName) != "..data/" + topLevelName {
-            try volume.link("..data/" + topLevelName, at: topLevelName)
+            if volume.status(topLevelName)?.isDirectory == true { continue }
+            // `link` adds a suffix for its temporary name, which the longest keys have no room for.
+            try volume.link("..data/" + topLevelName, at: "..link")
+            try volume.rename("..link", to: topLevelName)
         }
         for name in try volume.names() where !name.hasPrefix(bytes: "..") && !topLevelNames.contains(name) {
-            try volume.remove(name)
+            if volume.status(name)?.isDirectory != true { try volume.remove(name) }
         }
     }
 

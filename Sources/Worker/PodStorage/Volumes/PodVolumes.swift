@@ -46,6 +46,7 @@ package struct PodVolumes: Sendable {
         }
         var ready: [String: ReadyVolume] = [:]
         var failures: [String] = []
+        let nested: [String: Set<String>] = VolumeMounts.nestedMountPoints(pod)
         for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
             let name = volume["name"]?.string ?? ""
             if names?.contains(name) == false { continue }
@@ -58,6 +59,7 @@ package struct PodVolumes: Sendable {
             do {
                 let prepared: ReadyVolume = try await prepare(volume, name, pod, facts)
                 try Self.checkMode(of: prepared, name, pod)
+                if VolumeFiles.kind(of: volume) != nil { try Self.makeMountPoints(nested[name], in: prepared.path) }
                 ready[name] = prepared
                 didSucceed = true
             } catch {
@@ -114,7 +116,13 @@ package struct PodVolumes: Sendable {
         if (kind == "secret" || kind == "projected" || isNewDownward) && !Files.isMountPoint(path) {
             try Files.mountTmpfs(at: path, sizeBytes: nil)
         }
-        try project(content, at: path, group)
+        do { try project(content, at: path, group) } catch {
+            // No container has a volume that was never written.
+            guard Files.readLink(path + "/..data") == nil else { throw error }
+            try Files.unmount(path)
+            try Files.removeTree(path)
+            throw error
+        }
         return ReadyVolume(path: path, isReadOnly: true)
     }
 
@@ -130,6 +138,11 @@ package struct PodVolumes: Sendable {
         try AtomicWriter.write(readableFiles, to: path, group: group, stamp: Clock.now())
     }
 
+    /// The runtime cannot create mount points in a volume that it mounts read-only.
+    private static func makeMountPoints(_ points: Set<String>?, in path: String) throws(FileError) {
+        for point in (points ?? []).sorted() { _ = try TenantDirectory(path).open(point, making: 0o755) }
+    }
+
     private static func sourceFieldNames(_ volume: JSON) -> String {
         (volume.object?.keys ?? []).filter { $0 != "name" }.joined(separator: ", ")
     }
@@ -137,12 +150,16 @@ package struct PodVolumes: Sendable {
     /// Updates the projected volumes and returns the errors. A volume whose sources cannot be read now stays unchanged.
     package func refresh(_ pod: JSON, _ facts: PodFacts) async -> [VolumeError] {
         var errors: [VolumeError] = []
+        let nested: [String: Set<String>] = VolumeMounts.nestedMountPoints(pod)
         let group = pod["spec", "securityContext", "fsGroup"]?.int.map { gid_t(truncatingIfNeeded: $0) }
         for volume in pod["spec", "volumes"]?.elements ?? [] {
             guard let kind = VolumeFiles.kind(of: volume), let name = volume["name"]?.string else { continue }
             let path = directory(pod.uid, kind, name)
             guard Files.isDirectory(path) else { continue }
-            do { try project(try await files.content(of: volume, pod, facts), at: path, group) } catch {
+            do {
+                try project(try await files.content(of: volume, pod, facts), at: path, group)
+                try Self.makeMountPoints(nested[name], in: path)
+            } catch {
                 errors.append(VolumeError("volume \"\(name)\": \(error)"))
             }
         }

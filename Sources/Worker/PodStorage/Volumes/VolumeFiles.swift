@@ -76,6 +76,7 @@ package struct VolumeFiles: Sendable {
             let text = try await bundles.text(for: bundle)
             return [bundle["path"]?.string ?? "": Self.credentialFile(Array(text.utf8), mode, pod)]
         }
+        if source == [:] { return [:] }
         guard let token = source["serviceAccountToken"] else { throw VolumeError("this projection is not supported") }
         let bytes = try await tokens.token(
             for: pod, audience: token["audience"]?.string ?? "", seconds: token["expirationSeconds"]?.int ?? 3600)

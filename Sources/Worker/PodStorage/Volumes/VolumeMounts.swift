@@ -49,7 +49,7 @@ package struct VolumeMounts: Sendable {
             let expression = try Self.expanded(mount["subPathExpr"]?.string ?? "", variables)
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression.nonEmpty
             var result = ContainerMount(
-                containerPath: mount["mountPath"]?.string ?? "", hostPath: volume.path,
+                containerPath: Self.absolute(mount["mountPath"]?.string ?? ""), hostPath: volume.path,
                 isReadOnly: volume.isReadOnly || (mount["readOnly"]?.bool ?? false))
             result.isRelabelled = volume.isRelabelled && Self.hasSELinux
             result.isReadOnlyRecursively = try isRecursive(mount, name)
@@ -89,6 +89,43 @@ package struct VolumeMounts: Sendable {
         }
         return path
     }
+
+    /// A path in a container as the runtime needs it. The API allows relative ones, which begin at the root.
+    package static func absolute(_ path: String) -> String { path.hasPrefix(bytes: "/") ? path : cleaned(path) }
+
+    private static func cleaned(_ path: String) -> String {
+        var steps: [String] = []
+        for step in path.pathSteps where step != "." {
+            if step == ".." { _ = steps.popLast() } else { steps.append(step) }
+        }
+        return "/" + steps.joined(separator: "/")
+    }
+
+    /// The paths inside each volume at which containers mount other volumes, by the volume's name.
+    static func nestedMountPoints(_ pod: JSON) -> [String: Set<String>] {
+        let containers: [JSON] = ["initContainers", "containers", "ephemeralContainers"].flatMap {
+            pod["spec", $0]?.elements ?? []
+        }
+        var found: [String: Set<String>] = [:]
+        for container in containers {
+            let mounts: [JSON] = container["volumeMounts"]?.elements ?? []
+            var byPath: [[String]: JSON] = [:]
+            for mount in mounts { byPath[cleaned(mount["mountPath"]?.string ?? "").pathSteps] = mount }
+            for path in byPath.keys {
+                // Only the nearest mount above a path holds its mount point.
+                let depths = (0..<min(path.count, nestingDepthMax)).reversed()
+                guard let depth = depths.first(where: { byPath[Array(path.prefix($0))] != nil }),
+                    let outer = byPath[Array(path.prefix(depth))], let name = outer["name"]?.string,
+                    outer["subPath"] == nil, outer["subPathExpr"] == nil
+                else { continue }
+                found[name, default: []].insert(path.dropFirst(depth).joined(separator: "/"))
+            }
+        }
+        return found
+    }
+
+    /// A volume that is mounted deeper than this gets no mount points.
+    private static let nestingDepthMax: Int = 32
 
     /// The mount of a file that the kubelet has written for the pod.
     package static func managedFile(_ file: String, at path: String) -> ContainerMount {
@@ -139,9 +176,9 @@ package struct VolumeMounts: Sendable {
         }
     }
 
-    /// The text of a regular file in a volume; nil if there is none. The path cannot escape the volume.
+    /// The text of a regular file in a volume; nil if there is none. An absolute path begins at the volume.
     package static func text(_ path: String, in volume: String) throws(FileError) -> String? {
-        guard !path.hasPrefix(bytes: "/"), !path.pathSteps.contains("..") else { return nil }
+        guard !path.pathSteps.contains("..") else { return nil }
         do throws(FileError) {
             let bytes = try TenantDirectory(volume).read(path, limit: EnvironmentFile.bytesMax)
             return String(decoding: bytes, as: UTF8.self)
