@@ -29,7 +29,10 @@ ALIASES = [(CHOSEN["token volume"], "<token>"), (TIME, "<time>"), *(
     (re.compile(pattern), alias) for pattern, alias in [
         (r"[0-9a-f]{8}(-[0-9a-f]{4}){4}[0-9a-f]{8}", "<uid>"), (r"/\w+_run\d+_", "/<run>_"),
         (r"\.\.\d{4}[\d_.]+", "<version>"), (r"\b10\.244\.\d+\.\d+", "<pod>"), (r"\b10\.89\.0\.[23]\d", "<node>"),
-        (r"\b(w1|m3|stock)\b", "<name>"), (r"\b[0-9a-f]{64}\b", "<id>"), (r"\brun\d+\b", "<run>")])]
+        (r"\b(w1|m3|stock)\b", "<name>"), (r"\b[0-9a-f]{64}\b", "<id>"), (r"\brun\d+\b", "<run>"),
+        (r"\brun\d+_\w+\(", "<run>("), (r"\beyJ[\w-]+\.[\w-]+\.[\w-]+", "<token>")])]
+# The events after which a pod gets no further.
+FAILURES = {"Warning Failed", "Warning FailedMount", "Warning FailedCreatePodSandBox"}
 HOLDINGS = """
 cd /var/lib/kubelet/pods; for each in {uid}/volumes/*/*; do [ ! -e "$each" ] || echo "volume $each"; done
 awk '/ .var.lib.*{uid}/ {{ print "mount", $2, $3 }}' /proc/mounts
@@ -99,7 +102,7 @@ def _has_begun(view: JSON) -> bool:
     """Whether the pod has come as far as it will. Two pods that are still starting are equal too."""
     reports = view["sees"].values()
     return view["status"]["phase"] != "Pending" and all(pods.LAST_LINE in each for each in reports) or (
-        view["status"]["phase"] == "Failed" or any(event.startswith("Warning Failed") for event in view["events"]))
+        view["status"]["phase"] == "Failed" or not FAILURES.isdisjoint(view["events"]))
 
 
 class Nodes(Tally):
@@ -135,7 +138,8 @@ class Nodes(Tally):
         pod = pods.pod(chance, f"run{next(self.numbers)}")
         for _ in range(4):
             other = pods.varied(chance, pod, self.schema)
-            if self.client.send("POST", f"{self.sides[0].root}/pods?dryRun=All", other).code == 201:
+            is_valid = self.client.send("POST", f"{self.sides[0].root}/pods?dryRun=All", other).code == 201
+            if is_valid and not pods.obstacle(other):
                 pod = other
         return pod
 

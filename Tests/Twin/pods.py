@@ -1,8 +1,9 @@
 """Seeded pods for the mode "node". Each container prints what it sees, and notes its steps in a file of the node."""
+import re
 from random import Random
 
 from schema import Schema
-from tree import JSON
+from tree import JSON, get
 
 JOURNALS = "/run/journals"
 LAST_LINE = "end of report"
@@ -26,6 +27,7 @@ FIXED = set("""affinity nodeName nodeSelector schedulingGates topologySpreadCons
     ephemeralContainers initContainers resourceClaims claims hostUsers hostPort privileged appArmorProfile
     seLinuxOptions windowsOptions os volumeDevices mountPath podCertificate clusterTrustBundle tty""".split())
 SOURCES = {"configMap", "secret", "downwardAPI", "projected", "emptyDir"}
+UNITS = {"": 1, "n": 1e-9, "m": 1e-3, "Mi": 2**20, "Gi": 2**30, "E": 1e18}
 
 
 def _some(chance: Random, share: float, **choices: list[JSON]) -> JSON:
@@ -69,15 +71,18 @@ def _container(chance: Random, pod: str, name: str, code: int | None) -> JSON:
     def note(step: str) -> str:
         return f"(umask 0; echo {step} {name} >>/journals/{pod})"
 
-    ending = f"echo bye >/dev/termination-log; exit {code}" if code is not None else "sleep 9999 & wait"
+    ending = "echo bye >/dev/termination-log; " + ("sleep 9999 & wait" if code is None else f"exit {code}")
     script = f"trap '{note('stop')}; exit' TERM; {note('start')}; ({REPORT}) 2>&1; echo {LAST_LINE}; {ending}"
     mounts = [{"name": volume, "mountPath": f"/v/{volume}", **_some(chance, 0.2, readOnly=[True], subPath=["a", "d"])}
               for volume in "ab" if chance.random() < 0.8]
     limits = {"cpu": "1500m", "memory": "100Mi"}
-    hooks = {step: [{"exec": {"command": ["sh", "-c", f"sleep 1; {note(step)}"]}}] for step in ("postStart", "preStop")}
+    # A sidecar's postStart hook holds the next container back until the sidecar has reported. The preStop hooks of both
+    # begin together, so the sidecar's is shorter.
+    reported = "until sleep 1; [ -s /dev/termination-log ]; do :; done"
+    waits = {"postStart": reported if name == "side" else "sleep 1", "preStop": f"sleep {1 if name == 'side' else 3}"}
+    hooks = {step: [{"exec": {"command": ["sh", "-c", f"{wait}; {note(step)}"]}}] for step, wait in waits.items()}
     probe = {"exec": {"command": ["true"]}, "periodSeconds": 2, "timeoutSeconds": 30}
     closed = {"tcpSocket": {"port": 9}, "periodSeconds": 2}
-    # A sidecar's hook holds the next container back until the sidecar has reported.
     lasting = {"lifecycle": _some(chance, 1 if name == "side" else 0.3, **hooks),
                **_some(chance, 0.15, startupProbe=[probe], readinessProbe=[probe, closed])}
     return {
@@ -114,3 +119,35 @@ def varied(chance: Random, document: JSON, schema: Schema) -> JSON:
     leaves = [place for place in schema.places if place[0] == "spec" and place not in parents
               and not FIXED & {*place} and (place[1] != "volumes" or place[3] in SOURCES)]
     return schema.varied(chance, document, chance.choice(leaves))
+
+
+def _amount(quantity: JSON) -> float:
+    number, unit = re.fullmatch(f"(.*?)({'|'.join(UNITS)})", str(quantity or 0)).groups()
+    return float(number) * UNITS[unit]
+
+
+def obstacle(document: JSON) -> str | None:
+    """Why two nodes cannot be compared on this valid pod."""
+    spec = document["spec"]
+    containers = spec["initContainers"] + spec["containers"]
+    requests, limits = ([(name, _amount(quantity)) for owner in [spec, *containers]
+                         for name, quantity in (get(owner, "resources", kind) or {}).items()]
+                        for kind in ("requests", "limits"))
+    sizes = [_amount(get(volume, "emptyDir", "sizeLimit")) for volume in spec["volumes"]]
+    grace, context = spec.get("terminationGracePeriodSeconds"), spec["securityContext"]
+    reasons = {
+        "containerd 1.6 refuses a stock kubelet's sandbox with a group but no user":
+            context.get("runAsGroup") is not None and context.get("runAsUser") is None,
+        "a stock kubelet does not start a container whose optional environment file is missing":
+            any(get(each, "valueFrom", "fileKeyRef", "optional") for owner in containers for each in owner["env"]),
+        "a hook races with the end of the grace period":
+            grace is not None and grace < 10 and any(get(owner, "lifecycle", "preStop") for owner in containers),
+        "each node evicts at its own pace":
+            any(0 < size < 2**20 for size in sizes)
+            or any(name == "ephemeral-storage" and amount < 2**20 for name, amount in limits),
+        "the pod starves, at a step that chance picks":
+            any(0 < amount < {"cpu": 0.1, "memory": 2**24}.get(name, 0) for name, amount in limits),
+        "the amount overflows in the kernel or in a stock kubelet":
+            any(amount > 1e15 for _, amount in requests + limits)
+            or any(name == "cpu" and amount > 1e6 for name, amount in limits)}
+    return next((reason for reason, holds in reasons.items() if holds), None)

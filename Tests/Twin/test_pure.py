@@ -6,6 +6,7 @@ from random import Random
 import accepted
 import definitions
 import manifests
+import pods
 from actions import Action, Subject, Verb, Walk
 from circumstances import Circumstance, circumstances
 from client import Answer
@@ -13,7 +14,7 @@ from commands import commands
 from compare import Outcome, differences
 from normalise import Normaliser
 from shrink import shrink
-from tree import JSON, get
+from tree import JSON, get, merged
 from walks import plan
 
 SUBJECT = Subject("v1", "ConfigMap", "configmaps")
@@ -133,3 +134,10 @@ class Planning(unittest.TestCase):
             for seed in range(20):
                 first, second = (commands(plan(source.example(seed), Random(seed))) for _ in range(2))
                 self.assertEqual(first, second)
+
+    def test_only_a_varied_pod_can_have_an_obstacle(self) -> None:
+        plain = [pods.pod(Random(seed), "a") for seed in range(200)]
+        self.assertEqual({pods.obstacle(each) for each in plain}, {None})
+        group = {"securityContext": {"runAsGroup": 1, "runAsUser": None}}
+        for spec in [group, {"resources": {"limits": {"memory": 1}}}]:
+            self.assertTrue(pods.obstacle(merged(plain[0], {"spec": spec})))
