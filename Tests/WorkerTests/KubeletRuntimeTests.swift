@@ -114,7 +114,7 @@ struct KubeletRuntimeTests {
                         "containers": [
                             [
                                 "name": "c", "image": "tern.local/tools:1",
-                                "command": ["sh", "-c", "echo oops > /dev/termination-log; exit 3"]
+                                "command": ["sh", "-c", "printf '%5000s\\n' oops > /dev/termination-log; exit 3"]
                             ]
                         ]
                     ]))
@@ -124,7 +124,8 @@ struct KubeletRuntimeTests {
             let container = status["containerStatuses"]?[0]
             #expect(container?["restartCount"] == 1)
             #expect(container?["lastState", "terminated", "exitCode"] == 3)
-            #expect(container?["lastState", "terminated", "message"] == "oops\n")
+            let end = String(repeating: " ", count: 4091) + "oops\n"
+            #expect(container?["lastState", "terminated", "message"]?.string == end)
         }
     }
 

@@ -127,11 +127,14 @@ struct TerminationMessages: Sendable {
         return runtimeMessage.isEmpty ? text : runtimeMessage + ": " + text
     }
 
+    /// The last `limit` bytes of the file.
     private func read(_ path: String, limit: Int) -> String {
         do throws(FileError) {
             let folder = try TenantDirectory(Files.parent(of: path))
-            return String(
-                decoding: try folder.read(Files.lastComponent(path), links: .refused, limit: limit), as: UTF8.self)
+            let file: OpenFile = try folder.open(Files.lastComponent(path), links: .refused).openForReading()
+            let start: Int64 = max(0, (file.status?.size ?? 0) - Int64(limit))
+            guard lseek(file.descriptor, off_t(start), SEEK_SET) >= 0 else { throw FileError("seek", path) }
+            return String(decoding: try Files.read(file, limit: limit), as: UTF8.self)
         } catch {
             return error.isMissing ? "" : "Error reading termination message: \(error)"
         }
