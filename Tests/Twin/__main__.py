@@ -20,6 +20,7 @@ import manifests
 from answers import Answers
 from charts import Charts
 from compare import Aspect
+from drivers import Drivers
 from node import Nodes
 from search import Limits, Search, Tally
 from servers import ControlPlane, Kubernetes, Tern
@@ -27,13 +28,15 @@ from settled import Settled
 from stock import Cluster
 from walks import Source
 
+NODE_MODES = {"node": Nodes, "drivers": Drivers}
+
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="sh Tests/Twin/run.sh", description=__doc__)
     parser.add_argument("--reference", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--program", type=Path, default=Path(".build/release/tern"), help="the program of Tern")
-    parser.add_argument("--mode", choices=["answers", "states", "charts", "node"], default="answers",
-                        help="compare the API's answers, the controllers' states, Helm's releases, or running pods")
+    parser.add_argument("--mode", choices=["answers", "states", "charts", *NODE_MODES], default="answers",
+                        help="compare the API's answers, the controllers' states, Helm's releases, pods, or plugins")
     parser.add_argument("--charts", type=Path, help="for the mode charts: a folder with NAME/old and NAME/new")
     parser.add_argument("--itself", action="store_true", help="compare Kubernetes with a second Kubernetes")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="of the first walk; default: random")
@@ -87,12 +90,13 @@ def _nodes(options: argparse.Namespace, stack: ExitStack) -> Tally:
     cluster = Cluster(program, options.reference)
     stack.callback(cluster.end)
     cluster.start()
-    return Nodes(cluster, accepted.read(), Limits(options.steps, options.seconds, 0, options.keep_going))
+    limits = Limits(options.steps, options.seconds, 0, options.keep_going)
+    return NODE_MODES[options.mode](cluster, accepted.read(), limits)
 
 
 def _search(options: argparse.Namespace, stack: ExitStack) -> bool:
     """Whether the servers agreed."""
-    planes = [] if options.mode == "node" else _start(options, stack)
+    planes = [] if options.mode in NODE_MODES else _start(options, stack)
     search = _mode(options, planes) if planes else _nodes(options, stack)
     print(f"from seed {options.seed}", flush=True)
     try:

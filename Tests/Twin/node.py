@@ -40,22 +40,22 @@ ls -d {uid} /var/log/pods/*{uid}/*/* /sys/fs/cgroup/memory/*/*/*{uid} /sys/fs/cg
 """
 
 
-def _plain(value: JSON) -> JSON:
+def plain(value: JSON) -> JSON:
     if isinstance(value, dict):
-        return {_plain(key): _plain(each) for key, each in value.items()}
+        return {plain(key): plain(each) for key, each in value.items()}
     if isinstance(value, list):
-        return [_plain(each) for each in value]
+        return [plain(each) for each in value]
     for pattern, alias in ALIASES if isinstance(value, str) else []:
         value = pattern.sub(alias, value)
     return value
 
 
-def _facts(log: str) -> dict[str, str]:
+def facts(log: str) -> dict[str, str]:
     """Each line is a fact. What follows a tab is its value."""
-    facts: dict[str, str] = {}
+    found: dict[str, str] = {}
     for name, _, value in (line.partition("\t") for line in log.split("\n")):
-        facts[name] = facts.get(name, "") + value
-    return facts
+        found[name] = found.get(name, "") + value
+    return found
 
 
 class Side:
@@ -81,7 +81,7 @@ class Side:
         names = [each["name"] for each in status.get("initContainerStatuses", []) + status.get("containerStatuses", [])
                  if "waiting" not in each["state"]]
         logs = {name: self.client.send("GET", f"{at}/log?container={name}").body["message"] for name in names}
-        return {"status": status, "sees": {name: _facts(log) for name, log in logs.items()},
+        return {"status": status, "sees": {name: facts(log) for name, log in logs.items()},
                 "events": self._events(pod), "holds": self._holdings(pod)}
 
     def remains(self, pod: JSON) -> JSON:
@@ -156,7 +156,7 @@ class Nodes(Tally):
         deadline, earlier, repeats = time.monotonic() + PATIENCE_SECONDS, None, 0
         while True:
             time.sleep(QUIET_SECONDS)
-            views = _plain(look())
+            views = plain(look())
             earlier, repeats = views, repeats + 1 if views == earlier else 0
             reasons = {each: [entry.reason for entry in self.accepted if entry.covers("node", each, pod)]
                        for each in nodes(Aspect.OBJECT, views[0], views[1], "")}

@@ -28,6 +28,7 @@ KUBELET = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "cgroupDriver": "cgroupfs",
     "serverTLSBootstrap": True, "clusterDNS": ["10.96.0.10"], "clusterDomain": "cluster.local", "failSwapOn": False,
     "oomScoreAdj": 0, "protectKernelDefaults": True, "imageGCHighThresholdPercent": 100, "eventRecordQPS": 0,
+    "volumeStatsAggPeriod": "5s", "nodeStatusUpdateFrequency": "4s",
     "seccompDefault": True, "evictionHard": {"memory.available": "100Mi"}, "featureGates": dict.fromkeys(
         ["ContainerRestartRules", "EnvFiles", "HostnameOverride"], True)}
 
@@ -63,8 +64,7 @@ class Cluster:
                     "--master=https://10.89.0.11:6443", "--proxy-mode=nftables", "--conntrack-max-per-core=0",
                     "--oom-score-adj=0", f"--hostname-override={NODE}")
         self.wait("the node is ready", lambda: not self._node("spec", "taints"))
-        health = f"/api/v1/nodes/{NODE}/proxy/healthz"
-        self.wait("masters reach the kubelet", lambda: self.client.send("GET", health).code == 200)
+        self._wait_for_kubelet()
 
     def _start_runtime(self) -> None:
         own = "ctr -n k8s.io -a /run/tern/containerd.sock images"
@@ -86,9 +86,25 @@ class Cluster:
             "users": [{"name": NODE, "user": user}], "current-context": NODE,
             "contexts": [{"name": NODE, "context": {"cluster": NODE, "user": NODE}}]}))
         Path("kubelet.json").write_text(text({**KUBELET, "authentication": {"x509": {"clientCAFile": authority}}}))
-        self._spawn("kubelet", f"{self.reference}/kubelet", f"--config={self.folder}/kubelet.json",
+        self._spawn_kubelet()
+
+    def _spawn_kubelet(self) -> None:
+        self._spawn("kubelet", "sh", "-c", 'echo $$ >/run/kubelet.pid; exec "$@"', "sh",
+                    f"{self.reference}/kubelet", f"--config={self.folder}/kubelet.json",
                     f"--bootstrap-kubeconfig={self.folder}/bootstrap.json", "--kubeconfig=/run/kubelet.conf",
                     f"--hostname-override={NODE}", f"--node-ip={ADDRESS}")
+
+    def restart_nodes(self) -> None:
+        """Restarts the worker w1 and the kubelet. Their containers keep running."""
+        self.on(HOST, "kill $(cat /run/kubelet.pid)")
+        self.processes["kubelet"].wait(START_SECONDS_MAX)
+        self._spawn_kubelet()
+        self.tern("restart", "w1", f"--timeout={START_SECONDS_MAX}")
+        self._wait_for_kubelet()
+
+    def _wait_for_kubelet(self) -> None:
+        health = f"/api/v1/nodes/{NODE}/proxy/healthz"
+        self.wait("masters reach the kubelet", lambda: self.client.send("GET", health).code == 200)
 
     def _node(self, *path: str) -> object:
         return get(self.client.send("GET", f"/api/v1/nodes/{NODE}").body, *path)
