@@ -1,5 +1,6 @@
 // Device plugins: a plugin of our own registers on the kubelet's socket, and pods get its devices.
 import API
+import CRI
 import Kubelet
 import Logging
 import NIOCore
@@ -22,7 +23,11 @@ private final class CardPlugin: GRPCService {
     /// So many lists end at once, before one stays open.
     private let endingLists: Mutex<Int>
 
-    init(_ devices: [String: Bool], endingLists: Int = 0) {
+    /// The answer to `GetPreferredAllocation`; empty if the plugin's options do not offer that call.
+    private let preferred: [String]
+
+    init(_ devices: [String: Bool], endingLists: Int = 0, preferred: [String] = []) {
+        self.preferred = preferred
         self.devices = devices
         self.endingLists = Mutex(endingLists)
     }
@@ -58,9 +63,15 @@ private final class CardPlugin: GRPCService {
             info.string(2, "example.com/card")
             info.strings(4, ["v1alpha1", "v1beta1"])
             call.onUnary { [bytes = info.bytes] _ in call.reply(bytes) }
-        case "/pluginregistration.Registration/NotifyRegistrationStatus",
-            "/v1beta1.DevicePlugin/GetDevicePluginOptions":
-            call.onUnary { _ in call.reply([]) }
+        case "/v1beta1.DevicePlugin/GetDevicePluginOptions":
+            var options = ProtobufWriter()
+            options.bool(2, !preferred.isEmpty)
+            call.onUnary { [bytes = options.bytes] _ in call.reply(bytes) }
+        case "/v1beta1.DevicePlugin/GetPreferredAllocation":
+            var answer = ProtobufWriter()
+            answer.message(1) { $0.strings(1, preferred) }
+            call.onUnary { [bytes = answer.bytes] _ in call.reply(bytes) }
+        case "/pluginregistration.Registration/NotifyRegistrationStatus": call.onUnary { _ in call.reply([]) }
         default: call.finish(GRPCStatus(.unimplemented))
         }
     }
@@ -230,6 +241,30 @@ struct DevicePluginTests {
             }
             try await bench.group.shutdownGracefully()
         }
+    }
+
+    @Test func `a plugin is asked for its options, and its preference comes after reused devices`() async throws {
+        try await inScratch { root in
+            let bench = PluginBench(root: root)
+            let plugins = bench.kubelet()
+            let plugin = CardPlugin(["a": true, "b": true, "c": true], preferred: ["none", "c"])
+            try await bench.with(plugins, plugin) {
+                try await plugins.assign(pod("one", cards: 2, initial: 1))
+                #expect(plugin.allocated.withLock { $0 } == [["c"], ["c", "a"]])
+            }
+            try await bench.group.shutdownGracefully()
+        }
+    }
+
+    @Test func `a container's own variables and mounts win over those of a plugin`() {
+        var (config, access) = (ContainerConfig(), DeviceAccess())
+        config.environment = [EnvironmentVariable("A", "pod")]
+        config.mounts = [ContainerMount(containerPath: "/a", hostPath: "/pod")]
+        access.environment = ["A": "plugin", "B": "plugin"]
+        access.mounts = ["/a", "/b"].map { ContainerMount(containerPath: $0, hostPath: "/plugin") }
+        config.add(access)
+        #expect(config.environment.map(\.value) == ["pod", "plugin"])
+        #expect(config.mounts.map(\.hostPath) == ["/pod", "/plugin"])
     }
 
     @Test func `a plugin of another version, for a resource of Kubernetes, or with a path is refused`() async throws {

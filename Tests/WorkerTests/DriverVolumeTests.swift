@@ -376,6 +376,46 @@ struct DriverVolumeTests {
         }
     }
 
+    @Test func `a volume that the driver refuses to publish is not unpublished`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            #expect(await life.run(.prepare, pod("a")) == .prepared)
+            bench.driver.refuse(GRPCStatus(.invalidArgument, "no"))
+            #expect(await life.run(.prepare, pod("b")) != .prepared)
+            _ = bench.driver.takeLog()
+            #expect(await life.run(.cleanUp, pod("b")) == .cleaned)
+            #expect(bench.driver.takeLog() == [])
+            await life.kill()
+        }
+    }
+
+    @Test func `an unstaging that failed is repeated`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            #expect(await life.run(.prepare, pod("a")) == .prepared)
+            let held = open(try bench.mounts()[0], O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+            bench.driver.refuse(GRPCStatus(.notFound, "no such volume"))
+            try await eventually("the pod is cleaned up") { await life.run(.cleanUp, pod("a")) == .cleaned }
+            #expect(try bench.mounts().count == 1)
+            close(held)
+            try await eventually("the volume is unstaged") { try bench.mounts().isEmpty }
+            await life.kill()
+        }
+    }
+
+    @Test func `a read-only volume is not expanded`() async throws {
+        try await DriverBench.with(Self.plain) { bench in
+            let life = try await bench.kubelet()
+            _ = try await bench.client.patch(
+                .persistentVolumes, namespace: nil, name: "pv", subresource: nil, type: .merge,
+                ["spec": ["capacity": ["storage": "2Gi"]]])
+            let reader = pod("a", ["persistentVolumeClaim": ["claimName": "c", "readOnly": true]])
+            #expect(await life.run(.prepare, reader) == .prepared)
+            #expect(bench.driver.takeLog() == ["NodeStageVolume v-1", "NodePublishVolume v-1"])
+            await life.kill()
+        }
+    }
+
     @Test func `an inline volume lives with its pod, and its driver gets the pod's tokens`() async throws {
         let spec: JSON = [
             "attachRequired": false, "volumeLifecycleModes": ["Ephemeral"], "podInfoOnMount": true,

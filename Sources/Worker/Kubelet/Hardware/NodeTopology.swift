@@ -73,7 +73,8 @@ package final class NodeTopology: Sendable {
             throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: error.message))
         } catch let error as GRPCStatus {
             // A device plugin's `Allocate` call failed.
-            let message = "Allocate failed due to \(error), which is unexpected"
+            let cause: String = RuntimeError(code: error.code.rawValue, message: error.message).rpcDescription
+            let message = "Allocate failed due to \(cause), which is unexpected"
             throw PodRefusalError(PodRefusal(reason: Self.rejectionReason, message: message))
         }
     }

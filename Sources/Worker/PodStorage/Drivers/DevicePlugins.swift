@@ -84,14 +84,25 @@ package final class DevicePlugins: Sendable {
     }
 
     /// Registers a plugin that has called `Register` on the kubelet's socket.
-    func register(_ registration: PluginRegistration) throws(GRPCStatus) {
+    func register(_ registration: PluginRegistration) async throws(GRPCStatus) {
         let (resource, endpoint) = (registration.resource, registration.endpoint)
         try Self.validate(resource, versions: [registration.version])
         guard AtomicWriter.isSafe(endpoint), !endpoint.contains(byte: "/") else {
             throw GRPCStatus(.invalidArgument, "invalid endpoint \(endpoint)")
         }
         let channel = GRPCChannel(target: .unix(path: "\(directory)/\(endpoint)"), group: group)
-        try add(Plugin(channel: channel, options: registration.options), for: resource)
+        // Many plugins leave their options out of the registration, because Kubernetes asks for them.
+        var options: PluginOptions = registration.options
+        do { options = try await Self.options(of: channel) } catch {
+            logger.warning(
+                "failed to get the options of a device plugin",
+                metadata: ["resource": "\(resource)", "error": "\(error)"])
+        }
+        try add(Plugin(channel: channel, options: options), for: resource)
+    }
+
+    private static func options(of channel: GRPCChannel) async throws -> PluginOptions {
+        try PluginOptions(proto: try await channel.unary(DevicePluginAPI.options, [], timeout: callTimeout))
     }
 
     /// Registers a plugin that was found in `plugins_registry`; its name is its resource's name. Such a plugin does not
@@ -100,10 +111,7 @@ package final class DevicePlugins: Sendable {
         try Self.validate(info.name, versions: info.versions)
         let channel = GRPCChannel(target: .unix(path: info.endpoint.nonEmpty ?? socket), group: group)
         let options: PluginOptions
-        do {
-            options = try PluginOptions(
-                proto: try await channel.unary(DevicePluginAPI.options, [], timeout: Self.callTimeout))
-        } catch {
+        do { options = try await Self.options(of: channel) } catch {
             await channel.close()
             throw error
         }
@@ -265,12 +273,14 @@ package final class DevicePlugins: Sendable {
         // If the chosen NUMA nodes have enough devices, the plugin chooses only among those.
         let available = byLocality.near.count >= deviceRequest.count ? byLocality.near : candidates
         let mustInclude = Array(free.reused.filter(available.contains).prefix(deviceRequest.count))
-        var ids = Array(available.prefix(deviceRequest.count))
-        if plugin.options.hasPreferredAllocation {
-            let preferred = try await preferredAllocation(plugin.channel, available, mustInclude, deviceRequest.count)
-            // Accept the plugin's preference only if it names the right number of available devices.
-            if Set(preferred).count == deviceRequest.count, Set(preferred).isSubset(of: available) { ids = preferred }
+        var preferred: [String] = []
+        if plugin.options.hasPreferredAllocation, mustInclude.count < deviceRequest.count {
+            preferred = try await preferredAllocation(plugin.channel, available, mustInclude, deviceRequest.count)
         }
+        // Reused devices come first, or the pod would hold more devices than the scheduler has counted.
+        let ranked: [String] = mustInclude + preferred.filter { available.contains($0) } + available
+        var ids: [String] = []
+        for id in ranked where ids.count < deviceRequest.count && !ids.contains(id) { ids.append(id) }
         var request = ProtobufWriter()
         // An `AllocateRequest` with one container request, which lists the device IDs.
         request.message(1) { $0.strings(1, ids) }
@@ -368,23 +378,30 @@ private struct RegistrationService: GRPCService {
 
     func handle(_ call: GRPCServerCall) {
         guard call.path == DevicePluginAPI.register else { return call.finish(GRPCStatus(.unimplemented)) }
-        call.onUnary { message in
-            do {
-                try plugins.register(try PluginRegistration(proto: message))
-                call.reply([])
-            } catch let error as GRPCStatus {
-                call.finish(error)
-            } catch {
-                call.finish(GRPCStatus(.invalidArgument, "\(error)"))
-            }
+        call.onUnary { message in Task { await register(message, call) } }
+    }
+
+    private func register(_ message: [UInt8], _ call: GRPCServerCall) async {
+        do {
+            try await plugins.register(try PluginRegistration(proto: message))
+            call.reply([])
+        } catch let error as GRPCStatus {
+            call.finish(error)
+        } catch {
+            call.finish(GRPCStatus(.invalidArgument, "\(error)"))
         }
     }
 }
 
 extension ContainerConfig {
+    /// The container's own variables and mounts win over the plugin's.
     package mutating func add(_ access: DeviceAccess) {
-        environment += access.environment.sorted { $0.key < $1.key }.map { EnvironmentVariable($0.key, $0.value) }
-        mounts += access.mounts
+        let names: Set<String> = Set(environment.map(\.name))
+        let paths: Set<String> = Set(mounts.map(\.containerPath))
+        for (name, value) in access.environment.sorted(by: { $0.key < $1.key }) where !names.contains(name) {
+            environment.append(EnvironmentVariable(name, value))
+        }
+        mounts += access.mounts.filter { !paths.contains($0.containerPath) }
         devices += access.nodes.map { ($0.containerPath, $0.hostPath, $0.permissions) }
         annotations.merge(access.annotations) { $1 }
         namedDevices += access.namedDevices

@@ -37,9 +37,10 @@ extension DriverVolumes {
     }
 
     /// Expands the file system if the PersistentVolume is larger than the claim's status says, then updates that
-    /// status.
+    /// status. A read-only mount cannot be expanded.
     func expandIfResized(_ volume: DriverVolume, _ claimName: String, _ pod: JSON, _ driver: DriverClient) async throws
     {
+        guard !volume.isReadOnly else { return }
         var claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
         guard let size = persistentVolume["spec", "capacity", "storage"], let bytes = Amount.units(size),

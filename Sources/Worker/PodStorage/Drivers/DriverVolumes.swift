@@ -143,7 +143,13 @@ package final class DriverVolumes: Sendable {
                 throw error
             }
         }
-        try await publish(volume, in: directory, for: pod, driver, policy, context, group)
+        do {
+            try await publish(volume, in: directory, for: pod, driver, policy, context, group)
+        } catch let error as VolumeError where error.isFinal {
+            // A volume that the driver has refused from the start needs no unpublishing, which might fail for ever.
+            if isNew, try Files.mountPoints(below: directory).isEmpty { try DriverPaths.unmountAndRemove(directory) }
+            throw error
+        }
         if let claim, driver.capabilities.contains(.expansion) { try await expandIfResized(volume, claim, pod, driver) }
         if let group, !driver.capabilities.contains(.mountGroup), policy.appliesFSGroup(to: volume) {
             try await VolumeOwnership.setGroup(
@@ -286,6 +292,7 @@ extension DriverVolumes {
                 self.state.withLock { $0.ledger.removeUser(record.key, uid) }
                 await self.unstage(record)
             }
+            if needsUnstaging(record) { Task { await self.retryUnstaging(record) } }
         }
         let inUseBefore = inUse
         let mayHaveStaged: Bool = state.withLock { $0.ledger.hasUser(uid) }
@@ -302,11 +309,25 @@ extension DriverVolumes {
         let stagedVolumes = paths.staged(on: nodeName) { error in
             logger.warning("failed to read the record of a staged volume", metadata: ["error": "\(error)"])
         }
-        for (_, record) in stagedVolumes where !state.withLock({ $0.ledger.isUsed(record.key) }) {
-            do { try await turns.withLock(record.key) { await self.unstage(record) } } catch {
-                logger.warning(
-                    "failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
-            }
+        for (_, record) in stagedVolumes where needsUnstaging(record) { await unstageInTurn(record) }
+    }
+
+    private func needsUnstaging(_ record: DriverRecord) -> Bool {
+        let isUsed: Bool = state.withLock { $0.ledger.isUsed(record.key) }
+        return !isUsed && Files.exists(paths.staged(record.driver, record.handle))
+    }
+
+    /// Retries sooner than `releaseUnused` would, because a pod on another node may wait for the volume.
+    private func retryUnstaging(_ record: DriverRecord) async {
+        for seconds: Int in [1, 2, 4, 8, 16] where needsUnstaging(record) {
+            do { try await Task.sleep(for: .seconds(seconds)) } catch { return }
+            await unstageInTurn(record)
+        }
+    }
+
+    private func unstageInTurn(_ record: DriverRecord) async {
+        do { try await turns.withLock(record.key) { await self.unstage(record) } } catch {
+            logger.warning("failed to unstage a volume", metadata: ["volume": "\(record.handle)", "error": "\(error)"])
         }
     }
 
@@ -314,7 +335,7 @@ extension DriverVolumes {
     /// termination; `releaseUnused` retries later.
     private func unstage(_ record: DriverRecord) async {
         let directory = paths.staged(record.driver, record.handle)
-        guard !state.withLock({ $0.ledger.isUsed(record.key) }), Files.exists(directory) else { return }
+        guard needsUnstaging(record) else { return }
         state.withLock { _ = $0.staged.remove(record.key) }
         do {
             let driver = try registry.driver(record.driver)
