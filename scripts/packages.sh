@@ -5,6 +5,7 @@
 #   packages.sh build     both: `make up`
 #   packages.sh lint      for `make lint`
 #   packages.sh adopt     for `make test-adopt`
+#   packages.sh drivers   for `make twin WHAT=drivers`
 #   packages.sh emulate   for packages of another architecture: `make deb ARCH=arm64`
 #   packages.sh arm64     for `make test-arm64`
 #   packages.sh test      all but the last two, and the programs that tests run: `make test`
@@ -31,6 +32,7 @@ if is arm64; then
   need qemu-system-aarch64 qemu-system-arm; need modprobe kmod; need cpio cpio; need mkfs.ext4 e2fsprogs; need xz xz-utils
   need etcdctl etcd-client; need curl curl; need ip iproute2
 fi
+if is drivers; then /usr/bin/python3 -c 'import grpc' 2>/dev/null || want="$want python3-grpcio"; fi
 if is lint test; then need shellcheck shellcheck; fi
 if is test; then
   need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables

@@ -11,7 +11,7 @@ import stock
 from accepted import Accepted
 from compare import Aspect, Difference, nodes
 from node import Side
-from plugged import Look, Plugged
+from plugged import COLLECTED, Look, Plugged
 from search import Finding, Limits, Tally, report
 from tree import JSON, get, text
 
@@ -32,15 +32,15 @@ def _has_left(_: Plugged, view: JSON) -> bool:
     return not view["node"]["driver"] and view["node"]["allocatable"] == "0"
 
 
-def _is_blocked(each: Plugged) -> bool:
-    return bool(plots.mounting_faults(each.scene) & {"INTERNAL", "DEADLINE_EXCEEDED"})
+def _is_collected(each: Plugged, view: JSON) -> bool:
+    return _has_left(each, view) and not any(line.startswith(COLLECTED) for line in view["holds"])
 
 
 def _have_begun(each: Plugged, view: JSON) -> bool:
     is_held = "held" in plots.mounting_faults(each.scene) and (each.folder / "hold").exists()
     return _is_registered(each, view) and all(
         pod["status"]["phase"] == "Failed" or "main" in pod["sees"] and pod["status"]["phase"] == "Running"
-        or (is_held or _is_blocked(each)) and view["calls"]["volumes"] for pod in view["pods"].values())
+        or (is_held or plots.is_blocked(each.scene)) and view["calls"]["volumes"] for pod in view["pods"].values())
 
 
 def _has_ended(role: str) -> Goal:
@@ -85,7 +85,7 @@ class Drivers(Tally):
         self._settle("pod two is created", _have_begun)
         for role in ("one", "two"):
             for each in everyone:
-                each.order(role, "delete" if _is_blocked(each) else each.scene["ends"].get(role, "delete"))
+                each.order(role, each.scene["ends"].get(role, "delete"))
             self._settle(f"pod {role} ends", _has_ended(role))
         for each in everyone:
             each.order("one", "delete")
@@ -93,7 +93,7 @@ class Drivers(Tally):
         self._settle("the pods are deleted", lambda _, view: not view["pods"] and not view["node"]["volumesInUse"])
         for each in everyone:
             each.stop()
-        self._settle("the plugins end", lambda each, view: _has_left(each, view) and not view["holds"])
+        self._settle("the plugins end", _is_collected)
 
     def _trouble(self, everyone: list[Plugged]) -> None:
         restarting = [each for each in everyone if each.scene["trouble"] == "restart"]
@@ -114,7 +114,8 @@ class Drivers(Tally):
         status = {"status": {"attached": True, "attachmentMetadata": {"device": "/dev/a"}}}
         for each in self.client.require("GET", ATTACHMENTS)["items"]:
             if not each["status"]["attached"]:
-                self.client.send("PATCH", f"{ATTACHMENTS}/{each['metadata']['name']}/status", status, "merge-patch+json")
+                at = f"{ATTACHMENTS}/{each['metadata']['name']}/status"
+                self.client.send("PATCH", at, status, "merge-patch+json")
 
     def _settle(self, step: str, goal: Goal) -> None:
         began, earlier, changed = time.monotonic(), {}, {}
@@ -142,9 +143,9 @@ class Drivers(Tally):
     def _record(self, scene: JSON, step: str, found: list[Difference]) -> None:
         self.excused.update({reason for each in found if (reason := self._excuse(scene, each))})
         found = [each for each in found if not self._excuse(scene, each)]
-        if found:
+        if new := [each for each in found if each.signature not in self.findings]:
             replay = f"  # replay: make twin WHAT=drivers SEED={scene['seed']} STEPS=1"
-            print("\n".join([*report([text(scene), f"after {step}"], found), replay]), flush=True)
+            print("\n".join([*report([text(scene), f"after {step}"], new), replay]), flush=True)
         for each in found:
             self.known.add((scene["seed"], each.signature))
             self.findings.setdefault(each.signature, Finding(scene["seed"], Counter())).kinds["Pod"] += 1

@@ -88,7 +88,7 @@ class Side:
         name = pod["metadata"]["name"]
         steps = self.cluster.on(self.host, f"cd {pods.JOURNALS}; touch {name}; cat {name}")
         return {"exists": self.client.send("GET", f"{self.root}/pods/{name}").code != 404, "steps": steps,
-                "keeps": {line: True for line in self._holdings(pod) if line.startswith(("mount", "volume"))}}
+                "keeps": {line: True for line in self._holdings(pod) if not line.startswith("/var/log/")}}
 
     def _events(self, pod: JSON) -> JSON:
         at = f"{self.root}/events?fieldSelector=involvedObject.uid={pod['metadata']['uid']}"

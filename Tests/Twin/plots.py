@@ -7,7 +7,9 @@ from tree import JSON
 SCENES_AT_ONCE = 10
 STAGING, SINGLE_WRITER, MOUNT_GROUP = 1, 5, 6
 ONCE = ["slow", "INTERNAL once", "ABORTED once"]
-MOUNTING = [*ONCE, "held", "held", "INTERNAL", "DEADLINE_EXCEEDED"]
+LASTING = ["INTERNAL", "DEADLINE_EXCEEDED"]
+# A held call is answered only after the restarts.
+MOUNTING = [*ONCE, "held", "held", *LASTING]
 FAULTS = {"NodeStageVolume": MOUNTING, "NodePublishVolume": MOUNTING, "NodeUnpublishVolume": ONCE,
           "NodeUnstageVolume": ONCE, "NodeGetInfo": ["INTERNAL once"], "Allocate": ["INTERNAL once"],
           "PreStartContainer": ["slow", "INTERNAL once"]}
@@ -26,7 +28,7 @@ def scene(seed: int) -> JSON:
         return chance.random() < share
 
     ends = ["finish", "overflow", "delete"]
-    return {
+    return _playable({
         "name": f"run{seed}", "seed": seed, "restartsNode": seed // SCENES_AT_ONCE % 2 == 1,
         "capabilities": [STAGING] * maybe(0.7) + [SINGLE_WRITER] * maybe(0.3) + [MOUNT_GROUP] * maybe(0.2),
         "volumesMax": chance.choice([0, 5]), "attachRequired": maybe(), "podInfoOnMount": maybe(),
@@ -36,12 +38,28 @@ def scene(seed: int) -> JSON:
         "cards": chance.choice([0, 1, 2]), "initCards": maybe(0.3), "preStart": maybe(), "prefers": maybe(),
         "sendsOptions": maybe(), "trouble": chance.choice(["", "restart", "sick"]),
         "faults": {method: chance.choice(faults) for method, faults in FAULTS.items() if maybe(0.2)},
-        "ends": {"one": chance.choice(ends), **({"two": chance.choice(ends)} if maybe(0.7) else {})}}
+        "ends": {"one": chance.choice(ends), **({"two": chance.choice(ends)} if maybe(0.7) else {})}})
+
+
+def _playable(scene: JSON) -> JSON:
+    # A kubelet backs off by volume, so the failures of one pod keep another from its first call.
+    if is_blocked(scene):
+        scene = scene | {"ends": {"one": "delete"}}
+    if not scene["restartsNode"]:
+        return scene
+    # A kubelet that restarts fails each pod that has devices for a container that does not run. A worker keeps it.
+    faults = {method: fault for method, fault in scene["faults"].items() if method != "Allocate"}
+    is_waiting = mounting_faults(scene) & {"held", *LASTING}
+    return scene | {"initCards": False, "cards": 0 if is_waiting else scene["cards"], "faults": faults}
 
 
 def mounting_faults(scene: JSON) -> set[str]:
     is_staged = STAGING in scene["capabilities"] and not scene["inline"]
     return {scene["faults"].get(method, "OK") for method in ["NodePublishVolume"] + ["NodeStageVolume"] * is_staged}
+
+
+def is_blocked(scene: JSON) -> bool:
+    return bool(mounting_faults(scene) & {*LASTING})
 
 
 def driver(scene: JSON) -> JSON:

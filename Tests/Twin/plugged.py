@@ -19,6 +19,8 @@ awk '$2 ~ /^.var.lib.kubelet/ { print "mount", $2 }' /proc/mounts
 ls -d /sys/fs/cgroup/memory/*/*/pod* /sys/fs/cgroup/*/*/pod* | sed 's,.*/,cgroup ,'
 ls -d /var/log/pods/*/*/* | sed 's/.*_/log /'
 ctr -n k8s.io -a "$(ls /run/*/containerd.sock)" containers ls -q | sed 's/^/container /'"""
+# A kubelet collects these of deleted pods once a minute, so they count only at the end of a scene.
+COLLECTED = ("log", "container")
 DEVICE_CALLS = {"GetPreferredAllocation", "Allocate", "PreStartContainer"}
 
 
@@ -125,7 +127,8 @@ class Plugged:
         return {"status": _status(status),
                 "sees": {name: facts(note.read_text()) for name, note in notes.items() if note.exists()},
                 "events": {f"{each['type']} {each['reason']}": True for each in look.events
-                           if each["involvedObject"].get("uid") == uid}}
+                           if get(each, "involvedObject", "uid") == uid
+                           and get(each, "source", "component") == "kubelet"}}
 
     def _node(self, look: Look) -> JSON:
         driver, status = f"{self.name}.twin.test", look.node["status"]
@@ -136,9 +139,8 @@ class Plugged:
                 **{key: status[key].get(f"twin.test/{self.name}") for key in ("capacity", "allocatable")}}
 
     def _holdings(self, look: Look) -> JSON:
-        """A kubelet collects the logs and containers of deleted pods once a minute, so they count only at the end."""
         marks = [*self.roles, *self.containers, f"/{self.name}.twin.test/"]
         held = {self._named(line): value for line, value in look.holdings.items() if any(map(line.__contains__, marks))}
-        late = tuple(f"{kind} {role}/" for uid, role in self.roles.items() for kind in ("log", "container")
+        late = tuple(f"{kind} {role}/" for uid, role in self.roles.items() for kind in COLLECTED
                      if uid not in look.pods and not self.process.stdin.closed)
         return {line: value for line, value in held.items() if not line.startswith(late)}

@@ -69,13 +69,19 @@ def _unbind(request: JSON) -> None:
 
 
 call("GetInfo")(lambda _: {1: "CSIPlugin", 2: f"{NAME}.twin.test", 3: str(CSI), 4: "1.0.0"})
-call("NotifyRegistrationStatus", registered=int, error=str)(lambda _: {})
 call("NodeGetInfo")(lambda _: {1: "here", 2: SCENE["volumesMax"], 3: {1: {1: f"{NAME}.twin.test/rack", 2: "a"}}})
 call("NodeGetCapabilities")(lambda _: {1: [{1: {1: number}} for number in SCENE["capabilities"]]})
 call("NodeUnpublishVolume", volume=str, path=str)(_unbind)
 call("NodeUnstageVolume", volume=str, path=str)(_unbind)
 call("GetDevicePluginOptions")(lambda _: OPTIONS)
 call("PreStartContainer", ids=list)(lambda _: {})
+
+
+@call("NotifyRegistrationStatus", registered=int, error=str)
+def _notify(request: JSON) -> None:
+    """Kubernetes' registrar exits after a refusal, and comes back with a new socket."""
+    if "registered" not in request:
+        REGISTRAR.unlink()
 
 
 @call("NodeStageVolume", volume=str, attachment=dict, path=str, use=USE, secrets=dict, context=dict)
@@ -138,9 +144,9 @@ def main() -> None:
     reader.start()
     while reader.is_alive():
         # A kubelet removes the sockets of device plugins when it starts.
-        if not DEVICES.exists():
-            servers[DEVICES].stop(0).wait()
-            servers[DEVICES], is_registered = _serve(DEVICES), False
+        for socket in [each for each in servers if not each.exists()]:
+            servers[socket].stop(0).wait()
+            servers[socket], is_registered = _serve(socket), is_registered and socket != DEVICES
         is_registered = is_registered or _register()
         reader.join(1)
     for server in servers.values():

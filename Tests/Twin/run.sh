@@ -16,6 +16,8 @@ if [ "$(cat "$reference/installed" 2>/dev/null)" != "$wanted" ]; then
   echo "$wanted" >"$reference/installed"
 fi
 
+case " $* " in *[\ =]drivers\ *) sh "$root/scripts/packages.sh" drivers ;; esac
+
 if [ "$(id -u)" = 0 ]; then isolate=--net; else isolate="--net --map-root-user"; fi
 # shellcheck disable=SC2086 # a list of words
 unshare $isolate true || fail "it needs root or user namespaces, for a network namespace of its own"

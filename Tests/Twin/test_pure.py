@@ -7,12 +7,14 @@ import accepted
 import definitions
 import manifests
 import pods
+import wire
 from actions import Action, Subject, Verb, Walk
 from circumstances import Circumstance, circumstances
 from client import Answer
 from commands import commands
 from compare import Outcome, differences
 from normalise import Normaliser
+from plugged import folded
 from shrink import shrink
 from tree import JSON, get, merged
 from walks import plan
@@ -126,6 +128,18 @@ class Shrinking(unittest.TestCase):
     def test_fixed_actions_stay_whole(self) -> None:
         actions = (Action(Verb.CREATE, {"a": 1}), Action(Verb.MERGE, {"a": 2}))
         self.assertEqual(shrink(Walk(SUBJECT, actions, fixed_count=1), lambda _: True).actions, actions[:1])
+
+
+class Plugins(unittest.TestCase):
+    def test_a_message_has_the_bytes_of_protocol_buffers(self) -> None:
+        data = b"\x08\x96\x01\x12\x06\x0a\x01a\x12\x01b"
+        self.assertEqual(wire.encode({1: 150, 2: {1: "a", 2: "b"}}), data)
+        self.assertEqual(wire.decode(data, {"size": int, "labels": dict}), {"size": 150, "labels": {"a": "b"}})
+
+    def test_only_a_repeat_with_the_same_answer_is_folded(self) -> None:
+        steps = ["Stage ABORTED", "Stage ABORTED", "Stage OK", "Unstage OK", "Stage OK"]
+        calls = [[*step.split(), {"path": "/a"}] for step in steps]
+        self.assertEqual(folded(calls)["volumes"], "Stage ABORTED; Stage OK; Unstage OK; Stage OK; ")
 
 
 class Planning(unittest.TestCase):

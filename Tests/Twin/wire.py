@@ -42,6 +42,6 @@ def decode(data: bytes, shape: dict[str, JSON]) -> JSON:
         elif kind is dict:
             entry = decode(value, {"key": str, "value": str})
             result.setdefault(name, {})[entry["key"]] = entry.get("value", "")
-        elif value:
+        elif value or isinstance(kind, dict):
             result[name] = value if kind is int else value.decode() if kind is str else decode(value, kind)
     return result
