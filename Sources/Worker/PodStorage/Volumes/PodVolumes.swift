@@ -44,15 +44,55 @@ package struct PodVolumes: Sendable {
         guard AtomicWriter.isSafe(pod.uid), !pod.uid.contains(byte: "/") else {
             throw VolumeError("invalid pod UID \(pod.uid)")
         }
-        var ready: [String: ReadyVolume] = [:]
-        var failures: [String] = []
+        let volumes: [JSON] = (pod["spec", "volumes"]?.elements ?? []).filter {
+            $0["image"] == nil && names?.contains(Self.name($0)) != false
+        }
+        let ordered: [String] = volumes.map(Self.name)
+        if let name = ordered.first(where: { !AtomicWriter.isSafe($0) || $0.contains(byte: "/") }) {
+            throw VolumeError("invalid volume name \(name)")
+        }
         let nested: [String: Set<String>] = VolumeMounts.nestedMountPoints(pod)
-        for volume in pod["spec", "volumes"]?.elements ?? [] where volume["image"] == nil {
-            let name = volume["name"]?.string ?? ""
-            if names?.contains(name) == false { continue }
-            guard AtomicWriter.isSafe(name), !name.contains(byte: "/") else {
-                throw VolumeError("invalid volume name \(name)")
+        let outcomes: Outcomes = await withTaskGroup(of: Outcomes.self) { group in
+            for lane in Self.lanes(volumes, of: pod) {
+                group.addTask { await prepareInTurn(lane, pod, facts, nested: nested) }
             }
+            var outcomes: Outcomes = [:]
+            for await each in group { outcomes.merge(each) { first, _ in first } }
+            return outcomes
+        }
+        var ready: [String: ReadyVolume] = [:]
+        for name in ordered { ready[name] = try outcomes[name]?.get() }
+        return ready
+    }
+
+    private typealias Outcomes = [String: Result<ReadyVolume, VolumeError>]
+    private static let remoteLanesMax: Int = 16
+
+    private static func name(_ volume: JSON) -> String { volume["name"]?.string ?? "" }
+
+    /// Groups of volumes that are prepared at the same time, so that waits for drivers and servers do not add up.
+    /// Volumes of one claim share a group, and so do all that the node makes itself.
+    private static func lanes(_ volumes: [JSON], of pod: JSON) -> [[JSON]] {
+        var lanes: [Int?: [JSON]] = [:]
+        var numbers: [String: Int] = [:]
+        for volume in volumes {
+            let isRemote: Bool = volume["csi"] != nil || volume["nfs"] != nil
+            let source: String? = ClaimedVolumes.claimName(volume, of: pod) ?? (isRemote ? name(volume) : nil)
+            if let source, numbers[source] == nil {
+                let number: Int = numbers.count % remoteLanesMax
+                numbers[source] = number
+            }
+            lanes[source.flatMap { numbers[$0] }, default: []].append(volume)
+        }
+        return Array(lanes.values)
+    }
+
+    private func prepareInTurn(
+        _ volumes: [JSON], _ pod: JSON, _ facts: PodFacts, nested: [String: Set<String>]
+    ) async -> Outcomes {
+        var outcomes: Outcomes = [:]
+        for volume in volumes {
+            let name: String = Self.name(volume)
             let startedAt = Clock.steady()
             var didSucceed = false
             defer { times?.recordMount(Self.kind(volume), isGood: didSucceed, since: startedAt) }
@@ -60,16 +100,14 @@ package struct PodVolumes: Sendable {
                 let prepared: ReadyVolume = try await prepare(volume, name, pod, facts)
                 try Self.checkMode(of: prepared, name, pod)
                 if VolumeFiles.kind(of: volume) != nil { try Self.makeMountPoints(nested[name], in: prepared.path) }
-                ready[name] = prepared
+                outcomes[name] = .success(prepared)
                 didSucceed = true
             } catch {
-                failures.append(
-                    "MountVolume.SetUp failed for volume \"\(name)\" : \((error as? VolumeError)?.message ?? "\(error)")"
-                )
+                let cause: String = (error as? VolumeError)?.message ?? "\(error)"
+                outcomes[name] = .failure(VolumeError("MountVolume.SetUp failed for volume \"\(name)\" : \(cause)"))
             }
         }
-        if let failure = failures.first { throw VolumeError(failure) }
-        return ready
+        return outcomes
     }
 
     /// Throws if a container mounts a raw device, or takes a file system for one.
