@@ -34,6 +34,17 @@ struct PodStatusTests {
         #expect(stage.container(0)["state", "terminated", "exitCode"] == 128)
     }
 
+    @Test func `an ended ephemeral container that the runtime has forgotten stays ended`() {
+        var spec: JSON = simple
+        spec["ephemeralContainers"] = [["name": "debug", "image": "img"]]
+        var pod: JSON = testPod(spec)
+        pod["status"] = ["ephemeralContainerStatuses": [["name": "debug", "state": ["terminated": ["exitCode": 3]]]]]
+        var stage: PodStage = PodStage(pod)
+        stage.settle()
+        #expect(stage.containers.map(\.status.name) == ["c"])
+        #expect(stage.status["ephemeralContainerStatuses"]?[0]?["state", "terminated", "exitCode"] == 3)
+    }
+
     @Test func `a probe that cannot run in a container that has exited gives no event`() {
         var stage: PodStage = PodStage(testPod(simple))
         stage.settle()

@@ -216,7 +216,7 @@ extension PodExecutor {
         try Files.makeDirectory(Files.parent(of: messageFile))
         try Files.writeInPlace([], to: messageFile, mode: 0o666)
         let path = spec.json["terminationMessagePath"]?.string?.nonEmpty ?? ContainerSettings.terminationPathDefault
-        mounts.append(VolumeMounts.managedFile(messageFile, at: VolumeMounts.absolute(path)))
+        mounts.append(VolumeMounts.managedFile(messageFile, at: ContainerPath.absolute(path)))
     }
 
     /// Starts the container and runs its postStart hook.

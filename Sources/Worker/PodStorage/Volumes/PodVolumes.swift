@@ -17,6 +17,8 @@ package struct PodVolumes: Sendable {
     private let drivers: DriverVolumes?
     /// The metrics that record the duration of each volume's setup.
     private let times: OperationMetrics?
+    /// A pod mounts one NFS share at a time: a mount that hangs holds one of the few threads for blocking calls.
+    private static let shareTurns: KeyedLock = KeyedLock()
 
     package init(
         rootDirectory: String, client: any ObjectClient, files: VolumeFiles, programs: ProgramRunner = .none,
@@ -318,7 +320,7 @@ package struct PodVolumes: Sendable {
                 "--", remotePath, path
             ],
             seconds: 110)
-        let outcome = try await programs.run(call)
+        let outcome = try await Self.shareTurns.withLock(uid) { [programs] in try await programs.run(call) }
         guard outcome.status == 0 else {
             throw VolumeError(
                 "mount failed: exit status \(outcome.status)\nMounting arguments: "

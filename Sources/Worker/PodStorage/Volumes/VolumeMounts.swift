@@ -49,7 +49,7 @@ package struct VolumeMounts: Sendable {
             let expression = try Self.expanded(mount["subPathExpr"]?.string ?? "", variables)
             let subPath = mount["subPath"]?.string?.nonEmpty ?? expression.nonEmpty
             var result = ContainerMount(
-                containerPath: Self.absolute(mount["mountPath"]?.string ?? ""), hostPath: volume.path,
+                containerPath: ContainerPath.absolute(mount["mountPath"]?.string ?? ""), hostPath: volume.path,
                 isReadOnly: volume.isReadOnly || (mount["readOnly"]?.bool ?? false))
             result.isRelabelled = volume.isRelabelled && Self.hasSELinux
             result.isReadOnlyRecursively = try isRecursive(mount, name)
@@ -90,17 +90,6 @@ package struct VolumeMounts: Sendable {
         return path
     }
 
-    /// A path in a container as the runtime needs it. The API allows relative ones, which begin at the root.
-    package static func absolute(_ path: String) -> String { path.hasPrefix(bytes: "/") ? path : cleaned(path) }
-
-    private static func cleaned(_ path: String) -> String {
-        var steps: [String] = []
-        for step in path.pathSteps where step != "." {
-            if step == ".." { _ = steps.popLast() } else { steps.append(step) }
-        }
-        return "/" + steps.joined(separator: "/")
-    }
-
     /// The paths inside each volume at which containers mount other volumes, by the volume's name.
     static func nestedMountPoints(_ pod: JSON) -> [String: Set<String>] {
         let containers: [JSON] = ["initContainers", "containers", "ephemeralContainers"].flatMap {
@@ -110,7 +99,7 @@ package struct VolumeMounts: Sendable {
         for container in containers {
             let mounts: [JSON] = container["volumeMounts"]?.elements ?? []
             var byPath: [[String]: JSON] = [:]
-            for mount in mounts { byPath[cleaned(mount["mountPath"]?.string ?? "").pathSteps] = mount }
+            for mount in mounts { byPath[ContainerPath.cleaned(mount["mountPath"]?.string ?? "").pathSteps] = mount }
             for path in byPath.keys {
                 // Only the nearest mount above a path holds its mount point.
                 let depths = (0..<min(path.count, nestingDepthMax)).reversed()
