@@ -2,6 +2,7 @@
 import Glibc
 import NodeHost
 import PodStorage
+import Pods
 import System
 import Testing
 
@@ -29,7 +30,7 @@ struct KubeletVolumeTests {
     }
 
     @Test func `a relative path in a container begins at the root`() {
-        #expect(["a", "../a/./b", "/a/"].map(VolumeMounts.absolute) == ["/a", "/a/b", "/a/"])
+        #expect(["a", "../a/./b", "/a/"].map(ContainerPath.absolute) == ["/a", "/a/b", "/a/"])
     }
 
     @Test func `a new set of files takes the place of the old one at once`() throws {
