@@ -42,7 +42,8 @@ struct PodStatusTests {
         var stage: PodStage = PodStage(pod)
         stage.settle()
         #expect(stage.containers.map(\.status.name) == ["c"])
-        #expect(stage.status["ephemeralContainerStatuses"]?[0]?["state", "terminated", "exitCode"] == 3)
+        let status: JSON = stage.life.status(previous: pod["status"] ?? [:], now: stage.now)
+        #expect(status["ephemeralContainerStatuses"]?[0]?["state", "terminated", "exitCode"] == 3)
     }
 
     @Test func `a probe that cannot run in a container that has exited gives no event`() {
