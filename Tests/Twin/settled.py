@@ -24,10 +24,10 @@ WALKS_AT_ONCE = 12
 # The rounds of replays: most differences by chance end in the first.
 REPLAYS = [1, 2, 6]
 # Equal states are settled after so long without a write. A difference must outlast the timers of Kubernetes: it
-# collects pods every 20 s, and a Job waits for 80 s after its fourth failure.
+# collects pods every 20 s, and a Job waits for 160 s after its fifth failure.
 EQUAL_SECONDS = 1.0
 DIFFERENT_SECONDS = 23
-JOB_DIFFERENT_SECONDS = 85
+JOB_DIFFERENT_SECONDS = 165
 MOVE_SECONDS_MAX = 240
 OWNERS = ["HorizontalPodAutoscaler", "CronJob", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet",
           "DaemonSet", "Job", "Service"]
