@@ -152,7 +152,8 @@ class Nodes(Tally):
             lambda: [side.remains(each) for side, each in pairs], lambda view: not view["exists"], text(pod))
 
     def _settle(self, look: Callable[[], JSON], is_done: Callable[[JSON], bool], pod: str) -> list[Difference]:
-        """Equal views count when they stay for one more look, and different ones after three."""
+        """Equal views count when they stay for one more look. Different ones must stay for six, since a kubelet
+        reports a failed start only after its back-off."""
         deadline, earlier, repeats = time.monotonic() + PATIENCE_SECONDS, None, 0
         while True:
             time.sleep(QUIET_SECONDS)
@@ -162,7 +163,7 @@ class Nodes(Tally):
                        for each in nodes(Aspect.OBJECT, views[0], views[1], "")}
             found = [each for each, listed in reasons.items() if not listed]
             is_late, are_done = time.monotonic() > deadline, all(map(is_done, views))
-            if is_late or are_done and repeats >= (3 if found else 1):
+            if is_late or are_done and repeats >= (6 if found else 1):
                 self.excused.update({reason for listed in reasons.values() for reason in listed})
                 stuck = Difference(Aspect.STATUS, "the pod does not settle", text(views[0]), text(views[1]))
                 return found or [stuck] * (not are_done)
