@@ -20,6 +20,8 @@ class Circumstance(StrEnum):
     SAME_CONTENT = "same content"
     # The generation rises nevertheless.
     IDLE_GENERATION = "idle generation"
+    # The generation rises twice in one step.
+    SECOND_GENERATION = "second generation"
     # The object has an element of `secrets` without a name, before the step or after it.
     NAMELESS_SECRET = "nameless secret"
     # The object loses all managedFields in a write that has a spec or status which the server ignores.
@@ -36,6 +38,7 @@ def circumstances(action: Action, before: JSON, reference: Outcome) -> frozenset
         Circumstance.EMPTIED_BLOCK: _empties_block(action, before, str(get(body, "message") or "")),
         Circumstance.SAME_CONTENT: is_same,
         Circumstance.IDLE_GENERATION: is_same and _generation(after) > _generation(before),
+        Circumstance.SECOND_GENERATION: _generation(after) == _generation(before) + 2,
         Circumstance.NAMELESS_SECRET: any("name" not in each for each in secrets),
         Circumstance.OWNERS_LOST: _loses_owners(action, after)}
     return frozenset(each for each in Circumstance if holds[each])
