@@ -49,17 +49,20 @@ import Testing
         "budgetAllowsTooMany": 8, "collectorTrustsCache": 48, "daemonIgnoresOrphanedRevisions": 70,
         "daemonMissesDeletions": 14, "deletionIsForced": 20, "endpointsOutliveService": 11, "finalizersAreStripped": 58,
         "formerLeaderGoesOn": 9, "jobEndsBeforeItsStart": 14, "killOfLostContainerNeverEnds": 38,
-        "kubeletIgnoresForeignConditions": 51, "lateBindingLosesRoom": 343, "leaseRetryOverflows": 7,
-        "newLeaderTrustsOldCaches": 33, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
+        "kubeletIgnoresForeignConditions": 106, "lateBindingLosesRoom": 552, "leaseRetryOverflows": 7,
+        "newLeaderTrustsOldCaches": 88, "newNodeGetsNoVolumes": 6, "noExpectations": 3, "orphansAreCollected": 44,
         "portsAreNotReserved": 3, "rolloutIgnoresSurge": 14, "schedulerIgnoresRequests": 2, "silentNodeStaysReady": 35,
         "storeIgnoresGuards": 9, "volumeSeemsShared": 27, "wallClockEndsAttachment": 579, "jobKeepsFinalizers": 15,
         "guardWithoutWatchdog": 6, "startNeedsNoPermit": 6, "fenceIgnoresWitnesses": 21, "workerIgnoresFence": 12,
         "nobodyVouches": 2, "testimonyIsLost": 11
     ]
 
+    /// Hardly any script has what this mistake needs. Without its other steps, the result depends less on chance.
+    static let steps = ["wallClockEndsAttachment": " --steps 4,7,14,15"]
+
     private static func search(_ line: String, count: Int) -> String {
         let name = String(line.prefix { $0 != ":" })
-        return "--mistake \(name) --seed \(seeds[name] ?? 1) --count \(count) --brief"
+        return "--mistake \(name) --seed \(seeds[name] ?? 1) --count \(count) --brief" + (steps[name] ?? "")
     }
 
     /// A longer search would begin further seeds beside the first.
