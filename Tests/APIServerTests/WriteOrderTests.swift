@@ -1,4 +1,4 @@
-// What the steps of a write do to odd input, and which of two faults they report, as in kube-apiserver.
+// Tests that a write treats odd input as kube-apiserver does. Of two faults, it must report the same one.
 import API
 import APIServer
 import Controllers

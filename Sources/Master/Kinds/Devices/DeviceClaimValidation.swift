@@ -231,7 +231,9 @@ enum DeviceNames {
     static func validateAttributeName(
         _ text: String, requiresDomain: Bool = false, at path: FieldPath, _ issues: inout Issues
     ) {
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        let parts: [String] = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map {
+            String(decoding: $0, as: UTF8.self)
+        }
         // Kubernetes accepts any name with several slashes.
         if parts.count > 2 { return }
         if parts.count == 2 {
