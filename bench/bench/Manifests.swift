@@ -27,8 +27,9 @@ enum Manifests {
 
     /// About 1.5 KB as a server returns it without `managedFields`. It tolerates every taint if it names a node, so
     /// that it stays on a node without a kubelet.
-    static func pod(_ name: String, group: Int, node: String?) -> String {
-        let place = node.map { #""nodeName":"\#($0)","tolerations":[{"operator":"Exists"}],"# } ?? ""
+    static func pod(_ name: String, group: Int, node: String?, isEvictable: Bool = false) -> String {
+        let tolerations: String = isEvictable ? "" : #""tolerations":[{"operator":"Exists"}],"#
+        let place = node.map { #""nodeName":"\#($0)",\#(tolerations)"# } ?? ""
         return """
             {"apiVersion":"v1","kind":"Pod","metadata":{"name":"\(name)","labels":{"app.kubernetes.io/name":"shop",\
             "app.kubernetes.io/component":"web","group":"g\(group)","pod-template-hash":"7c9d8f6b54"},\

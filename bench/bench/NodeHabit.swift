@@ -10,6 +10,8 @@ struct NodeHabit: Sendable {
     var graceSeconds: Int?
     /// The masters count a node without a version as one of Tern's (`JSON.isStockNode`).
     var kubeletVersion: String = ""
+    /// Whether pods are created with their node, which halves their writes.
+    var skipsScheduler: Bool = false
 
     /// Tern's worker with its defaults.
     static let worker: NodeHabit = NodeHabit(sendsHeartbeats: true, renewalMilliseconds: 60_000, leaseSeconds: 240)
@@ -21,5 +23,6 @@ struct NodeHabit: Sendable {
     /// For a fill that is saved. Rare renewals leave the cores to the pods. Masters wait for a stock kubelet as long as
     /// its Lease lasts, so a later run with the default grace period has 5 minutes to connect all nodes.
     static let saved: NodeHabit = NodeHabit(
-        renewalMilliseconds: 600_000, leaseSeconds: 300, graceSeconds: 3000, kubeletVersion: "v1.36.0")
+        renewalMilliseconds: 600_000, leaseSeconds: 300, graceSeconds: 3000, kubeletVersion: "v1.36.0",
+        skipsScheduler: true)
 }

@@ -114,7 +114,8 @@ final class ScaleCluster: @unchecked Sendable {
         let number = created
         created += 1
         tally.waiting["web-\(number)"] = Clock.nanoseconds()
-        let pod = Manifests.pod("web-\(number)", group: number / 100, node: nil)
+        let node: String? = habit.skipsScheduler ? "node-\(number % nodeCount)" : nil
+        let pod = Manifests.pod("web-\(number)", group: number / 100, node: node, isEvictable: true)
         users[number % users.count].call(.create(pods(of: number), pod), repeated: 409) { [self] _ in
             newest = max(newest, number)
         }
