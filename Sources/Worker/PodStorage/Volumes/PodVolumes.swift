@@ -154,7 +154,7 @@ package struct PodVolumes: Sendable {
         // A downward API volume that has files on the disk stays there: running containers have it mounted.
         let isNewDownward: Bool = try kind == "downward-api" && Files.list(path).isEmpty
         if (kind == "secret" || kind == "projected" || isNewDownward) && !Files.isMountPoint(path) {
-            try Files.mountTmpfs(at: path, sizeBytes: nil)
+            try MemoryVolume.mount(at: path, sizeBytes: nil)
         }
         do { try project(content, at: path, group) } catch {
             // No container has a volume that was never written.
@@ -227,7 +227,7 @@ package struct PodVolumes: Sendable {
             if !Files.isMountPoint(path) {
                 // Set the sticky bit, as Kubernetes does, so that the pod's users cannot remove each other's files.
                 let mode = mode | 0o1000
-                try Files.mountTmpfs(
+                try MemoryVolume.mount(
                     at: path, sizeBytes: Self.memoryBytes(emptyDir, pod, facts), mode: mode, group: group)
             }
             return path
