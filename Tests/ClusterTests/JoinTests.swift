@@ -6,7 +6,7 @@ import Worker
 extension ClusterTests {
     @Test func `a token made here lets a machine join, and a deleted or wrong one does not`() async throws {
         let cluster = try cluster()
-        let words = try cluster.tern("token", "create", "--ttl", "1h", "--description", "for a test")
+        let words = try cluster.tern("token", "create", "--ttl", "1h30m", "--description", "for a test")
             .split(whereSeparator: \.isWhitespace).map(String.init)
         let token = try #require(after("--token", words))
         let hash = try #require(after("--ca-cert-hash", words))

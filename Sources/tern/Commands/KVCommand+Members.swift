@@ -7,7 +7,7 @@ import Logging
 import Master
 import NIOCore
 import Raft
-import Worker
+import System
 
 extension KVCommand {
     /// Builds the Raft replica's configuration from the flags. At the first start, also records the cluster and member

@@ -13,7 +13,7 @@ import NIOCore
 import NIOPosix
 import NetPKI
 import Raft
-import Worker
+import System
 
 struct KVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -9,7 +9,7 @@ import NetGRPC
 import NetHTTP
 import NetPKI
 import Protobuf
-import Worker
+import System
 
 struct MemberCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -7,7 +7,7 @@ import KVCore
 import KVReplica
 import Master
 import Raft
-import Worker
+import System
 
 extension MemberCommand {
     struct Recover: AsyncParsableCommand {

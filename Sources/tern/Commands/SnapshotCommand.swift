@@ -8,7 +8,7 @@ import KVReplica
 import Master
 import NetPKI
 import Raft
-import Worker
+import System
 
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -43,7 +43,7 @@ struct TokenCommand: AsyncParsableCommand {
         func run() async throws {
             let ttl = ttl ?? (join == .master ? "2h" : "24h")
             guard let seconds = BootstrapTokenSecret.seconds(ttl) else {
-                throw ValidationError("--ttl is a number with s, m, h or d, not \(ttl)")
+                throw ValidationError("--ttl is a time such as 30m, 1h30m or 7d, not \(ttl)")
             }
             let limits = try limits()
             let connection = try cluster.open()

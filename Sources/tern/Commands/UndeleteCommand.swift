@@ -88,7 +88,7 @@ struct UndeleteCommand: AsyncParsableCommand {
     private func target() throws -> SnapshotTarget {
         guard let ago else { return try SnapshotTarget(at: at, revision: revision) }
         guard let seconds = BootstrapTokenSecret.seconds(ago), seconds > 0 else {
-            throw ValidationError("--ago is a number with s, m, h or d, not \(ago)")
+            throw ValidationError("--ago is a time such as 30m, 1h30m or 7d, not \(ago)")
         }
         return .time(Int64(Timestamp.nowSeconds() * 1000) - seconds * 1000)
     }

@@ -1,6 +1,7 @@
 // Generates bootstrap tokens, and the Secrets that store them in Kubernetes' format. No I/O.
 import API
 import Controllers
+import System
 
 enum BootstrapTokenSecret {
     static let type = "bootstrap.kubernetes.io/token"
@@ -14,14 +15,13 @@ enum BootstrapTokenSecret {
         return randomString(6) + "." + randomString(16)
     }
 
-    /// Parses a lifetime such as `30m`, `24h`, `7d` or `0` into seconds; nil if it is malformed.
+    /// Parses a lifetime into seconds: Go's notation, such as `1h30m` or `0`, or whole days; nil if it is malformed.
     static func seconds(_ text: String) -> Int64? {
         if text == "0" { return 0 }
         // The limit on the count keeps the result, even in milliseconds, far from overflowing.
-        guard let unit = text.last, let factor = ["s": 1, "m": 60, "h": 3600, "d": 86_400][unit] as Int64?,
-            let count = Int64(text.dropLast()), count > 0, count < 1 << 32
-        else { return nil }
-        return count * factor
+        if text.hasSuffix("d"), let days = UInt32(text.dropLast()), days > 0 { return Int64(days) * 86_400 }
+        // Less than a second must not become 0, which means no expiry.
+        return GoDuration.milliseconds(text).flatMap { $0 >= 1000 ? $0 / 1000 : nil }
     }
 
     /// The Secret of a bootstrap token. With `joinsWorkers`, the token may request the certificates of a node.
