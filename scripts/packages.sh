@@ -38,7 +38,7 @@ if is test; then
   need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables
   need etcdctl etcd-client; need etcd etcd-server; need docker-registry docker-registry; need dbus-daemon dbus
   need systemd-nspawn systemd-container; need debootstrap debootstrap; need pgrep procps; need dnsmasq dnsmasq-base
-  need age age; need rclone rclone
+  need age age; need rclone rclone; need xfs_growfs xfsprogs
   ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || want="$want postgresql"
   python3 -m pip --version >/dev/null 2>&1 || want="$want python3-pip"
   /usr/bin/python3 -c 'import etcd3' 2>/dev/null || want="$want python3-etcd3"

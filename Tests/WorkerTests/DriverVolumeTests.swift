@@ -137,6 +137,20 @@ private struct DriverBench {
 struct DriverVolumeTests {
     private static let plain: JSON = ["attachRequired": false, "fsGroupPolicy": "File", "podInfoOnMount": true]
 
+    @Test func `a driver's new limit of volumes reaches the CSINode if its CSIDriver names a period`() async throws {
+        try await DriverBench.with(["nodeAllocatableUpdatePeriodSeconds": 1]) { bench in
+            let life = try await bench.kubelet()
+            for count: Int64 in [9, 4] {
+                bench.driver.limitVolumes(to: count)
+                try await eventually("the CSINode has the limit \(count)") {
+                    let node = try await bench.client.get(.csiNodes, namespace: nil, name: "n")
+                    return node["spec", "drivers"]?[0]?["allocatable", "count"]?.int == count
+                }
+            }
+            await life.kill()
+        }
+    }
+
     @Test func `pods share a staged volume, and a new kubelet leaves it mounted until the last pod ends`() async throws
     {
         try await DriverBench.with(Self.plain) { bench in

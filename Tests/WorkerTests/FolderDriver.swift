@@ -17,6 +17,7 @@ final class FolderDriver: GRPCService {
         var isSilent = false
         var refusal: GRPCStatus?
         var registration = ""
+        var volumesMax: Int64 = 7
     }
     private let directory: String
     private let socket: String
@@ -41,6 +42,7 @@ final class FolderDriver: GRPCService {
     var secrets: [String: String] { state.withLock { $0.secrets } }
     /// As the kubelet answered: `true`, or the problem.
     var registration: String { state.withLock { $0.registration } }
+    func limitVolumes(to count: Int64) { state.withLock { $0.volumesMax = count } }
     /// Publications get no answer any more.
     func fallSilent(_ isSilent: Bool = true) { state.withLock { $0.isSilent = isSilent } }
     /// Calls about volumes do nothing and end with this status.
@@ -86,7 +88,7 @@ final class FolderDriver: GRPCService {
             state.withLock { $0.registration = request.numbers[1] == 1 ? "true" : request.texts[2] ?? "" }
         case "NodeGetInfo":
             answer.string(1, "here")
-            answer.int64(2, 7)
+            answer.int64(2, state.withLock { $0.volumesMax })
             answer.message(3) { $0.stringMap(1, ["folders.example/rack": "r1"]) }
         case "NodeGetCapabilities":
             for number: Int64 in [1, 3] { answer.message(1) { $0.message(1) { $0.int64(1, number) } } }

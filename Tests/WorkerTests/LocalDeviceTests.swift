@@ -14,9 +14,11 @@ private struct DeviceBench {
     let client = MemoryClient()
 
     /// `spec`: further fields of the PersistentVolume.
-    static func with(_ spec: JSON = [:], _ body: (DeviceBench) async throws -> Void) async throws {
+    static func with(
+        _ spec: JSON = [:], size: String = "80M", _ body: (DeviceBench) async throws -> Void
+    ) async throws {
         try await inScratch { root in
-            try Subprocess.run(["truncate", "-s", "80M", root + "/image"])
+            try Subprocess.run(["truncate", "-s", size, root + "/image"])
             let device = try Subprocess.run(["losetup", "--find", "--show", root + "/image"])
             let bench = DeviceBench(root: root, device: device.filter { !$0.isWhitespace })
             defer {
@@ -33,14 +35,14 @@ private struct DeviceBench {
 
     func fill(_ further: JSON) {
         var spec = further
-        spec["claimRef"] = ["uid": "uid-c"]
+        spec["claimRef"] = ["uid": "uid-c", "name": "c"]
         spec["local", "path"] = .string(root + "/by-id")
         client.put(.persistentVolumes, ["metadata": ["name": "pv"], "spec": spec])
         client.put(
             .persistentVolumeClaims,
             [
                 "metadata": ["name": "c", "namespace": "default", "uid": "uid-c"], "spec": ["volumeName": "pv"],
-                "status": ["phase": "Bound"]
+                "status": ["phase": "Bound", "capacity": ["storage": "320Mi"]]
             ])
     }
 
@@ -83,6 +85,31 @@ struct LocalDeviceTests {
             try bench.endPods()
             let later = try await bench.prepare("d")
             #expect(try Files.text(later.path + "/file") == "kept")
+        }
+    }
+
+    @Test func `a file system grows with its PersistentVolume, and the claim says so only then`() async throws {
+        try await DeviceBench.with(["local": ["fsType": "xfs"]], size: "320M") { bench in
+            let ready = try await bench.prepare("a")
+            let blocks = { try Int(Subprocess.run(["stat", "-f", "--printf", "%b", ready.path])) ?? 0 }
+            let before = try blocks()
+            try Subprocess.run(["truncate", "-s", "400M", bench.root + "/image"])
+            try Subprocess.run(["losetup", "--set-capacity", bench.device])
+            bench.fill(["local": ["fsType": "xfs"], "capacity": ["storage": "400Mi"]])
+            let expand = { (programs: ProgramRunner, isReadOnly: Bool) in
+                let volume: JSON = ["persistentVolumeClaim": ["claimName": "c", "readOnly": .bool(isReadOnly)]]
+                let pod: JSON = ["metadata": ["namespace": "default", "uid": "a"], "spec": ["volumes": [volume]]]
+                let errors = await ClaimedVolumes(
+                    rootDirectory: bench.root + "/lib", client: bench.client, programs: programs
+                ).expandDevices(of: pod)
+                let claim = try await bench.client.get(.persistentVolumeClaims, namespace: "default", name: "c")
+                return errors.map(\.eventReason) + [claim["status", "capacity", "storage"]?.string]
+            }
+            #expect(try await expand(.ofThisMachine, true) == ["320Mi"])
+            #expect(try await expand(.none, false) == ["VolumeResizeFailed", "320Mi"])
+            #expect(try blocks() == before)
+            #expect(try await expand(.ofThisMachine, false) == ["400Mi"])
+            #expect(try blocks() > before)
         }
     }
 

@@ -33,6 +33,8 @@ package final class DriverRegistry: Sendable {
         var identity: DriverIdentity
         /// The socket on which the driver registered.
         var socket: String
+        /// When its limit of volumes is next looked at; nil while that is under way.
+        var limitDueAt: Nanoseconds? = 0
     }
     private struct State {
         /// All registration sockets that were found, by path.
@@ -103,6 +105,7 @@ package final class DriverRegistry: Sendable {
         }
         while !Task.isCancelled {
             scanSockets()
+            startLimitUpdates()
             await announceAll()
             await claims.deleteStaleSlices()
             do { try await Task.sleep(for: Self.checkInterval) } catch { break }
@@ -261,10 +264,51 @@ extension DriverRegistry {
             if drivers.isEmpty {
                 try await turns.withLock("") { _ = try await self.ensureCSINode(of: try await self.node()) }
             }
-            state.withLock { $0.announceAt = $0.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0 }
+            state.withLock { state in
+                let isCurrent: Bool = state.drivers.values.allSatisfy { drivers.contains($0.identity) }
+                state.announceAt = isCurrent && state.departedDrivers.isEmpty ? now &+ Self.announceInterval : 0
+            }
         } catch {
             logger.debug("failed to publish the CSI drivers to the API", metadata: ["error": "\(error)"])
             state.withLock { $0.announceAt = now &+ .seconds(2) }
+        }
+    }
+
+    private func startLimitUpdates() {
+        let now: Nanoseconds = Clock.steady()
+        let due: [Driver] = state.withLock { state in
+            let due: [Driver] = state.drivers.values.filter { ($0.limitDueAt ?? .max) <= now }
+            for driver in due { state.drivers[driver.identity.name]?.limitDueAt = nil }
+            return due
+        }
+        for driver in due { Task { await self.updateLimit(of: driver) } }
+    }
+
+    /// Asks a driver for its limit of volumes again, if its CSIDriver names a period for that.
+    private func updateLimit(of driver: Driver) async {
+        let name: String = driver.identity.name
+        var (client, volumesMax): (DriverClient, Int64?) = (driver.client, nil)
+        var pause: Nanoseconds = Self.announceInterval
+        do {
+            if let seconds = try await policy(of: name).limitUpdateSeconds {
+                pause = .seconds(seconds)
+                volumesMax = try await client.fetchIdentity().volumesMax
+            }
+        } catch {
+            pause = min(pause, .seconds(60))
+            logger.warning(
+                "failed to update a CSI driver's limit of volumes", metadata: ["driver": "\(name)", "error": "\(error)"]
+            )
+        }
+        state.withLock { state in
+            // A driver that has registered again meanwhile has a newer limit.
+            guard var current = state.drivers[name], current.limitDueAt == nil else { return }
+            current.limitDueAt = Clock.steady() &+ pause
+            if let volumesMax, volumesMax != current.identity.volumesMax {
+                current.identity.volumesMax = volumesMax
+                state.announceAt = 0
+            }
+            state.drivers[name] = current
         }
     }
 

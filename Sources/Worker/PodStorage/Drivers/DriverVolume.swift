@@ -73,6 +73,8 @@ struct DriverPolicy: Sendable {
     var tokenRequests: [(audience: String, seconds: Int64)] = []
     /// Whether tokens are passed as secrets instead of volume attributes (`serviceAccountTokenInSecrets`).
     var putsTokensInSecrets = false
+    /// How often the driver is asked for its limit of volumes (`nodeAllocatableUpdatePeriodSeconds`); nil: only once.
+    var limitUpdateSeconds: Int64?
 
     /// Reads a CSIDriver object. Without one, the defaults apply.
     init(_ driver: JSON?) {
@@ -86,6 +88,7 @@ struct DriverPolicy: Sendable {
             ($0["audience"]?.string ?? "", $0["expirationSeconds"]?.int ?? 3600)
         }
         putsTokensInSecrets = spec["serviceAccountTokenInSecrets"]?.bool ?? false
+        limitUpdateSeconds = spec["nodeAllocatableUpdatePeriodSeconds"]?.int.map { min(max($0, 1), 86_400) }
     }
 
     func validateLifecycleMode(_ volume: DriverVolume) throws(VolumeError) {

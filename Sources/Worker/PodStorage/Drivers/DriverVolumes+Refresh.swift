@@ -43,9 +43,7 @@ extension DriverVolumes {
         guard !volume.isReadOnly else { return }
         var claim = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
         let persistentVolume = try await client.get(.persistentVolumes, namespace: nil, name: volume.name)
-        guard let size = persistentVolume["spec", "capacity", "storage"], let bytes = Amount.units(size),
-            let reportedBytes = Amount.units(claim["status", "capacity", "storage"]), bytes > reportedBytes
-        else { return }
+        guard let (size, bytes) = NodeResize.grownSize(of: persistentVolume, claim) else { return }
         let step = NodeResize(rawValue: claim["status", "allocatedResourceStatuses", "storage"]?.string ?? "")
         // The volume keeps its size and stays usable, until the user asks for another size.
         if step == .infeasible { return }

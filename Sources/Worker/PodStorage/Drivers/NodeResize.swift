@@ -20,6 +20,14 @@ enum NodeResize: String {
         self = hopeless.contains(error.code) || isWithdrawn ? .infeasible : .inProgress
     }
 
+    /// The size of a PersistentVolume if it is larger than its claim's status says.
+    static func grownSize(of volume: JSON, _ claim: JSON) -> (quantity: JSON, bytes: Int64)? {
+        guard let size = volume["spec", "capacity", "storage"], let bytes = Amount.units(size),
+            let reportedBytes = Amount.units(claim["status", "capacity", "storage"]), bytes > reportedBytes
+        else { return nil }
+        return (size, bytes)
+    }
+
     private static func conditions(of claim: JSON) -> [JSON] { claim["status", "conditions"]?.elements ?? [] }
 
     /// The merge patch that puts the claim at this step.

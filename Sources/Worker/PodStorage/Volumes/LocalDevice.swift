@@ -63,6 +63,21 @@ struct LocalDevice: Sendable {
         return try await run(["mount", "-t", type] + optionArguments + [access, "--", device, path])
     }
 
+    /// Grows the file system, which is mounted at `path`, to the size of the device.
+    func expand(mountedAt path: String) async throws {
+        let command: [String] =
+            switch type {
+            case "ext3", "ext4": ["resize2fs", device]
+            case "xfs": ["xfs_growfs", "-d", path]
+            case "btrfs": ["btrfs", "filesystem", "resize", "max", path]
+            default: throw VolumeError("a file system of the type \(type) cannot be expanded")
+            }
+        try await Self.turns.withLock(device) {
+            let outcome: ProgramRunner.Outcome = try await run(command, seconds: Self.longTimeoutSeconds)
+            guard outcome.status == 0 else { throw failure(command[0], outcome) }
+        }
+    }
+
     /// Runs fsck on the file system, or formats the device if it is empty.
     private func prepare(isReadOnly: Bool) async throws {
         let probe = try await run(["blkid", "-p", "-s", "TYPE", "-o", "value", device])

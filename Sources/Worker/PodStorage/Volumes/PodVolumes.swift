@@ -204,7 +204,8 @@ package struct PodVolumes: Sendable {
             }
         }
         if let drivers { errors += await drivers.refresh(pod, group: group) }
-        return errors
+        let claimed: ClaimedVolumes = ClaimedVolumes(rootDirectory: rootDirectory, client: client, programs: programs)
+        return errors + (await claimed.expandDevices(of: pod))
     }
 
     private func prepareEmptyDir(
