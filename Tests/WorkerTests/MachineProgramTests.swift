@@ -216,4 +216,9 @@ struct CredentialPluginTests {
         #expect(String(decoding: found.output, as: UTF8.self) == "question")
         #expect(found.errors == "me\n")
     }
+
+    @Test func `a volume's error is logged as its message`() {
+        let error: any Error = VolumeError("mount failed")
+        #expect("\(error)" == "mount failed")
+    }
 }

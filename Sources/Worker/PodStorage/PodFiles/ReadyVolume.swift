@@ -27,8 +27,9 @@ package struct ReadyVolume: Sendable, Equatable {
 }
 
 /// An error in preparing a volume. The message appears in a `FailedMount` event.
-package struct VolumeError: Error, Sendable, Equatable {
+package struct VolumeError: Error, Sendable, Equatable, CustomStringConvertible {
     package var message: String
+    package var description: String { message }
     /// The status with which a CSI driver answered, if it did.
     var code: GRPCCode?
     /// The reason of the event for a running pod; nil if the error is only logged.
