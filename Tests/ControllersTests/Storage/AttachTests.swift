@@ -90,6 +90,15 @@ struct AttachPlanTests {
         #expect(plan(pods: [pod("a", on: "w1", status: ["phase": "Succeeded"])], nodes: [place("w1")]) == [])
     }
 
+    @Test func `an attachment that is no longer required stays until its pod has started`() {
+        let summaries = ["Pending", "Running"].map { phase in
+            let pods = [pod("a", on: "w1", status: ["phase": .string(phase)])]
+            let driver: JSON = ["spec": ["attachRequired": false]]
+            return plan([attachment("w1")], driver: driver, pods: pods, nodes: [place("w1")]).summaries
+        }
+        #expect(summaries == [["again 1000"], ["delete volumeattachments \(attachment("w1").name)"]])
+    }
+
     @Test func `a volume is detached after the node no longer uses it`() {
         let busy = place("w1", attached: [key], inUse: [key])
         #expect(plan([attachment("w1")], nodes: [busy]).summaries == ["again 1000"])

@@ -54,6 +54,10 @@ package enum AttachPlan {
             inputs: inputs, key: AttachedVolume.name(driver: driver, handle: handle), users: users)
         let existingChanges = managedAttachments.flatMap { attachment -> [Change] in
             let node = attachment["spec", "nodeName"]?.string ?? ""
+            // A CSIDriver can say that it needs no attachments before its running driver has been replaced.
+            if !needsAttachment, inputs.pods.contains(where: { $0.nodeName == node && $0.phase == "Pending" }) {
+                return [.requeue(milliseconds: 1000)]
+            }
             return wantedNodes.contains(node)
                 ? planner.reportAttachment(attachment, node) : planner.detach(attachment, node)
         }
