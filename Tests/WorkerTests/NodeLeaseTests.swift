@@ -64,6 +64,12 @@ struct NodeLeaseTests {
         #expect(await renewals(40) { [2, 5, 6, 7].contains($0) ? 503 : nil }.turns == [0, 6, 7, 37])
     }
 
+    @Test func `masters that are too busy to answer heartbeats get no renewals in addition`() async {
+        #expect(await renewals(20) { (2..<15).contains($0) ? 504 : nil }.turns == [0])
+        let pauses = await attempts(9, MemoryClient(), refusal: { $0 == 0 ? nil : 504 }) { _ in }
+        #expect(pauses.map { $0 * 10 / .second } == [20, 2, 2, 4, 8, 16, 20, 20, 20])
+    }
+
     @Test func `each change from heartbeats to renewals gives one warning`() async {
         let warnings = KeyFollowerTests.Warnings()
         let refusal: @Sendable (Int) -> Int? = { [2, 5, 6, 7, 8, 12].contains($0) ? ($0 == 12 ? 404 : 503) : nil }

@@ -55,8 +55,12 @@ final class Heartbeats {
         let exchange: Exchange = Exchange(node.heartbeat) { [self] answer in
             if let reason = Self.failure(of: answer) {
                 counts.failures[reason, default: 0] += 1
-                guard Swift.exchange(&node.isHeard, with: false) else { return node.renew() }
-                return node.caller.after(milliseconds: 200) { node.repeatHeartbeat() }
+                if Swift.exchange(&node.isHeard, with: false) {
+                    node.caller.after(milliseconds: 200) { node.repeatHeartbeat() }
+                } else if answer.loss == nil {
+                    node.renew()
+                }
+                return
             }
             node.isHeard = true
             counts.delays.add(Clock.nanoseconds() - began)

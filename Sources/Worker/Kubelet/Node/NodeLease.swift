@@ -1,5 +1,5 @@
-// Tells the masters that the node lives: by a heartbeat, or by renewing the node's Lease while heartbeats are not
-// confirmed. A failed renewal is retried soon, so that a leader change uses up little of the node's grace period.
+// Tells the masters that the node lives: by a heartbeat, or by renewing the node's Lease while heartbeats are
+// refused. A failed renewal is retried soon, so that a leader change uses up little of the node's grace period.
 import Fencing
 import API
 import Logging
@@ -22,6 +22,14 @@ package struct NodeLease {
         }
     }
 
+    private enum Beat {
+        case confirmed
+        /// The master or the link is slow, or the connection was lost. A renewal would fare no better.
+        case unanswered
+        /// Also if none was sent.
+        case refused
+    }
+
     /// Masters that take no heartbeats get none for so many turns.
     private static let refusalTurns: Int = 30
     private static let namespace = "kube-node-lease"
@@ -38,8 +46,8 @@ package struct NodeLease {
     private let heartbeats: Heartbeats?
     /// Whether the last heartbeat was confirmed.
     private var isHeard: Bool = false
-    /// Whether renewals have taken the place of heartbeats, and the log says so.
-    private var isFallingBack: Bool = false
+    /// Whether the log says that heartbeats are not confirmed.
+    private var hasWarned: Bool = false
     private var retryDelay: Nanoseconds = NodeLease.initialRetryDelay
     private var turnsWithoutHeartbeat: Int = 0
     /// The Node for which the Lease was last written, and the pauses since then. They stand in for a clock.
@@ -71,47 +79,51 @@ package struct NodeLease {
     /// Gives one sign of life, and returns the time until the next.
     private mutating func report(_ owner: String) async -> Nanoseconds {
         let wasHeard: Bool = isHeard
-        isHeard = await beat(isRepeated: !wasHeard)
-        // If busy masters got a write for each late heartbeat, they would fall further behind.
+        let outcome: Beat = await beat(isRepeated: !wasHeard)
+        isHeard = outcome == .confirmed
+        // If busy masters got a write for each late heartbeat, they would never catch up.
         if wasHeard, !isHeard { return Self.initialRetryDelay }
+        if outcome == .unanswered { return nextRetryDelay() }
         if !isHeard || written.owner != owner || written.age >= heartbeats?.renewEvery ?? 0 {
             do throws(StatusError) {
                 try await renew(owner)
                 written = (owner, 0)
             } catch {
                 logger.info("failed to renew the node's lease", metadata: ["error": "\(error)"])
-                if !isHeard {
-                    let delay: Nanoseconds = min(retryDelay, configuration.leaseRenewEvery)
-                    retryDelay = 2 * delay
-                    return delay
-                }
+                if !isHeard { return nextRetryDelay() }
             }
         }
         retryDelay = Self.initialRetryDelay
         return configuration.leaseRenewEvery
     }
 
-    /// Sends a heartbeat, and returns whether the leader has it. A renewal follows if a repeated one fails.
-    private mutating func beat(isRepeated: Bool) async -> Bool {
-        guard let heartbeats else { return false }
+    private mutating func nextRetryDelay() -> Nanoseconds {
+        let delay: Nanoseconds = min(retryDelay, configuration.leaseRenewEvery)
+        retryDelay = 2 * delay
+        return delay
+    }
+
+    /// Sends a heartbeat. A renewal follows if a repeated one is refused.
+    private mutating func beat(isRepeated: Bool) async -> Beat {
+        guard let heartbeats else { return .refused }
         guard turnsWithoutHeartbeat == 0 else {
             turnsWithoutHeartbeat -= 1
-            return false
+            return .refused
         }
         do throws(StatusError) {
             try await heartbeats.send()
-            if isFallingBack { logger.notice("heartbeats are confirmed again") }
-            isFallingBack = false
-            return true
+            if hasWarned { logger.notice("heartbeats are confirmed again") }
+            hasWarned = false
+            return .confirmed
         } catch {
             if error.code == 403 || error.code == 404 { turnsWithoutHeartbeat = Self.refusalTurns }
-            if !isFallingBack, isRepeated || turnsWithoutHeartbeat > 0 {
-                isFallingBack = true
-                logger.warning("heartbeats are not confirmed: renewing the Lease", metadata: ["error": "\(error)"])
+            if !hasWarned, isRepeated || turnsWithoutHeartbeat > 0 {
+                hasWarned = true
+                logger.warning("heartbeats are not confirmed", metadata: ["error": "\(error)"])
             } else {
                 logger.debug("a heartbeat is not confirmed", metadata: ["error": "\(error)"])
             }
-            return false
+            return error.code == 504 ? .unanswered : .refused
         }
     }
 
