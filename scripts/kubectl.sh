@@ -24,7 +24,8 @@ trap 'rm -rf "$work"' EXIT INT TERM
 
 fetch() { # URL FILE SECONDS
   if command -v curl >/dev/null 2>&1; then curl -fsSL --connect-timeout 5 -m "$3" -o "$2" "$1"
-  else timeout "$3" wget -q -t 1 --connect-timeout=5 -O "$2" "$1"; fi
+  elif command -v wget >/dev/null 2>&1; then timeout "$3" wget -q -t 1 --connect-timeout=5 -O "$2" "$1"
+  else echo "install wget or curl to download kubectl" >&2; return 1; fi
 }
 
 from_project() {
