@@ -115,10 +115,11 @@ package struct ClaimedVolumes {
     private func devicesDirectory(_ uid: String) -> String { "\(rootDirectory)/pods/\(uid)/volume-devices" }
     private func deviceDirectory(_ volume: JSON, _ uid: String) -> String { "\(devicesDirectory(uid))/\(volume.name)" }
 
-    /// Expands the file systems of the pod's local devices whose PersistentVolume has grown, and returns the errors.
+    /// Expands the pod's local devices whose PersistentVolume has grown, and returns the errors. For a directory, only
+    /// the claim's status changes.
     package func expandDevices(of pod: JSON) async -> [VolumeError] {
         var errors: [VolumeError] = []
-        for name in Files.names(in: devicesDirectory(pod.uid)) {
+        for name in Files.names(in: usage.mountPoint("", of: pod.uid)) {
             do { try await expandDevice(name, of: pod) } catch {
                 errors.append(error as? VolumeError ?? VolumeError("volume \"\(name)\": \(error)"))
             }
@@ -128,7 +129,7 @@ package struct ClaimedVolumes {
 
     private func expandDevice(_ name: String, of pod: JSON) async throws {
         let volume: JSON = try await client.get(.persistentVolumes, namespace: nil, name: name)
-        guard let claimName = volume["spec", "claimRef", "name"]?.string,
+        guard !isProvisioned(volume), let claimName = volume["spec", "claimRef", "name"]?.string,
             let path = volume["spec", "local", "path"]?.string
         else { return }
         let claim: JSON = try await client.get(.persistentVolumeClaims, namespace: pod.namespace, name: claimName)
@@ -136,11 +137,13 @@ package struct ClaimedVolumes {
             Self.claimName($0, of: pod) == claimName && $0["persistentVolumeClaim", "readOnly"] != true
         }
         guard isWritten, !Self.mountOptions(volume).contains("ro"),
-            let size = NodeResize.grownSize(of: volume, claim), let device = try await LocalDevice.find(path)
+            let size = NodeResize.grownSize(of: volume, claim)
         else { return }
         do {
-            try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
-                .expand(mountedAt: deviceDirectory(volume, pod.uid))
+            if let device = try await LocalDevice.find(path) {
+                try await LocalDevice(device, spec: volume["spec"] ?? .null, programs: programs)
+                    .expand(mountedAt: deviceDirectory(volume, pod.uid))
+            }
         } catch {
             var failure: VolumeError = VolumeError(
                 "volume \"\(name)\": \((error as? VolumeError)?.message ?? "\(error)")")
