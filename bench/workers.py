@@ -94,6 +94,8 @@ class Cluster:
         return done.stdout
 
     def start(self):
+        # Without this folder, `tern` would act on the cluster that KUBECONFIG names.
+        os.makedirs(f"{self.folder}/.tern", exist_ok=True)
         self.run("up")
         with open(f"{self.folder}/.tern/kubeconfig") as file:
             config = file.read()

@@ -39,6 +39,8 @@ class Cluster:
     def __init__(self, program: Path, reference: Path) -> None:
         self.program, self.reference, self.folder = program, reference, Path.cwd()
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        # Without this folder, `tern` would act on the cluster that KUBECONFIG names.
+        (self.folder / ".tern").mkdir()
 
     def tern(self, *words: str) -> str:
         result = subprocess.run([self.program, *words], capture_output=True, text=True, timeout=START_SECONDS_MAX)
