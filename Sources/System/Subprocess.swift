@@ -67,9 +67,11 @@ package enum Subprocess {
     }
 
     /// Runs a program with `input` on stdin, and returns its stdout and stderr separately. The program inherits this
-    /// process's environment plus `variables`.
+    /// process's environment plus `variables`. With `isDetached` it has no terminal, and a timeout also kills the
+    /// programs that it has started.
     package static func runWithInput(
-        _ arguments: [String], input: [UInt8], variables: [String: String], timeoutSeconds: Int
+        _ arguments: [String], input: [UInt8], variables: [String: String], timeoutSeconds: Int,
+        isDetached: Bool = false
     ) throws -> (status: Int32, output: [UInt8], errors: String) {
         let (inputFile, errorFile) = (try memoryFile(input), try memoryFile([]))
         defer {
@@ -84,13 +86,13 @@ package enum Subprocess {
         let started = Result {
             try spawn(
                 arguments, environment: environment, input: inputFile, output: pipeEnds[1], errors: errorFile,
-                newSession: false)
+                newSession: isDetached)
         }
         close(pipeEnds[1])
         let child = try started.get()
         let deadline = monotonicMilliseconds() + timeoutSeconds * 1000
         guard let output = readBytes(pipeEnds[0], until: deadline) else {
-            kill(child, SIGKILL)
+            kill(isDetached ? -child : child, SIGKILL)
             _ = wait(for: child)
             throw SubprocessError.timedOut(command: arguments.joined(separator: " "), seconds: timeoutSeconds)
         }

@@ -217,6 +217,15 @@ struct CredentialPluginTests {
         #expect(found.errors == "me\n")
     }
 
+    @Test func `a program that takes too long is killed with its helper, as mount with mount-nfs`() async throws {
+        let name: String = "helper-\(UInt64.random(in: 0 ... .max))"
+        let call = ProgramRunner.Call(["sh", "-c", "sh -c 'sleep 600; :' \(name); :"], seconds: 1)
+        await #expect(throws: (any Error).self) { try await ProgramRunner.ofThisMachine.run(call) }
+        func isRunning() -> Bool { ProcessTable.read().entries.contains { $0.arguments.contains(name) } }
+        for _ in 0..<300 where isRunning() { try await Task.sleep(for: .milliseconds(100)) }
+        #expect(!isRunning())
+    }
+
     @Test func `a volume's error is logged as its message`() {
         let error: any Error = VolumeError("mount failed")
         #expect("\(error)" == "mount failed")

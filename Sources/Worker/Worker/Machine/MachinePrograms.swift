@@ -8,7 +8,8 @@ extension ProgramRunner {
         // `TimedFileOperation` runs the closure on a new thread; its first two arguments name the operation in errors.
         try await TimedFileOperation.run("run", call.arguments[0], seconds: Int64(call.seconds) + 5) {
             let (status, output, errors) = try Subprocess.runWithInput(
-                call.arguments, input: call.input, variables: call.environment, timeoutSeconds: call.seconds)
+                call.arguments, input: call.input, variables: call.environment, timeoutSeconds: call.seconds,
+                isDetached: true)
             return Outcome(status: status, output: output, errors: errors)
         }
     }
