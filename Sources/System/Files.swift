@@ -214,17 +214,6 @@ package enum Files {
 
     // MARK: mounts
 
-    /// Mounts a tmpfs whose root has `mode` and `group` from the start.
-    package static func mountTmpfs(
-        at path: String, sizeBytes: Int64?, mode: mode_t? = nil, group: gid_t? = nil
-    ) throws(FileError) {
-        var parts = sizeBytes.map { ["size=\($0)"] } ?? []
-        if let mode { parts.append("mode=" + String(mode, radix: 8)) }
-        if let group { parts.append("gid=\(group)") }
-        let options = parts.joined(separator: ",")
-        guard mount("tmpfs", path, "tmpfs", 0, options) == 0 else { throw FileError("mount tmpfs", path) }
-    }
-
     package static func mountHugePages(
         at path: String, pageBytes: Int64, mode: mode_t, group: gid_t?
     ) throws(FileError) {
