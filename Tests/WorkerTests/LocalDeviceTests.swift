@@ -101,7 +101,7 @@ struct LocalDeviceTests {
                 let pod: JSON = ["metadata": ["namespace": "default", "uid": "a"], "spec": ["volumes": [volume]]]
                 let errors = await ClaimedVolumes(
                     rootDirectory: bench.root + "/lib", client: bench.client, programs: programs
-                ).expandDevices(of: pod)
+                ).expandVolumes(of: pod)
                 let claim = try await bench.client.get(.persistentVolumeClaims, namespace: "default", name: "c")
                 return errors.map(\.eventReason) + [claim["status", "capacity", "storage"]?.string]
             }

@@ -115,19 +115,19 @@ package struct ClaimedVolumes {
     private func devicesDirectory(_ uid: String) -> String { "\(rootDirectory)/pods/\(uid)/volume-devices" }
     private func deviceDirectory(_ volume: JSON, _ uid: String) -> String { "\(devicesDirectory(uid))/\(volume.name)" }
 
-    /// Expands the pod's local devices whose PersistentVolume has grown, and returns the errors. For a directory, only
+    /// Expands the pod's local volumes whose PersistentVolume has grown, and returns the errors. For a directory, only
     /// the claim's status changes.
-    package func expandDevices(of pod: JSON) async -> [VolumeError] {
+    package func expandVolumes(of pod: JSON) async -> [VolumeError] {
         var errors: [VolumeError] = []
-        for name in Files.names(in: usage.mountPoint("", of: pod.uid)) {
-            do { try await expandDevice(name, of: pod) } catch {
+        for name in usage.volumes(of: pod.uid) {
+            do { try await expandVolume(name, of: pod) } catch {
                 errors.append(error as? VolumeError ?? VolumeError("volume \"\(name)\": \(error)"))
             }
         }
         return errors
     }
 
-    private func expandDevice(_ name: String, of pod: JSON) async throws {
+    private func expandVolume(_ name: String, of pod: JSON) async throws {
         let volume: JSON = try await client.get(.persistentVolumes, namespace: nil, name: name)
         guard !isProvisioned(volume), let claimName = volume["spec", "claimRef", "name"]?.string,
             let path = volume["spec", "local", "path"]?.string

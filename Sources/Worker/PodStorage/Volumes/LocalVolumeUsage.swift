@@ -36,6 +36,9 @@ struct LocalVolumeUsage: Sendable {
     /// The uids of the pods that use the volume.
     func users(of volume: String) throws(FileError) -> [String] { try pods(with: .user, for: volume) }
 
+    /// The names of the PersistentVolumes that the pod uses.
+    func volumes(of uid: String) -> [String] { Files.names(in: "\(podsDirectory)/\(uid)/\(Mark.user.rawValue)") }
+
     func addUser(_ volume: String, by uid: String) throws(FileError) {
         try Files.makeDirectory(mountPoint(volume, of: uid))
     }

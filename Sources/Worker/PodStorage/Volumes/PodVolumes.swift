@@ -205,7 +205,7 @@ package struct PodVolumes: Sendable {
         }
         if let drivers { errors += await drivers.refresh(pod, group: group) }
         let claimed: ClaimedVolumes = ClaimedVolumes(rootDirectory: rootDirectory, client: client, programs: programs)
-        return errors + (await claimed.expandDevices(of: pod))
+        return errors + (await claimed.expandVolumes(of: pod))
     }
 
     private func prepareEmptyDir(
