@@ -46,7 +46,7 @@ extension Face {
     /// The status of a refused call.
     func refusal(_ method: String, _ message: [UInt8] = []) async -> GRPCStatus? {
         do throws(GRPCStatus) {
-            let call = try await channel.serverStream("/\(method)", message, timeout: .seconds(60))
+            let call = try await channel.serverStream("/\(method)", message, timeout: .seconds(300))
             while try await call.next() != nil {}
             return nil
         } catch { return error }

@@ -72,6 +72,13 @@ enum AnswerMatch {
         }
     }
 
+    private static func byManager(_ entries: JSON) -> JSON {
+        func key(_ entry: JSON) -> String {
+            ["operation", "manager", "subresource"].map { entry[$0]?.string ?? "" }.joined(separator: " ")
+        }
+        return .array(entries.elements.sorted { key($0) < key($1) })
+    }
+
     private static func objects(
         _ wanted: JSONObject, _ found: JSONObject, _ path: String, _ withManagers: Bool
     ) -> [String] {
@@ -83,7 +90,10 @@ enum AnswerMatch {
                 lines.append("\(here): missing, wanted \(shortened(member.value))")
                 continue
             }
-            lines += differences(member.value, value, at: here, withManagers: withManagers)
+            // Entries are ordered by their times first, so a second that ends between two requests changes the order.
+            let isTimed = member.key == "managedFields" && Set(value.elements.map { $0["time"] }).count > 1
+            let pair = [member.value, value].map { isTimed ? byManager($0) : $0 }
+            lines += differences(pair[0], pair[1], at: here, withManagers: withManagers)
         }
         for member in found where wanted[member.key] == nil && !isIgnored(member.key) {
             lines.append("\(path).\(member.key): extra \(shortened(member.value))")
