@@ -85,12 +85,12 @@ final class StateWriter: @unchecked Sendable {
 
     /// Whether the checkpoint interval has passed or the log has grown too much. Growth is measured since the last
     /// checkpoint, so that a log that stays large does not trigger a checkpoint each time. A checkpoint writes every
-    /// changed page once more, so a store with hardly any writes waits twelve intervals.
+    /// changed page once more, so a store with hardly any writes waits sixty intervals.
     private func isCheckpointDue(_ now: Int64, _ logBytes: Int) -> Bool {
         logBytesAtCheckpoint = min(logBytesAtCheckpoint, logBytes)
         let growth: Int = logBytes - logBytesAtCheckpoint
         let isQuiet: Bool = growth < Self.logGrowthBytesMax / 256
-        return now - lastCheckpoint >= checkpointMilliseconds * (isQuiet ? 12 : 1) || growth >= Self.logGrowthBytesMax
+        return now - lastCheckpoint >= checkpointMilliseconds * (isQuiet ? 60 : 1) || growth >= Self.logGrowthBytesMax
     }
 
     private func isBatchDue(_ now: Int64, _ core: borrowing ReplicaCore) -> Bool {
