@@ -42,7 +42,10 @@ package final class ControllerGroup: Sendable {
     /// Records a heartbeat of each of the nodes.
     package func hear(_ nodes: [String]) {
         let (now, wall): (Int64, Int64) = (MonotonicClock.milliseconds, options.now())
-        controllers.health.withLock { health in for node in nodes { health.hear(node, now: now, wall: wall) } }
+        let grace: Int64 = options.nodeLifecycle.gracePeriodMilliseconds
+        controllers.health.withLock { health in
+            for node in nodes { health.hear(node, grace: grace, now: now, wall: wall) }
+        }
     }
 
     /// When `hear` last had the node, in milliseconds since 1970.

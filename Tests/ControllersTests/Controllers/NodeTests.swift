@@ -177,6 +177,25 @@ struct NodeLifecycleTests {
         #expect(health.silence(of: "w1", now: 10_999) == 0)
         #expect(health.silence(of: "w1", now: 12_999) == 2000)
     }
+
+    @Test(arguments: [(9, 4001, 0), (10, 4000, 0), (10, 4001, 42_000), (500, 7000, 42_000)])
+    func `silent nodes get more time only while many others arrive late`(count: Int, late: Int64, more: Int64) {
+        var health = NodeHealth()
+        for now in [0, late] {
+            for number in 0..<count { health.hear("w\(number)", grace: 8000, now: now, wall: 0) }
+        }
+        #expect(health.patience(grace: 8000, now: late + 4000) == more)
+        #expect(health.patience(grace: 8000, now: late + 4001) == 0)
+    }
+
+    @Test func `nodes that join, or reach a new leader in time, are no wave`() {
+        var health = NodeHealth()
+        for number in 0..<100 { health.hear("w\(number)", grace: 8000, now: 60_000, wall: 0) }
+        #expect(health.patience(grace: 8000, now: 60_000) == 0)
+        health.restartGrace(now: 90_000)
+        for number in 0..<100 { health.hear("w\(number)", grace: 8000, now: 92_000, wall: 0) }
+        #expect(health.patience(grace: 8000, now: 92_000) == 0)
+    }
 }
 
 struct EvictionTests {

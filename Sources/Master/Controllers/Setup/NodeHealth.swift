@@ -13,7 +13,14 @@ package struct NodeHealth: Sendable {
     }
     /// The default of a stock kubelet, for the time before its first Lease.
     private static let stockLeaseMilliseconds: Int64 = 40_000
+    /// So many late heartbeats within half a grace period are a wave: the masters are behind, as when the workers of a
+    /// dead master reconnect. The nodes that are still silent may be waiting for their turn.
+    private static let waveSize: Int = 10
+    /// The grace period during a wave, which is Kubernetes' default.
+    private static let waveGraceMilliseconds: Int64 = 50_000
     private var heartbeats: [String: Heartbeat] = [:]
+    /// When the last heartbeats came that ended a silence of half a grace period; at most `waveSize`.
+    private var lateArrivals: [Int64] = []
     private var leaseMilliseconds: [String: Int64] = [:]
     /// The start of the current grace period for all nodes. It restarts when leadership changes, because kubelets
     /// cannot renew their Leases without a leader.
@@ -48,7 +55,10 @@ package struct NodeHealth: Sendable {
     }
 
     /// Records a heartbeat that came as a request of its own. `wall` is the time since 1970.
-    package mutating func hear(_ node: String, now: Int64, wall: Int64) {
+    package mutating func hear(_ node: String, grace: Int64, now: Int64, wall: Int64) {
+        if heartbeats[node] != nil, silence(of: node, now: now) > grace / 2 {
+            lateArrivals = lateArrivals.suffix(Self.waveSize - 1) + [now]
+        }
         heartbeats[node, default: Heartbeat(lease: "", heartbeat: "", seenAt: now)].seenAt = now
         heardAt[node] = wall
         renewed.insert(node)
@@ -71,10 +81,16 @@ package struct NodeHealth: Sendable {
         leaseMilliseconds[lease.name] = lease.milliseconds
     }
 
-    /// The node's silence, less the time by which a stock kubelet's Lease is longer than the grace period.
+    /// The time by which the grace period is longer at the moment, because of a wave of late heartbeats.
+    package func patience(grace: Int64, now: Int64) -> Int64 {
+        guard lateArrivals.count == Self.waveSize, now &- lateArrivals[0] <= grace / 2 else { return 0 }
+        return max(0, Self.waveGraceMilliseconds - grace)
+    }
+
+    /// The node's silence, less the patience or the time by which a stock kubelet's Lease outlasts the grace period.
     func silence(of node: NodeView, grace: Int64, now: Int64) -> Int64 {
         let lease: Int64 = node.isStock ? leaseMilliseconds[node.name] ?? Self.stockLeaseMilliseconds : 0
-        return max(0, silence(of: node.name, now: now) - max(0, lease - grace))
+        return max(0, silence(of: node.name, now: now) - max(patience(grace: grace, now: now), lease - grace))
     }
 
     package mutating func forget(_ node: String) {
