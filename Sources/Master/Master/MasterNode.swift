@@ -135,8 +135,7 @@ package final class MasterNode: Sendable {
                 monitor: watchdog.monitor, serving: serving,
                 returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
                 heartbeats: HeartbeatService(
-                    controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent),
-                peers: peers),
+                    controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent)),
             group, logger)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)

@@ -30,7 +30,6 @@ struct MasterService: HTTPService {
     let serving: ServingCertificate
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
-    let peers: MasterPeers
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -68,7 +67,13 @@ struct MasterService: HTTPService {
             guard let reason = notServingReason else { return server.respond(to: request, response) }
             return server.record(request, response) { WaitingService.respond(to: request, response, reason) }
         }
-        if HeartbeatService.isPermitted(request) { return heartbeats.respond(to: request, response) }
+        if HeartbeatService.isPermitted(request) {
+            // The other masters must not send workers to this one before it serves.
+            if request.path == Rebalancer.path, let reason = notServingReason {
+                return WaitingService.respond(to: request, response, reason)
+            }
+            return heartbeats.respond(to: request, response)
+        }
         if request.method == "GET", request.path == "/tern/ca" {
             return server.record(request, response) {
                 response.send(
@@ -84,7 +89,7 @@ struct MasterService: HTTPService {
             node.isUser, node.organizations.contains("system:nodes")
         {
             return server.record(request, response) {
-                sendJSON(response, 200, settingsJSON, more: peers.rebalancingHeaders(requestEvery: 20))
+                sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.headers(requestEvery: 20))
             }
         }
         if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }

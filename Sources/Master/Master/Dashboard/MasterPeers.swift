@@ -53,12 +53,6 @@ struct MasterPeers: Sendable {
         return await send(leader, method, target, body, timeout)
     }
 
-    /// The headers for the answer to a request that a worker repeats every so many seconds. About twice an hour they
-    /// send the worker's connection to any master, so that a restarted master gets its share of the workers back.
-    func rebalancingHeaders(requestEvery seconds: Int) -> [(String, String)] {
-        Int.random(in: 0..<1800) < seconds && members.count > 1 ? [("connection", "close")] : []
-    }
-
     private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
         guard let response = await send(member, "GET", target, ByteBuffer(), Self.timeout), response.status == 200
         else { return nil }

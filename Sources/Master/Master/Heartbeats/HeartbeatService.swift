@@ -1,4 +1,4 @@
-// The two paths of heartbeats: one for workers, and one on which the other masters pass them on to the leader. Both
+// The paths of heartbeats: one for workers, and those on which masters pass them on and compare their shares. All
 // are outside the audit log and the concurrency limits, because a heartbeat must wait for no disk and no other request.
 import API
 import APIClient
@@ -17,12 +17,14 @@ struct HeartbeatService: Sendable {
     private let peers: MasterPeers
     private let isInSafeMode: Bool
     private let relay: HeartbeatRelay
+    let rebalancer: Rebalancer
 
     init(
         _ controllers: ControllerGroup, _ peers: MasterPeers, _ metrics: MetricsRegistry, isInSafeMode: Bool,
         on loop: UrgentLoop
     ) {
         (self.controllers, self.peers, self.isInSafeMode) = (controllers, peers, isInSafeMode)
+        rebalancer = Rebalancer(peers)
         relay = HeartbeatRelay(on: loop, metrics) {
             Self.hear($0, controllers, isInSafeMode: isInSafeMode)
         } forward: { nodes, timeout in
@@ -39,7 +41,9 @@ struct HeartbeatService: Sendable {
     /// that it passes on. Others need an RBAC rule for `NodeHeartbeat.path`.
     static func isPermitted(_ request: HTTPRequest) -> Bool {
         guard let client = request.clientCertificate, client.isUser else { return false }
-        if request.path == relayPath { return client.commonName == Bootstrap.masterName }
+        if request.path == relayPath || request.path == Rebalancer.path {
+            return client.commonName == Bootstrap.masterName
+        }
         guard request.path == NodeHeartbeat.path, request.method == "POST", let node = request.query("node") else {
             return false
         }
@@ -47,6 +51,11 @@ struct HeartbeatService: Sendable {
     }
 
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
+        if request.path == Rebalancer.path {
+            return response.send(
+                status: 200, headers: [("content-type", "application/json")],
+                body: ByteBuffer(bytes: rebalancer.report.serialized()))
+        }
         let isRelayed: Bool = request.path == Self.relayPath
         if request.method == "POST", isRelayed {
             let nodes: [String] = String(buffer: request.body).split(byte: "\n").map(String.init)
@@ -57,7 +66,8 @@ struct HeartbeatService: Sendable {
         }
         switch request.method {
         case "POST":
-            let headers: [(String, String)] = peers.rebalancingHeaders(requestEvery: 2)
+            rebalancer.countHeartbeat()
+            let headers: [(String, String)] = rebalancer.headers(requestEvery: 2)
             relay.receive(node) { Self.send($0, response, headers: headers) }
         case "GET": tellTime(of: node, isRelayed: isRelayed, response)
         default: Self.send(405, "only GET and POST are allowed", response)
