@@ -3,7 +3,7 @@ import Master
 import Testing
 
 struct WorkerShareTests {
-    private static let calm = WorkerShare(now: 0).chance
+    private static let calm = WorkerShare.calmChance
 
     /// A master that has had one window of heartbeats from so many workers.
     private static func share(_ workers: Int) -> (share: WorkerShare, compares: Bool) {
@@ -35,6 +35,15 @@ struct WorkerShareTests {
             counts = [counts[0] - moves / 2, counts[1] - moves / 2, counts[2] + moves]
         }
         #expect(counts[2] > 0.75 * Double(workers) / 3)
+    }
+
+    @Test func `no workers are sent to a master that gains none, until it has gained one`() {
+        var share = Self.share(1000).share
+        let sheds = ([0, 0, 0, 0, 0, 1, 9] as [Double]).map { lowest in
+            share.compare(with: [500, lowest])
+            return share.chance > Self.calm
+        }
+        #expect(sheds == [true, true, true, false, false, true, true])
     }
 
     @Test func `a master whose workers have left says so, and stops sending any away`() {

@@ -89,7 +89,7 @@ struct MasterService: HTTPService {
             node.isUser, node.organizations.contains("system:nodes")
         {
             return server.record(request, response) {
-                sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.headers(requestEvery: 20))
+                sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.settingsHeaders())
             }
         }
         if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }

@@ -66,8 +66,7 @@ struct HeartbeatService: Sendable {
         }
         switch request.method {
         case "POST":
-            rebalancer.countHeartbeat()
-            let headers: [(String, String)] = rebalancer.headers(requestEvery: 2)
+            let headers: [(String, String)] = rebalancer.heartbeatHeaders()
             relay.receive(node) { Self.send($0, response, headers: headers) }
         case "GET": tellTime(of: node, isRelayed: isRelayed, response)
         default: Self.send(405, "only GET and POST are allowed", response)

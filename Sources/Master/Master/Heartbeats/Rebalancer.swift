@@ -17,17 +17,23 @@ final class Rebalancer: Sendable {
     /// The answer for `path`.
     var report: JSON { ["rate": .int(Int64(share.withLock { $0.rate(now: Self.now) }))] }
 
-    func countHeartbeat() {
-        guard share.withLock({ $0.countHeartbeat(now: Self.now) }) else { return }
-        Task {
-            let rates: [Double] = await peers.query(Self.path).values.compactMap { $0["rate"]?.int.map(Double.init) }
-            share.withLock { $0.compare(with: rates) }
-        }
+    /// Counts a heartbeat, and returns the headers for its answer.
+    func heartbeatHeaders() -> [(String, String)] {
+        let (isDue, chance): (Bool, Double) = share.withLock { ($0.countHeartbeat(now: Self.now), $0.chance) }
+        if isDue { Task { await compare() } }
+        return headers(chance: 2 * chance)
     }
 
-    /// The headers for the answer to a request that a worker repeats every so many seconds.
-    func headers(requestEvery seconds: Double) -> [(String, String)] {
-        let isChosen: Bool = Double.random(in: 0..<1) < seconds * share.withLock { $0.chance }
-        return isChosen && peers.members.count > 1 ? [("connection", "close")] : []
+    /// The headers for a worker's read of the settings, which comes every 20 s. A crowd does not hurry this connection:
+    /// its watches would keep it open beside the new one.
+    func settingsHeaders() -> [(String, String)] { headers(chance: 20 * WorkerShare.calmChance) }
+
+    private func compare() async {
+        let rates: [Double] = await peers.query(Self.path).values.compactMap { $0["rate"]?.int.map(Double.init) }
+        share.withLock { $0.compare(with: rates) }
+    }
+
+    private func headers(chance: Double) -> [(String, String)] {
+        Double.random(in: 0..<1) < chance && peers.members.count > 1 ? [("connection", "close")] : []
     }
 }

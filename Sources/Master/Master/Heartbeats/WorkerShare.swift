@@ -10,15 +10,19 @@ package struct WorkerShare: Sendable {
     private static let tolerance: Double = 1.1
     /// The time in which the workers above the mean are asked to leave.
     private static let sheddingSeconds: Double = 10
-    /// Bounds the handshakes, also if the workers cannot reach another master. It makes 50 moves a second.
+    /// Bounds the handshakes: it makes 50 moves a second.
     private static let sheddingRateMax: Double = 25
     /// Without a crowd, each worker moves about twice an hour.
-    private static let calmChance: Double = 1.0 / 1800
+    package static let calmChance: Double = 1.0 / 1800
+    /// A master that gains no workers in so many windows cannot take any, for example because they do not reach it.
+    private static let fruitlessMax: Int = 3
 
     /// Heartbeats a second in the last whole window.
     private var rate: Double = 0
     private var count: Int = 0
     private var windowStart: Int64
+    /// While this master is crowded: the lowest rate among the others, and the windows since that last rose.
+    private var progress: (lowest: Double, fruitless: Int)?
     /// The chance that a worker is asked to reconnect within a second.
     package private(set) var chance: Double = WorkerShare.calmChance
 
@@ -43,7 +47,16 @@ package struct WorkerShare: Sendable {
     /// `others` are the rates of the other masters that can take workers.
     package mutating func compare(with others: [Double]) {
         let mean: Double = (rate + others.reduce(0, +)) / Double(others.count + 1)
-        guard rate >= Self.crowdRate, rate > mean * Self.tolerance else { return chance = Self.calmChance }
+        chance = Self.calmChance
+        guard let lowest = others.min(), rate >= Self.crowdRate, rate > mean * Self.tolerance else {
+            return progress = nil
+        }
+        if let last = progress, lowest <= last.lowest {
+            progress = (lowest, min(last.fruitless + 1, Self.fruitlessMax))
+        } else {
+            progress = (lowest, 0)
+        }
+        guard progress?.fruitless != Self.fruitlessMax else { return }
         chance = min((rate - mean) / Self.sheddingSeconds, Self.sheddingRateMax) / rate
     }
 }
