@@ -188,6 +188,14 @@ struct NodeLifecycleTests {
         #expect(health.patience(grace: 8000, now: late + 4001) == 0)
     }
 
+    @Test func `heartbeats at their usual pace are no wave under a short grace period`() {
+        var health = NodeHealth()
+        for now in [0, 2100, 4200] as [Int64] {
+            for number in 0..<100 { health.hear("w\(number)", grace: 3000, now: now, wall: 0) }
+        }
+        #expect(health.patience(grace: 3000, now: 4200) == 0)
+    }
+
     @Test func `nodes that join, or reach a new leader in time, are no wave`() {
         var health = NodeHealth()
         for number in 0..<100 { health.hear("w\(number)", grace: 8000, now: 60_000, wall: 0) }

@@ -56,7 +56,8 @@ package struct NodeHealth: Sendable {
 
     /// Records a heartbeat that came as a request of its own. `wall` is the time since 1970.
     package mutating func hear(_ node: String, grace: Int64, now: Int64, wall: Int64) {
-        if heartbeats[node] != nil, silence(of: node, now: now) > grace / 2 {
+        // Half of a very short grace period is the usual time between two heartbeats.
+        if heartbeats[node] != nil, silence(of: node, now: now) > max(grace / 2, 4000) {
             lateArrivals = lateArrivals.suffix(Self.waveSize - 1) + [now]
         }
         heartbeats[node, default: Heartbeat(lease: "", heartbeat: "", seenAt: now)].seenAt = now
