@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 MASTERS: list[str] = ["m1", "m2", "m3"]
@@ -24,6 +25,11 @@ def run(folder: Path, *command: str) -> str:
     if done.returncode:
         raise SystemExit(f"{' '.join(command)}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
     return done.stdout.strip()
+
+
+def handle_signals(handler: Callable[..., None] | signal.Handlers) -> None:
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, handler)
 
 
 def mount_disk(folder: Path, master: str, cleanup: contextlib.ExitStack) -> Path:
@@ -52,12 +58,13 @@ def main() -> None:
     if os.geteuid():
         raise SystemExit("root is needed for the cluster's hosts and disks: run this with sudo")
     os.environ["PATH"] += ":/usr/sbin:/sbin"
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    handle_signals(lambda *_: sys.exit(1))
     program: str = os.path.abspath(options.program)
     with contextlib.ExitStack() as cleanup:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="tern-bench-")))
         counters: list[Path] = [mount_disk(folder, master, cleanup) for master in MASTERS]
         cleanup.callback(run, folder, program, "down")
+        cleanup.callback(handle_signals, signal.SIG_IGN)
         run(folder, program, "up", "--timeout", "5m")
         time.sleep(SETTLE_SECONDS)
         before: list[int] = written(counters)
