@@ -18,6 +18,7 @@ struct WatcherID: Hashable, Sendable {
 final class Watcher {
     let subscription: WatchSubscription
     let sink: any WatchSink
+    let began: NIODeadline
     let deadline: NIODeadline?
     /// Every event up to this revision was sent or did not match.
     var processedRevision: Revision
@@ -30,6 +31,7 @@ final class Watcher {
     init(_ subscription: WatchSubscription, _ sink: any WatchSink, now: NIODeadline) {
         self.subscription = subscription
         self.sink = sink
+        began = now
         processedRevision = subscription.after
         deadline = subscription.timeoutSeconds.map { now + .seconds(Int64($0)) }
         // The first bookmark comes soon, so that a quiet watch is resumable from the start.

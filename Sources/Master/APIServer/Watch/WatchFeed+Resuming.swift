@@ -34,6 +34,17 @@ extension WatchFeed {
             id: readID, after: after, watch: watch, events: RecentEvents(after: after, hasNodes: hub.recent.hasNodes))
     }
 
+    /// Makes the watchers of one node or one name list again if their history is slow to come, as from a busy disk or
+    /// CPU. Their lists are short and come from memory, and a kubelet starts no pod while it waits.
+    func expireSlowCatchUps(_ hub: ResourceHub, _ now: NIODeadline) {
+        for (id, watcher) in hub.catchingUp where now - watcher.began >= .seconds(10) {
+            let filter: ObjectFilter = watcher.subscription.filter
+            guard filter.onlyNode != nil || filter.onlyName != nil else { continue }
+            watcher.sink.fail(Status.expired(requested: "\(watcher.processedRevision)", oldest: "\(hub.recent.start)"))
+            endCatchUp(id, hub)
+        }
+    }
+
     // MARK: One read for all
 
     private func handleBackfillDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {

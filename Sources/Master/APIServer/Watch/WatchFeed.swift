@@ -250,6 +250,7 @@ extension WatchFeed {
             for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) {
                 endCatchUp(id, hub)
             }
+            expireSlowCatchUps(hub, now)
         }
     }
 
