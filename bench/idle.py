@@ -2,7 +2,7 @@
 """Measures what the masters of an idle development cluster write to their disks. Needs root.
 
 Each master's data is on an ext4 of its own, and the figure is that of its loop device. So it includes the file system's
-journal, and not the unchanged parts of large pages, which /proc/PID/io counts.
+journal. /proc/PID/io can show more.
 """
 import argparse
 import contextlib
