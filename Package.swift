@@ -9,7 +9,7 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
     .treatAllWarnings(as: .error),
     // A backtrace needs lines; the places of variables, which optimized code seldom has, slow the build down.
-    .unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))
+    .unsafeFlags(["-Xfrontend", "-gline-tables-only"])
 ]
 
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
@@ -30,15 +30,28 @@ let noOptimizer = ["-Onone", "-no-emit-module-separately-wmo"]
 let withoutOptimization: SwiftSetting = .unsafeFlags(
     noOptimizer + ["-assert-config", "Release"], .when(configuration: .release))
 
+/// The modules that the quick build optimizes: every write passes through them, and the simulations consist of them.
+let alwaysOptimized: Set<String> = ["Raft", "KVCore", "Simulation"]
+
+/// Only `make chaos-check` compiles the mistakes that its checker must find.
+let plantsMistakes: Bool = Context.environment["TERN_PLANT_MISTAKES"] != nil
+
 /// The settings of a target. A release build optimizes it for speed unless one of the lists above names it.
 func settings(_ name: String) -> [SwiftSetting] {
-    if unoptimized.contains(name) { return strict + [withoutOptimization] }
-    return strict + (optimizedForSize.contains(name) ? [.unsafeFlags(["-Osize"], .when(configuration: .release))] : [])
+    var settings = strict
+    if unoptimized.contains(name) { settings.append(withoutOptimization) }
+    if optimizedForSize.contains(name) { settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release))) }
+    if alwaysOptimized.contains(name) {
+        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
+    }
+    if plantsMistakes && name == "KVReplica" { settings.append(.define("PLANTED_MISTAKES")) }
+    return settings
 }
 
-/// The commit of this build, which the Makefile exports. It comes from the environment because SwiftPM caches this
-/// manifest by its text and its environment: `Context.gitInformation` would keep the commit of the first build.
-let stamp = (Context.environment["TERN_BUILD"] ?? "").filter { $0.isLetter || $0.isNumber || $0 == " " }
+/// The header with the commit of this build, which scripts/build.sh writes. SwiftPM caches this manifest, so
+/// `Context.gitInformation` would keep the commit of the first build.
+let stamp: CSetting =
+    Context.environment["TERN_STAMP"].map { .unsafeFlags(["-include", $0]) } ?? .define("TERN_BUILD", to: "\"\"")
 
 /// In a build for another processor, SwiftPM names the folder of the shared runtime. This names the static one.
 let staticResources: [String] = Context.environment["TERN_STATIC_RESOURCES"].map { ["-resource-dir", $0] } ?? []
@@ -148,9 +161,7 @@ let package = Package(
         .target(name: "CDeflate", path: "Sources/Net/CDeflate", linkerSettings: [.linkedLibrary("z")]),
         .systemLibrary(name: "CBuild", path: "Sources/CBuild/include"),
         // Only the product names this target: a Swift target that depended on it would be rebuilt for each commit.
-        .target(
-            name: "CBuildStamp", path: "Sources/CBuild/stamp", publicHeadersPath: ".",
-            cSettings: [.define("TERN_BUILD", to: "\"\(stamp)\"")]),
+        .target(name: "CBuildStamp", path: "Sources/CBuild/stamp", publicHeadersPath: ".", cSettings: [stamp]),
         // System
         module("Sources/System", uses: "CLinux", without: "CLinux"),
         // Raft

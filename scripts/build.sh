@@ -1,10 +1,11 @@
 #!/bin/sh
-# Runs `swift build` with the flags of every build of Tern: build.sh release|debug [ARGUMENT...]. SwiftPM compiles
+# Runs `swift build` with the flags of every build of Tern: build.sh quick|release [ARGUMENT...]. SwiftPM compiles
 # everything again when a flag changes, so each make target builds through this script.
 # A build for another processor has its own folder, TERN_SCRATCH, and names its target in TERN_CLANG_TARGET.
 set -eu
 cd "$(dirname "$0")/.."
-configuration=${1:?release or debug}
+configuration=${1:?quick or release}
+[ "$configuration" != quick ] || configuration=debug
 shift
 scratch=$PWD/${TERN_SCRATCH:-.build}
 toolchain=$(swiftc -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1/bin|p')
@@ -31,17 +32,46 @@ else
   echo "C++'s headers cannot be precompiled, so the build takes longer" >&2
 fi
 
+# Writes standard input to the file $1, but keeps the file's time if nothing changes.
+update() { cat >"$1.new"; if cmp -s "$1.new" "$1"; then rm "$1.new"; else mv "$1.new" "$1"; fi; }
+
+# In a header, a new commit costs one small C file. In the environment, it would cost a new plan of the whole build.
+export TERN_STAMP="$scratch/headers/$configuration-stamp.h"
+printf '#define TERN_BUILD "%s"\n' "$(printf %s "${TERN_BUILD-$(sh scripts/stamp.sh)}" | tr -cd '[:alnum:] ')" \
+  | update "$TERN_STAMP"
+
+# Swift's driver looks for its libraries in ../lib beside the compiler.
+wrappers=$scratch/compiler/bin
+[ "$configuration" = release ] || wrappers=$scratch/quick-compiler/bin
+mkdir -p "$wrappers"
+ln -sfn "$toolchain/../lib" "$wrappers/../lib"
+wrap() { cmp -s "$1" "$wrappers/$2" || install -m 755 "$1" "$wrappers/$2"; }
+
 if [ "$configuration" = release ]; then
-  # Package.swift gives Tern's own modules line tables.
-  set -- -debug-info-format none "$@"
-  # Swift's driver looks for its libraries in ../lib beside the compiler.
-  frontend=$scratch/compiler/bin/swift-frontend
-  mkdir -p "$scratch/compiler/bin"
-  cmp -s scripts/frontend.sh "$frontend" || cp scripts/frontend.sh "$frontend"
-  ln -sfn "$toolchain/../lib" "$scratch/compiler/lib"
-  export TERN_FRONTEND="$toolchain/swift-frontend" SWIFT_DRIVER_SWIFT_FRONTEND_EXEC="$frontend"
+  wrap scripts/frontend.sh swift-frontend
+  export TERN_FRONTEND="$toolchain/swift-frontend" SWIFT_DRIVER_SWIFT_FRONTEND_EXEC="$wrappers/swift-frontend"
 else
-  # Each edit links the tests again, which takes the default linker several times as long.
-  set -- -Xswiftc -use-ld=lld -Xswiftc -gline-tables-only -debug-info-format none "$@"
+  wrap scripts/quick/swiftc swiftc
+  wrap scripts/quick/clang clang
+  export TERN_TOOLCHAIN="$toolchain" TERN_CLANG="${CC:-$toolchain/clang}" TERN_MODULE_TIMES="$scratch/module-times"
+  export SWIFT_EXEC="$wrappers/swiftc" SWIFT_EXEC_MANIFEST="$toolchain/swiftc" CC="$wrappers/clang"
+  : >"$TERN_MODULE_TIMES"
+  # A build that names no test targets keeps the last choice, so `make up` and `make check FILTER=...` share a plan.
+  [ -z "${TERN_TEST_TARGETS+set}" ] && [ -e "$scratch/test-targets" ] \
+    || echo "${TERN_TEST_TARGETS:-}" >"$scratch/test-targets"
+  TERN_TEST_TARGETS=$(cat "$scratch/test-targets")
+  export TERN_TEST_TARGETS
+  # Each edit links again, which takes the default linker several times as long.
+  set -- -Xswiftc -use-ld=lld "$@"
 fi
-exec swift build -c "$configuration" --scratch-path "$scratch" "$@"
+
+# SwiftPM compiles every manifest and plans the build again when any variable changes, even MAKEFLAGS. So it gets only
+# those that concern the compilers, the downloads and Package.swift.
+needed='HOME|PATH|TMPDIR|CC|CXX|AR|CPATH|.*_PATH|(GIT|SSH_AUTH|SSL|CURL|PKG_CONFIG|XDG_C|SWIFT|CLANG).*|.*_(proxy|PROXY)'
+own='TERN_(STAMP|FRONTEND|TOOLCHAIN|CLANG|MODULE_TIMES|TEST_TARGETS|PLANT_MISTAKES|STATIC_RESOURCES)'
+for name in $(env | sed -n 's/^\([A-Za-z_][A-Za-z0-9_]*\)=.*/\1/p' | grep -vxE "$needed|$own"); do
+  unwanted="${unwanted:-} -u $name"
+done
+# Package.swift gives Tern's own modules line tables.
+# shellcheck disable=SC2086 # a list of words
+exec env ${unwanted:-} swift build -c "$configuration" --scratch-path "$scratch" -debug-info-format none "$@"

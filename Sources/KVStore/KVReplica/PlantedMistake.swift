@@ -1,6 +1,6 @@
 // Deliberate consistency bugs that test the chaos checker: `make chaos-check` must detect each of them. They exist only
-// in debug builds, and only if an environment variable selects one.
-#if DEBUG
+// in the build of that target, and act only if an environment variable selects one.
+#if PLANTED_MISTAKES
     import Glibc
     import KVCore
     import Raft

@@ -357,7 +357,7 @@ extension ReplicaLoop {
     private func perform(_ output: ReplicaOutput) {
         counters.messagesSentTotal += UInt64(output.messages.count)
         for envelope in output.messages { transport?.send(envelope) }
-        #if DEBUG
+        #if PLANTED_MISTAKES
             forgeResponses(to: output.messages)
         #endif
         // Marks the state as corrupt before queueing the save, which may carry the replacement state.
