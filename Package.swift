@@ -7,15 +7,16 @@ import PackageDescription
 let strict: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-    .treatAllWarnings(as: .error),
-    // A backtrace needs lines; the places of variables, which optimized code seldom has, slow the build down.
-    .unsafeFlags(["-Xfrontend", "-gline-tables-only"])
+    .treatAllWarnings(as: .error)
 ]
+
+/// A backtrace needs lines; the places of variables slow the build down. A failed test names its line by itself.
+let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"])
 
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption"
+    "Drill", "Fencing", "Adoption", "LocalHosts"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -38,7 +39,7 @@ let plantsMistakes: Bool = Context.environment["TERN_PLANT_MISTAKES"] != nil
 
 /// The settings of a target. A release build optimizes it for speed unless one of the lists above names it.
 func settings(_ name: String) -> [SwiftSetting] {
-    var settings = strict
+    var settings = strict + [lineTables]
     if unoptimized.contains(name) { settings.append(withoutOptimization) }
     if optimizedForSize.contains(name) { settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release))) }
     if alwaysOptimized.contains(name) {
@@ -260,11 +261,12 @@ let package = Package(
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
                 KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
                 Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
-                NIOCore NIOPosix
+                LocalHosts NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
         module("chaos/Drill", uses: "API APIClient ChaosCore NetHTTP NIOCore"),
+        module("chaos/LocalHosts", uses: "API CLinux Operations System Worker NIOCore"),
         module("chaos/Simulation", uses: "CSQLite KVCore KVDisk Raft"),
         program("chaos/StoreSimulation", uses: "Simulation"),
         .target(name: "CVirtual", path: "chaos/CVirtual"),
@@ -276,14 +278,17 @@ let package = Package(
                 """, replacing: virtualized),
         program(
             "chaos/chaos",
-            uses: "API APIClient ChaosCore Drill NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore NIOPosix"),
+            uses: """
+                API APIClient CLinux ChaosCore Drill NetHTTP NetPKI Worker ArgumentParser Crypto Logging NIOCore
+                NIOPosix
+                """),
         // Bench
         program("bench/bench", uses: "NetGRPC Protobuf System ArgumentParser NIOCore NIOHPACK NIOPosix NIOSSL"),
         // Tests
         .target(name: "TestSupport", dependencies: pinnedOnly, path: "Tests/TestSupport", swiftSettings: strict),
-        module("Tests/TestDisk", uses: "Worker"),
+        module("Tests/TestDisk", uses: "TestSupport Worker"),
         tests("ArchitectureTests"),
-        tests("SystemTests", uses: "System"),
+        tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
         tests("APITests", uses: "API TestSupport"),
         tests("CELTests", uses: "API CEL"),
@@ -330,7 +335,7 @@ let package = Package(
             "ClusterTests",
             uses: """
                 API APIClient ChaosCore Controllers Drill Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf
-                Raft TestSupport Worker Logging NIOCore NIOPosix
+                LocalHosts Raft TestSupport Worker Logging NIOCore NIOPosix
                 """, without: "Clients"),
         tests(
             "FuzzTests",

@@ -4,7 +4,9 @@ set -u
 cd "$(dirname "$0")/.."
 here=$(pwd -P)
 hash=$(printf %s "$here" | sha256sum | cut -c1-6)
-[ "$(id -u)" = 0 ] || { command -v sudo >/dev/null 2>&1 && exec sudo sh "$0" "$@"; echo "make down: root is needed" >&2; exit 1; }
+# A cluster on loopback, or the files of one that never started, need only their owner.
+is_own() { if [ -e .tern/pki ]; then [ -O .tern/pki ]; else ! ls -d /run/netns/tern-$hash-* >/dev/null 2>&1; fi; }
+[ "$(id -u)" = 0 ] || is_own || { command -v sudo >/dev/null 2>&1 && exec sudo sh "$0" "$@"; echo "make down: root is needed" >&2; exit 1; }
 PATH=$PATH:/usr/sbin:/sbin
 
 cgroups() { for d in /sys/fs/cgroup/tern-$hash-* /sys/fs/cgroup/*/tern-$hash-*; do [ -d "$d" ] && echo "$d"; done; }
@@ -16,7 +18,7 @@ for f in /sys/fs/cgroup/tern-$hash-*/cgroup.freeze; do [ -e "$f" ] && echo 0 > "
 for f in .tern/run/*.pid; do
   [ -e "$f" ] || continue
   pid=$(sed -n 1p "$f"); born=$(sed -n 2p "$f")
-  [ -n "$born" ] && [ "$(awk '{sub(/.*\) /,""); print $20}' "/proc/$pid/stat" 2>/dev/null)" = "$born" ] && kill -9 "$pid" 2>/dev/null
+  [ -n "$born" ] && [ "$(awk '{sub(/.*\) /,""); print $20}' "/proc/$pid/stat" 2>/dev/null)" = "$born" ] && kill -9 "$pid" "-$pid" 2>/dev/null
 done
 for i in 1 2 3 4 5 6 7 8 9 10; do
   list=$(pids); [ -n "$list" ] || break

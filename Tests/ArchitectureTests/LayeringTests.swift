@@ -97,6 +97,7 @@ func imports(_ text: String) -> Set<String> {
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
+        ("chaos/LocalHosts", ["API", "CLinux", "Operations", "System", "Worker"]),
         ("chaos/ChaosCore", []),
         ("chaos/Drill", ["API", "APIClient", "ChaosCore", "NetHTTP"])
     ]
@@ -107,7 +108,8 @@ func imports(_ text: String) -> Set<String> {
         "Network", "DNSServer", "CRI", "Pods", "Kubelet", "Worker", "Operations", "Simulation", "System", "CSchema",
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
-        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption"
+        "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
+        "LocalHosts"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

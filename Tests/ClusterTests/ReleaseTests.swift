@@ -47,7 +47,9 @@ import Testing
     func `the commit follows the version, which scripts still find in its place`() {
         #expect(Shell.run("\(TernProgram.command) --version") == "\(ProgramBuild.version)\n")
         let line = Shell.run("\(TernProgram.command) version")
-        #expect(line.wholeMatch(of: #/tern v\S+( \(commit [0-9a-f]{12}(\.dirty)?, \S+Z\))?\n/#) != nil, "\(line)")
+        #expect(
+            line.wholeMatch(of: #/tern v\S+( \(commit [0-9a-f]{12}(\.dirty)?, \S+Z\))? \[\w+ build\]\n/#) != nil,
+            "\(line)")
         let package = Shell.run("\(TernProgram.command) version --package")
         #expect(package.hasPrefix(ProgramBuild.version.dropFirst()))
         #expect(line.contains("commit") == package.contains(#/\+\d{14}\./#))

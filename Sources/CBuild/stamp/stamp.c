@@ -1,2 +1,2 @@
-// Package.swift defines TERN_BUILD from the environment variable of that name.
+// scripts/build.sh defines TERN_BUILD in a header, which Package.swift includes.
 const char *tern_build_stamp(void) { return TERN_BUILD; }

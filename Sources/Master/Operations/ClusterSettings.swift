@@ -35,6 +35,8 @@ package struct ClusterSettings: Hashable, Sendable {
     /// load balancer controller.
     package var cloudProvider = "none"
     package var loadBalancerAddresses = ""
+    /// The port on which every master serves etcd's client API.
+    package var storePort: String = "2379"
 
     package init() {}
 
@@ -48,7 +50,8 @@ package struct ClusterSettings: Hashable, Sendable {
         ("seccomp-default", \.seccompDefault), ("pod-max-pids", \.podProcessesMax),
         ("service-account-issuer", \.serviceAccountIssuer), ("api-audiences", \.apiAudiences),
         ("service-account-jwks-uri", \.jwksURI), ("service-account-extend-token-expiration", \.extendsTokens),
-        ("cloud-provider", \.cloudProvider), ("load-balancer-addresses", \.loadBalancerAddresses)
+        ("cloud-provider", \.cloudProvider), ("load-balancer-addresses", \.loadBalancerAddresses),
+        ("store-port", \.storePort)
     ]
     private static let workerFlagNames: Set<String> = [
         "service-address", "cluster-dns", "cluster-domain", "cluster-cidr", "overlay", "network-policy", "proxy",

@@ -19,7 +19,7 @@ package struct MachinePorts: Hashable, Sendable {
             return
         }
         // A master needs the ports of the API, of the store's clients and of the store's peers.
-        ports = ["\(settings["--secure-port"] ?? "6443")/tcp", "2379/tcp", "2380/tcp"]
+        ports = ["\(settings["--secure-port"] ?? "6443")/tcp", "\(settings["--store-port"] ?? "2379")/tcp", "2380/tcp"]
     }
 
     private static let vxlanPort = "8472/udp"

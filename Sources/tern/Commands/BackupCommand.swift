@@ -41,7 +41,8 @@ struct BackupCommand: AsyncParsableCommand {
 
         let address = settings?["--advertise-address"] ?? "127.0.0.1"
         let member = EndpointArguments(
-            master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort)", identity: identity)
+            master: endpoint ?? "https://\(address.bracketed):\(InstalledMaster.storePort(settings))",
+            identity: identity)
         let contents = try await Self.save(
             to: file, from: member, identity: identity, settings: settings.map { _ in machine.settingsFile(.master) })
         printLine("saved revision \(contents.revision), \(contents.records.count) keys and the identity to \(file)")

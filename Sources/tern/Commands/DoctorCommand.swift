@@ -36,7 +36,9 @@ struct DoctorCommand: AsyncParsableCommand {
         // prerequisites are checked, and the development cluster if it has one.
         let master = try machine.settings(.master), worker = try machine.settings(.worker)
         let hasNoInstallation = master == nil && worker == nil && pkiDir == nil
-        let layout = hasNoInstallation && geteuid() == 0 ? Self.developmentCluster() : nil
+        let layout = hasNoInstallation ? try Self.developmentCluster() : nil
+        // Masters on loopback need neither root nor what a worker needs.
+        let needsMachine = layout?.isOnLoopback != true
         // `enterNetwork` starts this command again inside the development cluster's network namespace.
         if let layout, HostHealth.isRunning(layout) { try layout.enterNetwork() }
         var isHealthy = true
@@ -48,8 +50,9 @@ struct DoctorCommand: AsyncParsableCommand {
             }
             isHealthy = isHealthy && findings.allSatisfy { $0.trouble == nil }
         }
-        report([geteuid() == 0 ? Finding("root") : Finding("root", "missing", remedy: "run this as root, with sudo")])
-        if worker != nil || hasNoInstallation {
+        let root = geteuid() == 0 ? Finding("root") : Finding("root", "missing", remedy: "run this as root, with sudo")
+        if needsMachine { report([root]) }
+        if worker != nil || (hasNoInstallation && needsMachine) {
             let runtime = try worker?.withKubeletFile()["--container-runtime-endpoint"]
             report(try WorkerPrerequisites.findings(hasExternalRuntime: runtime != nil))
         }
@@ -98,12 +101,13 @@ struct DoctorCommand: AsyncParsableCommand {
 
     // MARK: - The development cluster
 
-    /// The names and paths of the current directory's development cluster; nil if `tern up` has not created one.
-    private static func developmentCluster() -> Layout? {
+    /// The names and paths of the current directory's development cluster; nil if `tern up` has not created one, or
+    /// if it needs root.
+    private static func developmentCluster() throws -> Layout? {
         do {
             let layout = try Layout.current()
-            return Files.exists(layout.portFile) ? layout : nil
-        } catch { return nil }
+            return Files.exists(layout.portFile) && (layout.isOnLoopback || geteuid() == 0) ? layout : nil
+        } catch is CommandFailure { return nil }
     }
 
     private func checkDevelopmentCluster(_ layout: Layout) async throws -> [Finding] {

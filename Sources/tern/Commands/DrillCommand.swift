@@ -83,8 +83,7 @@ struct DrillCommand: AsyncParsableCommand {
     }
 
     private func connect() throws -> ClusterMachines {
-        if access.pkiDir == nil { try requireRoot("to read the cluster's identity") }
-        guard access.pkiDir == nil, let layout = try Layout.current(unlessInstalled: .master) else {
+        guard access.pkiDir == nil, let layout = try Layout.administered() else {
             return ClusterMachines(
                 identity: try access.identityDirectory, connection: try access.open(), environment: .machines)
         }

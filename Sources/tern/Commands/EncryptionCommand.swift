@@ -55,9 +55,8 @@ struct EncryptionCommand: ParsableCommand {
             let master = try machine.settings(.master)
             guard pkiDir == nil, master == nil, let layout = try Layout.current(unlessInstalled: .master) else {
                 let address = master?["--advertise-address"] ?? "127.0.0.1"
-                return "https://\(address.bracketed):\(InstalledMaster.storePort)"
+                return "https://\(address.bracketed):\(InstalledMaster.storePort(master))"
             }
-            try requireRoot("to enter the cluster's network")
             try layout.enterNetwork()
             guard let host = layout.masters.first(where: { HostProcess(layout: layout, host: $0).pid != nil }) else {
                 throw CommandFailure("no master runs: 'tern heal' starts them")

@@ -9,8 +9,8 @@ struct HostArgument: ParsableArguments {
     var name: String
 
     func process() throws -> HostProcess {
-        try requireRoot("to act on a host")
         let layout = try Layout.current()
+        try layout.requireRights("to act on a host")
         guard let host = layout.host(name) else {
             throw CommandFailure("no host '\(name)'; hosts: \(layout.hosts.map(\.name).joined(separator: " "))")
         }
@@ -75,8 +75,8 @@ struct HealCommand: ParsableCommand {
         commandName: "heal", abstract: "Reconnect, resume and start every host.")
 
     func run() throws {
-        try requireRoot("to act on hosts")
         let layout = try Layout.current()
+        try layout.requireRights("to act on hosts")
         for host in layout.hosts {
             let process = HostProcess(layout: layout, host: host)
             try Switch(layout: layout).setPort(host, up: true)
@@ -96,6 +96,7 @@ struct HostCommand: ParsableCommand {
 
     func run() throws {
         let process = try host.process()
+        try process.layout.requireNamespaces("'tern host'", instead: "your own shell reaches \(process.host.address)")
         guard let pid = process.initPid else { throw CommandFailure("\(process.host.name) does not run") }
         let arguments = command.first == "--" ? Array(command.dropFirst()) : command
         // Enters the network, mount, UTS, IPC, PID and cgroup namespaces of the host's pid 1.

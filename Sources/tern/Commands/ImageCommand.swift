@@ -28,9 +28,8 @@ struct ImageCommand: ParsableCommand {
         }
 
         func run() throws {
-            try requireRoot("to reach the workers' container runtime")
             // The development cluster's hosts and paths; nil if there is only this machine's own worker.
-            let layout = try Layout.current(unlessInstalled: .worker)
+            let layout = try ImageCommand.developmentCluster()
             for file in files {
                 let path = file.hasPrefix("/") ? file : "\(currentDirectory())/\(file)"
                 try SavedArchive.open(path) { archive in
@@ -50,14 +49,22 @@ struct ImageCommand: ParsableCommand {
 }
 
 extension ImageCommand {
+    /// The development cluster; nil if there is only this machine's own worker. Throws if no runtime is within reach.
+    private static func developmentCluster() throws -> Layout? {
+        let layout = try Layout.current(unlessInstalled: .worker)
+        try layout?.requireNamespaces("'tern image'")
+        try requireRoot("to reach the workers' container runtime")
+        if let layout, layout.nodes.isEmpty { throw CommandFailure("the cluster has no worker: tern up --workers 1") }
+        return layout
+    }
+
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
             abstract: "List the images on this machine's worker, or on each worker of the development cluster.")
 
         func run() throws {
-            try requireRoot("to reach the workers' container runtime")
-            guard let layout = try Layout.current(unlessInstalled: .worker) else {
+            guard let layout = try ImageCommand.developmentCluster() else {
                 for name in ImageNames.parse(try LocalWorkerImages.run(["list", "-q"])).sorted() { printLine(name) }
                 return
             }

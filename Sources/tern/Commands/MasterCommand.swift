@@ -7,6 +7,7 @@ import Admission
 import ArgumentParser
 import CLinux
 import Glibc
+import LocalHosts
 import Logging
 import Master
 import NIOCore
@@ -68,6 +69,8 @@ struct MasterCommand: AsyncParsableCommand {
     var bindAddress: String?
     @Option(help: "The API's port.")
     var securePort = 6443
+    @Option(help: "The port of the store's etcd interface, the same on every master.")
+    var storePort: Int = 2379
     @Option(help: "The port that serves the controllers' metrics; 0: none.")
     var controllerManagerPort = 10257
     @Option(help: "The port that serves the scheduler's metrics; 0: none.")
@@ -173,6 +176,9 @@ struct MasterCommand: AsyncParsableCommand {
         }
         guard [securePort, controllerManagerPort, schedulerPort].allSatisfy((0...65535).contains) else {
             throw ValidationError("--secure-port, --controller-manager-port and --scheduler-port are at most 65535")
+        }
+        guard (1...65535).contains(storePort), storePort != securePort else {
+            throw ValidationError("--store-port is from 1 to 65535, and differs from --secure-port")
         }
     }
 
@@ -289,13 +295,38 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.offsiteCommand = [
             executablePath(), "offsite", "run", "--data-dir", Files.realPath(dataDir) ?? dataDir, "--pki-dir",
             configuration.identityDirectory,
-            "--endpoint", "https://\(advertiseAddress.bracketed):\(InstalledMaster.storePort)"
+            "--endpoint", "https://\(advertiseAddress.bracketed):\(storePort)"
         ]
     }
 
-    /// Runs the master until a signal arrives. `MasterNode.enter` first joins the existing cluster if the store is
-    /// empty, and calls its closure when an attempt fails. systemd is then told that the service is ready, so that
-    /// waiting for other masters does not block the boot.
+    /// `MasterNode.enter` first joins the existing cluster if the store is empty, and calls its closure when an attempt
+    /// fails. systemd is then told that the service is ready, so that waiting for other masters does not block the boot.
+    private static func start(
+        _ configuration: MasterConfiguration, _ group: MultiThreadedEventLoopGroup, _ logger: Logger
+    ) async throws -> MasterNode {
+        do {
+            let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
+                SystemdNotifier.ready("waits for the other masters")
+            }
+            try await master.start()
+            return master
+        } catch {
+            // The kernel's error names no port.
+            let taken = try [
+                (configuration.apiPort, "--secure-port"), (configuration.etcdPort, "--store-port"),
+                (configuration.peerPort, "--initial-cluster")
+            ].compactMap { port, flag -> String? in
+                guard let holder = try PortHolder(host: configuration.listenHost, port: port), !holder.isOwn else {
+                    return nil
+                }
+                return "\n\(holder.trouble): stop it, or choose another port with \(flag)"
+            }
+            if taken.isEmpty { throw error }
+            throw CommandFailure("\(error)" + taken.joined())
+        }
+    }
+
+    /// Runs the master until a signal arrives.
     func run() async throws {
         Signals.installHandlers(exitsImmediately: true)
         SystemdNotifier.prepare()
@@ -316,6 +347,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.clusterToken = initialClusterToken
         configuration.joins = initialClusterState == "existing"
         configuration.apiPort = securePort
+        configuration.etcdPort = storePort
         configuration.peerPort = ownMember.port
         configuration.controllerManagerPort = controllerManagerPort
         configuration.schedulerPort = schedulerPort
@@ -325,10 +357,7 @@ struct MasterCommand: AsyncParsableCommand {
         try logWarnings(logger)
         attachMachine(to: &configuration, logger)
         let group = Self.makeEventLoops()
-        let master = try await MasterNode.enter(configuration, group: group, logger: logger) {
-            SystemdNotifier.ready("waits for the other masters")
-        }
-        try await master.start()
+        let master = try await Self.start(configuration, group, logger)
         // From here on, SIGTERM and SIGINT stop the master gracefully instead of ending the process at once.
         Signals.installHandlers()
         SystemdNotifier.ready("takes requests")

@@ -108,7 +108,8 @@ struct MasterJoin {
         request.uint64(1, former.id)  // MemberRemoveRequest.ID
         let hosts = members.map(\.host).filter { $0 != former.host }
         try await Self.callAnyMaster(
-            hosts, identity: folder, "Cluster/MemberRemove", request, "remove the master at \(former.host)")
+            hosts, port: settings.storePort, identity: folder, "Cluster/MemberRemove", request,
+            "remove the master at \(former.host)")
         printLine("The master \(name) at \(former.host), which does not answer, is no member any more.")
     }
 
@@ -204,7 +205,7 @@ struct MasterJoin {
         try await connection.requireNodeNameAvailable(name, for: address)
         let cluster = try await connection.settings()
         if !members.contains(where: { $0.host == address && $0.port == Self.peerPort }) {
-            try await addMember(members.map(\.host))
+            try await addMember(members.map(\.host), port: cluster.storePort)
         }
         // A member without a name was added but has not started yet.
         let others = members.filter { !$0.name.isEmpty && $0.host != address }
@@ -224,26 +225,27 @@ struct MasterJoin {
         return settings
     }
 
-    private func addMember(_ hosts: [String]) async throws {
+    private func addMember(_ hosts: [String], port: String) async throws {
         var request = ProtobufWriter()
         request.strings(1, ["https://\(address.bracketed):\(Self.peerPort)"])  // MemberAddRequest.peerURLs
-        try await Self.callAnyMaster(hosts, identity: identity, "Cluster/MemberAdd", request, "add this one")
+        try await Self.callAnyMaster(
+            hosts, port: port, identity: identity, "Cluster/MemberAdd", request, "add this one")
     }
 
     /// Sends an etcd call to each master in turn, until one succeeds. `action` names it in the error message.
     private static func callAnyMaster(
-        _ hosts: [String], identity: String, _ method: String, _ request: ProtobufWriter, _ action: String
+        _ hosts: [String], port: String, identity: String, _ method: String, _ request: ProtobufWriter, _ action: String
     ) async throws {
         var lastError = ""
         for host in hosts {
             let endpoint = EndpointArguments(
-                master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
+                master: "https://\(host.bracketed):\(port)", identity: identity)
             do {
                 _ = try await endpoint.call(method, request.bytes)
                 return
             } catch let error as CommandFailure { lastError = "\(host): \(error)" }
         }
-        let advice = lastError.lowercased().contains("connect") ? ". Their firewalls must let in TCP port 2379" : ""
+        let advice = lastError.lowercased().contains("connect") ? ". Their firewalls must let in TCP port \(port)" : ""
         throw CommandFailure("the masters do not \(action): \(lastError)\(advice)")
     }
 

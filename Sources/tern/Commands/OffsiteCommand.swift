@@ -107,7 +107,7 @@ struct OffsiteMaster: ParsableArguments {
     private func member() throws -> EndpointArguments {
         let installed: InstalledMaster? = try machine.settings(.master).map { InstalledMaster($0) }
         return EndpointArguments(
-            master: endpoint ?? "https://\(installed?.address ?? "127.0.0.1"):\(InstalledMaster.storePort)",
+            master: endpoint ?? "https://\(installed?.address ?? "127.0.0.1"):\(installed?.storePort ?? 2379)",
             identity: pkiDir ?? installed?.identity ?? "\(machine.dataDir)/pki")
     }
 

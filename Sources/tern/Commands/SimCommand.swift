@@ -1,5 +1,6 @@
 // `tern sim`: simulates whole clusters under faults, from a seed, in one thread. The simulators are separate programs,
 // because they contain deliberate bugs, which must never be linked into the program that runs a cluster.
+import API
 import ArgumentParser
 import Glibc
 import System
@@ -45,6 +46,15 @@ struct SimCommand: ParsableCommand {
     private func replaceProcess(with name: String, _ arguments: [String], advice: String) throws -> Never {
         let folder: String = Files.parent(of: Files.readLink("/proc/self/exe") ?? "")
         let places: [String] = ["\(folder)/\(name)", "\(Files.parent(of: folder))/libexec/tern/\(name)"]
+        // In a source tree, `make up` leaves the simulators to their first use.
+        let script = "\(folder)/../../../scripts/build.sh"
+        if !places.contains(where: Files.exists),
+            Files.lastComponent(Files.parent(of: Files.parent(of: folder))) == ".build",
+            Files.status(script)?.user == geteuid()
+        {
+            printError("building \(name), once")
+            try Subprocess.run(["sh", script, ProgramBuild.kind.rawValue, "--product", name], timeoutSeconds: 3600)
+        }
         let program: String = places.first { Files.exists($0) } ?? places[0]
         execv(program, ([program] + arguments).map { strdup($0) } + [nil])
         printError("\(program) does not start: \(String(cString: strerror(errno))). \(advice)")

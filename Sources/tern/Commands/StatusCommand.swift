@@ -54,7 +54,6 @@ struct MasterClients: Sendable {
     private let port: Int
 
     init(_ layout: Layout) throws {
-        try requireRoot("to enter the cluster's network")
         try layout.enterNetwork()
         self.init(
             try ClientTLS(
@@ -111,13 +110,15 @@ struct MasterClients: Sendable {
 
 extension Layout {
     /// Re-executes this program inside the network namespace of the development cluster's bridge, because all
-    /// its threads must be in there. Returns only if the process is already inside.
+    /// its threads must be in there. Returns only if the process is already inside, or the cluster is on loopback.
     func enterNetwork() throws {
+        try requireRights("to enter the cluster's network")
         if getenv("TERN_INSIDE") != nil { return }
         let namespace = namespacePath(switchNamespace)
-        guard Files.exists(namespace) else {
+        guard HostHealth.isRunning(self) else {
             throw CommandFailure("the cluster does not run here: 'make up' or 'tern up' starts it")
         }
+        if isOnLoopback { return }
         setenv("TERN_INSIDE", "1", 1)
         throw replaceProcess(
             with: ["nsenter", "--net=\(namespace)", "--", executablePath()] + CommandLine.arguments.dropFirst())

@@ -74,7 +74,6 @@ struct UndeleteCommand: AsyncParsableCommand {
         let master = try machine.settings(.master)
         // The store of the development cluster cannot be reached through the gateway.
         if pkiDir == nil, master == nil, let layout = try Layout.current(unlessInstalled: .master) {
-            try requireRoot("to read the cluster's identity")
             try layout.enterNetwork()
             return (try layout.connectToMasters(), layout.pki)
         }
@@ -117,8 +116,9 @@ struct UndeleteCommand: AsyncParsableCommand {
             }
         } else if from == nil {
             let host = try await connection.members().first?.host ?? "127.0.0.1"
+            let port = try await connection.settings().storePort
             let member = EndpointArguments(
-                master: endpoint ?? "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
+                master: endpoint ?? "https://\(host.bracketed):\(port)", identity: identity)
             try await member.saveSnapshot(to: file)
         }
         let contents = try SnapshotContents(path: file, target: try target())

@@ -1,17 +1,26 @@
 // `tern up` and `tern down`: the development cluster of this directory.
+import API
 import APIClient
 import ArgumentParser
 import Glibc
+import LocalHosts
 import Worker
 
 struct UpCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "up",
-        abstract: "Start (or repair) three masters and two workers on this machine.",
+        abstract: "Start (or repair) a cluster on this machine, by default three masters and two workers.",
         discussion: """
             The cluster belongs to the current directory, where its files are in .tern. Inside a clone of the \
-            repository 'make up' builds the program first. Missing packages are installed with apt-get.
+            repository 'make up' builds the program first. Missing packages are installed with apt-get. Where namespaces \
+            cannot be made, as without root or in an ordinary container, only the masters start, on loopback.
             """)
+    @Option(help: "The number of masters of a new cluster, from 1 to 7. [default: 3]")
+    var masters: Int?
+    @Option(help: "The number of workers, up to 20; it can grow later. [default: as before, initially 2]")
+    var workers: Int?
+    @Flag(help: "Start a new cluster on loopback, without workers, even where namespaces can be made.")
+    var loopback: Bool = false
     @Option(help: "How long to wait until every host is ready: 2m, or seconds.")
     var timeout = DurationArgument(seconds: 120)
     @Option(
@@ -36,10 +45,34 @@ struct UpCommand: AsyncParsableCommand {
         return addresses
     }
 
+    /// The cluster as the flags and this process's rights shape it. Nothing is created yet.
+    private func plannedLayout(_ report: (String) -> Void) throws -> Layout {
+        let found = try Layout.forUp()
+        let exists = Files.exists(found.portFile)
+        if exists { try found.requireRights("to make network namespaces") }
+        let obstacle = try NamespaceProbe.obstacle()
+        var shape = try ClusterShape.resolve(
+            ClusterShape.Request(masters: masters, workers: workers, wantsLoopback: loopback),
+            existing: exists ? found.shape : nil, obstacle: obstacle)
+        let layout = try Layout(baseDirectory: found.baseDirectory, shape: shape)
+        try layout.requireUsableDirectory()
+        guard layout.isOnLoopback else { return layout }
+        if masterWorkers == true || workerOptions != nil { try layout.requireNamespaces("a worker") }
+        if try requestedAddresses()?.families.first == .v6 { try layout.requireNamespaces("IPv6 as the first family") }
+        report((obstacle.map { "Namespaces cannot be made, because \($0). " } ?? "") + "The masters run on loopback.")
+        if exists { return layout }
+        try shape.avoidPorts { port in
+            let holder = try layout.masters.compactMap { try PortHolder(host: $0.address, port: port) }.first
+            if let holder { report("The masters take another port, because \(holder.trouble)") }
+            return holder != nil
+        }
+        return try Layout(baseDirectory: found.baseDirectory, shape: shape)
+    }
+
     func run() async throws {
-        try requireRoot("to make network namespaces")
         let (startMilliseconds, startTime) = (monotonicMilliseconds(), NodeReadiness.now)
-        var cluster = Cluster(layout: try Layout.forUp())
+        func report(_ text: String) { printLine("[\(seconds(since: startMilliseconds))] \(text)") }
+        var cluster = Cluster(layout: try plannedLayout(report))
         let lock = try cluster.lock()
         defer { close(lock) }
         if let requested = try requestedAddresses() { cluster = try cluster.withAddresses(requested) }
@@ -51,12 +84,23 @@ struct UpCommand: AsyncParsableCommand {
             _ = try WorkerCommand.parse(["--name", "w1", "--data-dir", layout.root, "--masters", "m1:1"] + flags)
             try cluster.setWorkerOptions(flags)
         }
-        func report(_ text: String) { printLine("[\(seconds(since: startMilliseconds))] \(text)") }
         try InstalledTools(layout: layout).ensure(report)
         let port = try cluster.up(report)
         let readiness = Readiness(layout: layout, port: port)
         try await readiness.waitForMasters(seconds: timeout.seconds)
+        let client = try readiness.client()
+        try await Administrator.ensureRoleBinding(client)
+        await client.shutdown()
         report("Masters ready")
+        if !layout.nodes.isEmpty { try await prepareNodes(readiness, since: startTime, report) }
+        printBuild(cluster)
+        if layout.nodes.isEmpty { printHintsWithoutNodes(layout) } else { printUsageHints(layout) }
+    }
+
+    private func prepareNodes(
+        _ readiness: Readiness, since startTime: WallTime, _ report: (String) -> Void
+    ) async throws {
+        let layout = readiness.layout
         try prepareImages(layout)
         try await loadImages(layout)
         report("Images loaded")
@@ -64,11 +108,7 @@ struct UpCommand: AsyncParsableCommand {
         // installed.
         let hasNetwork = !layout.workerOptions.joined(separator: "=").contains("--overlay=none")
         if hasNetwork { try await readiness.waitForNodes(layout.nodes, since: startTime, seconds: timeout.seconds) }
-        let client = try readiness.client()
-        try await Administrator.ensureRoleBinding(client)
-        await client.shutdown()
         report(hasNetwork ? "Nodes ready" : "Nodes started; they get ready with a network of yours (--overlay none)")
-        printUsageHints()
     }
 
     /// The elapsed time with one decimal, such as `3.2s`.
@@ -109,11 +149,34 @@ struct UpCommand: AsyncParsableCommand {
         }
     }
 
-    private func printUsageHints() {
+    private func printBuild(_ cluster: Cluster) {
+        let advice = ProgramBuild.kind == .quick ? " It is several times slower than that of 'make up RELEASE=1'." : ""
+        printLine("\nThis is the \(ProgramBuild.kind) build.\(advice)")
+        let outdated = cluster.outdatedHosts.map(\.name).joined(separator: " ")
+        if !outdated.isEmpty {
+            printLine("These hosts still run an earlier program: \(outdated). To renew all: tern down && tern up")
+        }
+    }
+
+    private func printHintsWithoutNodes(_ layout: Layout) {
+        printLine(
+            "The cluster has no workers, so pods stay Pending"
+                + (layout.isOnLoopback ? ": containers need root, with the right to make namespaces." : "."))
+        if layout.isOnLoopback { printLine("The masters answer at \(layout.masterEndpoints).") }
+        printLine("")
+        printLine(". .tern/env                              # kubectl and tern on PATH, the cluster in KUBECONFIG")
+        printLine("tern status")
+        guard layout.masters.count >= 3 else { return }
+        printLine("tern kill $(tern leader)                 # kill the leading master")
+        printLine("kubectl create configmap still-here      # the cluster goes on")
+    }
+
+    private func printUsageHints(_ layout: Layout) {
         printLine("")
         printLine(". .tern/env                              # kubectl and tern on PATH, the cluster in KUBECONFIG")
         printLine("kubectl get nodes -o wide")
         printLine("kubectl create deployment web --image=tern.local/web:1 --replicas=6")
+        guard layout.masters.count >= 3 else { return }
         printLine("kubectl get pods -o wide -w              # in another terminal, while you")
         printLine("tern kill $(tern leader)                 # kill the leading master: the cluster goes on")
     }
@@ -125,8 +188,9 @@ struct DownCommand: ParsableCommand {
     @Flag(help: "Delete its data and files too, as `make down` does.") var remove = false
 
     func run() throws {
-        try requireRoot("to stop hosts")
         let cluster = Cluster(layout: try Layout.current())
+        // Root may end anybody's cluster.
+        if geteuid() != 0, Files.exists(cluster.layout.root) { try cluster.layout.requireRights("to stop hosts") }
         if remove { try cluster.remove() } else { try cluster.down() }
     }
 }

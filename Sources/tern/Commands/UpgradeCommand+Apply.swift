@@ -60,7 +60,7 @@ extension UpgradeCommand {
             var lacking: Set<String> = []
             for step in plan.steps {
                 guard let installed = try await machines.facts(of: step, withInstalled: true)?["installed"]?.string,
-                    installed != wanted
+                    installed != wanted, !installed.hasPrefix("\(wanted) [")
                 else { continue }
                 lacking.insert("\n  \(step.name) (\(step.host)) has \(installed)")
             }

@@ -134,7 +134,6 @@ struct UpgradeCommand: ParsableCommand {
                     home: .services, identity: identity, connection: connection, backups: folder,
                     backupCommand: "tern backup \(folder)")
             }
-            try requireRoot("to read the cluster's identity")
             let layout = try Layout.current()
             try layout.enterNetwork()
             let folder = backups ?? "\(layout.root)/backups"
@@ -148,8 +147,8 @@ struct UpgradeCommand: ParsableCommand {
             return Cluster(
                 home: .developmentCluster, identity: layout.pki, connection: try layout.connectToMasters(),
                 backups: folder,
-                backupCommand:
-                    "\(enterCommand) -- \(executablePath()) backup \(folder) --data-dir \(layout.root) "
+                backupCommand: (layout.isOnLoopback ? "" : "\(enterCommand) -- ")
+                    + "\(executablePath()) backup \(folder) --data-dir \(layout.root) "
                     + "--endpoint https://\(firstMaster.address.bracketed):\(layout.etcdPort)")
         }
 

@@ -379,7 +379,7 @@ struct GatewayCommand: AsyncParsableCommand {
         ProcessMemory.startPeriodicTrimming(freeBytesMin: 0)
         let exceptions = getenv("TERN_EGRESS_ALLOW").map { String(cString: $0) } ?? ""
         try await GatewayServer(
-            layout: Layout(baseDirectory: clone), port: port, egressExceptions: exceptions,
+            layout: try Layout(baseDirectory: clone), port: port, egressExceptions: exceptions,
             logger: try log.logger("tern.gateway")
         ).run()
     }

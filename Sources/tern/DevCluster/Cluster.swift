@@ -1,7 +1,9 @@
 // Starts and stops the development cluster as a whole. Every step is idempotent: running parts are left alone, and dead
-// parts are started again. The cluster's "hosts" are sets of Linux namespaces on this machine (see `HostProcess`).
+// parts are started again. The cluster's "hosts" are sets of Linux namespaces, or processes on loopback (see
+// `HostProcess`).
 import API
 import Glibc
+import LocalHosts
 import Master
 import NetPKI
 import Worker
@@ -32,6 +34,7 @@ struct Cluster {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
         }
+        try Files.write(layout.shape.text, to: layout.shapeFile, isDurable: true)
         // Enables the seccomp default and the PID limit, but only for a new cluster on a kernel with seccomp. An
         // existing cluster keeps its settings.
         // The port file exists once the cluster has been created.
@@ -40,7 +43,7 @@ struct Cluster {
         }
         report("Identity")
         let identity = try ClusterIdentity(directory: layout.pki)
-        report("Network: a switch and \(layout.hosts.count) hosts")
+        if !layout.isOnLoopback { report("Network: a switch and \(layout.hosts.count) hosts") }
         try Switch(layout: layout).up()
         let port = try Gateway(layout: layout, binary: binary).ensureRunning()
         report("Gateway on 127.0.0.1:\(port)")
@@ -86,7 +89,7 @@ struct Cluster {
         }
         try Files.makeDirectory(layout.root, mode: 0o755)
         try Files.write("\(requested.text)\n", to: layout.familiesFile)
-        return Cluster(layout: Layout(baseDirectory: layout.baseDirectory), binary: binary)
+        return Cluster(layout: try Layout(baseDirectory: layout.baseDirectory, shape: layout.shape), binary: binary)
     }
 
     func startHost(_ host: Host) throws {
@@ -129,7 +132,25 @@ struct Cluster {
                 "--advertise-address", host.address, "--initial-cluster", layout.initialCluster,
                 "--initial-cluster-token", layout.hash, "--cloud-provider", "static", "--load-balancer-addresses",
                 layout.addresses.loadBalancers
-            ] + layout.addresses.masterFlags + podLimitFlags + workerFlags, environment: environment())
+            ] + layout.addresses.masterFlags + podLimitFlags + workerFlags + loopbackFlags(host),
+            environment: environment())
+    }
+
+    private func loopbackFlags(_ host: Host) -> [String] {
+        guard layout.isOnLoopback else { return [] }
+        return [
+            "--bind-address", host.address, "--secure-port", "\(layout.apiPort)", "--store-port", "\(layout.etcdPort)"
+        ]
+    }
+
+    /// The running hosts whose program is not this one, as after a new build.
+    var outdatedHosts: [Host] {
+        layout.hosts.filter { host in
+            guard let pid = HostProcess(layout: layout, host: host).programPid,
+                let program = Files.readLink("/proc/\(pid)/exe")
+            else { return false }
+            return program != binary
+        }
     }
 
     private func startWorker(_ host: Host) throws {
@@ -158,6 +179,7 @@ struct Cluster {
     private func environment() -> [String: String] {
         let proxy = "http://\(layout.gatewayAddress.bracketed):\(layout.proxyPort)"
         var variables = ["TERN_EGRESS_PROXY": proxy, "TERN_EGRESS_DIRECT": layout.addresses.noProxy]
+        if layout.isOnLoopback { variables = [:] }
         for word in (getenv("TERN_HOST_VARIABLES").map { String(cString: $0) } ?? "").split(separator: " ") {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }

@@ -1,10 +1,11 @@
 // The gateway is the only process of the development cluster that runs in the machine's own network namespace. It
 // balances 127.0.0.1:<port> over the masters, and gives the hosts an HTTP proxy for image pulls and a DNS server. It
 // has sockets in two network namespaces: its own, and the switch's, which separate threads enter with `setns`. The
-// machine's routes and firewall are not changed.
+// machine's routes and firewall are not changed. For a cluster on loopback it only balances.
 import CLinux
 import DNSServer
 import Glibc
+import LocalHosts
 import Logging
 import NIOCore
 import NIOPosix
@@ -19,25 +20,23 @@ struct Gateway {
     /// How many ports are tried, from `firstPort` on.
     private static let portCount = 200
     static let name = "gateway"
-    private static let portLockFile: String = "/run/tern-gateway.lock"
+    /// Every user can open this directory, and so lock it.
+    private static let portLockPath: String = "/run"
     var layout: Layout
     var binary: String
+
+    private var process: SupervisedProgram { SupervisedProgram(pidFile: layout.pidFile(Self.name)) }
 
     /// Starts the gateway unless it is running, and returns its port.
     func ensureRunning() throws -> Int {
         if let port = runningPort { return port }
         // Until this gateway listens, another cluster's would choose the same port.
-        let lock: Int32 = open(Self.portLockFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-        guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw FileError("lock", Self.portLockFile) }
+        let lock = try Self.lockPorts()
         defer { close(lock) }
         let port = try freePort()
         try Files.write("\(port)\n", to: layout.portFile)
-        let pidFile = layout.pidFile(Self.name)
-        let pid = try Subprocess.launch(
-            ["sh", "-c", Self.supervisorScript, binary, layout.baseDirectory, "\(port)", pidFile],
-            log: layout.log(Self.name))
-        let process = TrackedProcess(pidFile: pidFile)
-        try process.record(pid)
+        try process.start(
+            [binary, "gateway", "--clone", layout.baseDirectory, "--port", "\(port)"], log: layout.log(Self.name))
         let deadline = monotonicMilliseconds() + 10_000
         while !acceptsConnections(port) {
             guard process.pid != nil, monotonicMilliseconds() < deadline else {
@@ -48,36 +47,26 @@ struct Gateway {
         return port
     }
 
-    /// A shell script that restarts the gateway whenever it ends. The gateway is killed if the shell dies. The script
-    /// first waits until the pid file contains its PID, so that an interrupted `tern up` leaves no untracked process.
-    /// `$0` is the program, `$1` the cluster's directory, `$2` the port and `$3` the pid file.
-    private static let supervisorScript = """
-        tries=0
-        until [ "$(head -n 1 "$3" 2>/dev/null)" = $$ ]; do
-          [ $((tries += 1)) -le 500 ] || exit 1
-          sleep 0.01
-        done
-        child=; stopping=
-        trap 'stopping=1; [ -n "$child" ] && kill -TERM $child' TERM
-        while [ -z "$stopping" ]; do
-          setpriv --pdeathsig KILL "$0" gateway --clone "$1" --port "$2" & child=$!
-          while kill -0 $child 2>/dev/null; do wait $child; code=$?; done
-          [ -n "$stopping" ] || { echo "the gateway ended with $code; it is started again"; sleep 0.3; }
-        done
-        """
-
-    func stop() {
-        let process = TrackedProcess(pidFile: layout.pidFile(Self.name))
-        if let pid = process.pid { kill(pid, SIGTERM) }
-        let deadline = monotonicMilliseconds() + 2000
-        while process.pid != nil && monotonicMilliseconds() < deadline { usleep(10_000) }
-        if let pid = process.pid { kill(pid, SIGKILL) }
-        unlink(layout.pidFile(Self.name))
+    /// Holds the lock until the returned descriptor is closed. The wait is limited, because any user may hold it.
+    private static func lockPorts() throws -> Int32 {
+        let lock = open(portLockPath, O_RDONLY | O_CLOEXEC)
+        guard lock >= 0 else { throw FileError("open", portLockPath) }
+        let deadline = monotonicMilliseconds() + 60_000
+        while flock(lock, LOCK_EX | LOCK_NB) != 0 {
+            guard errno == EWOULDBLOCK, monotonicMilliseconds() < deadline else {
+                defer { close(lock) }
+                throw FileError("lock", portLockPath)
+            }
+            usleep(10_000)
+        }
+        return lock
     }
+
+    func stop() { process.stop(graceSeconds: 2) }
 
     /// The gateway's port; nil if it is not running.
     var runningPort: Int? {
-        guard TrackedProcess(pidFile: layout.pidFile(Self.name)).pid != nil,
+        guard process.pid != nil,
             let text = Result(catching: { try Files.text(layout.portFile) }).success
         else { return nil }
         return Int(text.split(separator: "\n").first ?? "")
@@ -128,7 +117,7 @@ struct GatewayServer {
         let machineGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let targets = try EgressTargets(exceptions: egressExceptions)
         let namespace = layout.namespacePath(layout.switchNamespace)
-        guard let switchGroup = NamespaceGroup.make(namespace) else {
+        guard let switchGroup = layout.isOnLoopback ? machineGroup : NamespaceGroup.make(namespace) else {
             throw CommandFailure("\(namespace) cannot be entered")
         }
         let backends = layout.masters.map { Backend(host: $0.address, port: layout.apiPort) }
@@ -141,7 +130,18 @@ struct GatewayServer {
             probe: MasterProbe(probeClient).check(_:within:),
             logger: logger)
         let proxy = EgressProxy(listenGroup: switchGroup, connectGroup: machineGroup, targets: targets, logger: logger)
-        try await proxy.listen(host: layout.gatewayAddress, port: layout.proxyPort)
+        if !layout.isOnLoopback {
+            try await proxy.listen(host: layout.gatewayAddress, port: layout.proxyPort)
+            try await serveNames(on: switchGroup, forwardingOn: machineGroup)
+        }
+        _ = try await balancer.listen(host: "127.0.0.1", port: port)
+        await Signals.wait()
+        exit(0)
+    }
+
+    private func serveNames(
+        on switchGroup: MultiThreadedEventLoopGroup, forwardingOn machineGroup: MultiThreadedEventLoopGroup
+    ) async throws {
         // The DNS server only forwards to the name servers of the machine; its own zone is an empty placeholder.
         if let zone = Zone(domain: "tern.invalid") {
             let dns = DNSService(
@@ -154,8 +154,5 @@ struct GatewayServer {
             try await dns.start()
             Task { await watch.run() }
         }
-        _ = try await balancer.listen(host: "127.0.0.1", port: port)
-        await Signals.wait()
-        exit(0)
     }
 }

@@ -6,8 +6,13 @@ import Worker
 struct HostHealth {
     var layout: Layout
 
-    /// Whether the development cluster is running, judged by its network namespace.
-    static func isRunning(_ layout: Layout) -> Bool { Files.exists(layout.namespacePath(layout.switchNamespace)) }
+    /// Whether the development cluster is running, judged by its network namespace, or on loopback by its processes.
+    static func isRunning(_ layout: Layout) -> Bool {
+        guard layout.isOnLoopback else { return Files.exists(layout.namespacePath(layout.switchNamespace)) }
+        return ([Gateway.name] + layout.hosts.map(\.name)).contains {
+            TrackedProcess(pidFile: layout.pidFile($0)).pid != nil
+        }
+    }
 
     func findings() throws -> [Finding] {
         // `binary` is needed only to start the gateway.
@@ -21,6 +26,7 @@ struct HostHealth {
         let process = HostProcess(layout: layout, host: host)
         guard process.pid != nil else { return Finding(subject, "it does not run", remedy: "tern start \(host.name)") }
         if process.isFrozen { return Finding(subject, "it is frozen", remedy: "tern resume \(host.name)") }
+        if layout.isOnLoopback { return Finding(subject) }
         // The host's port on the bridge has the host's name.
         let linkInfo = try Subprocess.run(["ip", "link", "show", host.name])
         // Extracts the link's flags, which stand between angle brackets: <BROADCAST,MULTICAST,UP,LOWER_UP>.

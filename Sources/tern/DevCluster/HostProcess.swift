@@ -1,8 +1,9 @@
 // The processes of one host of the development cluster. A host has its own network, PID, mount, UTS, IPC and cgroup
 // namespaces. Its pid 1 is a small shell loop that runs `tern master` or `tern worker`, restarts it, and reaps orphans.
 // The "outer process" is the `unshare` that created the namespaces; killing it ends everything on the host at once,
-// like a power cut. All files of a host are in its data directory.
+// like a power cut. All files of a host are in its data directory. On loopback a host is only that loop and its master.
 import Glibc
+import LocalHosts
 import Worker
 
 struct HostProcess {
@@ -10,6 +11,11 @@ struct HostProcess {
     var host: Host
 
     private var outerProcess: TrackedProcess { TrackedProcess(pidFile: layout.pidFile(host.name)) }
+
+    /// The whole host, in a cluster on loopback.
+    private var plain: SupervisedProgram? {
+        layout.isOnLoopback ? SupervisedProgram(pidFile: layout.pidFile(host.name)) : nil
+    }
 
     /// The PID of the outer process; nil if the host does not run.
     var pid: pid_t? { outerProcess.pid }
@@ -19,6 +25,7 @@ struct HostProcess {
 
     /// The host's pid 1 as the machine sees it.
     var initPid: pid_t? {
+        if let plain { return plain.pid }
         guard let pid, let text = Result(catching: { try Files.text("/proc/\(pid)/task/\(pid)/children") }).success
         else { return nil }
         return text.split(separator: " ").first.flatMap { pid_t($0) }
@@ -38,6 +45,13 @@ struct HostProcess {
     /// Starts the host unless it is running. Its pid 1 keeps `command` running.
     func start(_ command: [String], environment: [String: String]) throws {
         if pid != nil { return }
+        var variables = environment
+        variables["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+        if let plain {
+            try requireFreePorts()
+            variables["TERN_SUPERVISED"] = "1"
+            return try plain.start(command, environment: variables, log: layout.log(host.name))
+        }
         killLeftovers()
         let data = layout.data(host)
         for folder in ["kubelet", "pods", "containers", "cni", "plugins/bin", "pki", "run"] {
@@ -46,8 +60,6 @@ struct HostProcess {
         try Files.makeDirectory(layout.run)
         try Files.makeDirectory(layout.logs)
         makeCgroups()
-        var variables = environment
-        variables["PATH"] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         variables["TERN_HOST"] = host.name
         variables["TERN_CLONE"] = layout.baseDirectory
         variables["TERN_DATA"] = data
@@ -62,6 +74,7 @@ struct HostProcess {
 
     /// Kills the host at once, like a power cut. Its disk keeps the data that was written.
     func kill() {
+        if let plain { return plain.kill() }
         if let pid { Glibc.kill(pid, SIGKILL) }
         killLeftovers()
         unlink(layout.pidFile(host.name))
@@ -77,6 +90,7 @@ struct HostProcess {
 
     /// Whether `tern pause` has frozen the host. Checks the files of both cgroup v2 and v1.
     var isFrozen: Bool {
+        if let plain { return plain.isFrozen }
         let cgroupRoot = "/sys/fs/cgroup"
         let files = [
             "\(cgroupRoot)/\(layout.cgroup(host))/cgroup.freeze",
@@ -90,6 +104,8 @@ struct HostProcess {
 
     /// Freezes or thaws every process of the host.
     func setFrozen(_ frozen: Bool) throws {
+        if frozen && pid == nil { throw CommandFailure("\(host.name) does not run") }
+        if let plain { return plain.setFrozen(frozen) }
         if Files.exists("/sys/fs/cgroup/cgroup.controllers") {
             try Files.set("/sys/fs/cgroup/\(layout.cgroup(host))/cgroup.freeze", frozen ? "1" : "0")
         } else {
@@ -105,6 +121,13 @@ struct HostProcess {
     }
 
     // MARK: - Private
+
+    private func requireFreePorts() throws {
+        for port in layout.shape.ports {
+            guard let holder = try PortHolder(host: host.address, port: port) else { continue }
+            throw CommandFailure("\(host.name) cannot start, because \(holder.trouble): \(holder.remedy)")
+        }
+    }
 
     /// The host's cgroup directories: one with cgroup v2, and one per controller with v1.
     private var cgroupFolders: [String] {

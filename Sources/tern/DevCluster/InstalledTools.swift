@@ -14,8 +14,10 @@ struct InstalledTools {
         let packages = "\(scriptDirectory)/packages.sh"
         guard Files.exists(packages) else { return }
         report("Cluster in \(layout.baseDirectory)")
-        for line in try Subprocess.run(["sh", packages], timeoutSeconds: 1800).split(separator: "\n") {
-            report(String(line))
+        if !layout.isOnLoopback {
+            for line in try Subprocess.run(["sh", packages], timeoutSeconds: 1800).split(separator: "\n") {
+                report(String(line))
+            }
         }
         try Files.makeDirectory(binDirectory)
         if Subprocess.find("kubectl") == nil, !Files.exists("\(binDirectory)/kubectl") { report("Fetching kubectl") }

@@ -4,6 +4,7 @@
 import API
 import Crypto
 import Glibc
+import LocalHosts
 import Worker
 
 /// One host of the development cluster.
@@ -24,16 +25,57 @@ struct Layout {
     var hash: String
     var hosts: [Host]
     let addresses: ClusterAddresses
+    let shape: ClusterShape
 
-    init(baseDirectory: String, masters: Int = 3, workers: Int = 2) {
+    /// Without `shape`, the layout has the one that the cluster's directory records.
+    init(baseDirectory: String, shape: ClusterShape? = nil) throws {
         self.baseDirectory = baseDirectory
         let addresses = ClusterAddresses.saved(in: Self.familiesFile(baseDirectory))
         self.addresses = addresses
-        let digest = SHA256.hash(data: Array(baseDirectory.utf8))
+        let shape = try shape ?? Self.savedShape(baseDirectory)
+        self.shape = shape
+        let digest = Array(SHA256.hash(data: Array(baseDirectory.utf8)))
         hash = digest.prefix(3).map { byte in (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
-        hosts =
-            (1...masters).map { Host(name: "m\($0)", role: .master, addresses: addresses.hostAddresses(10 + $0)) }
-            + (1...workers).map { Host(name: "w\($0)", role: .worker, addresses: addresses.hostAddresses(20 + $0)) }
+        // On loopback each cluster has a network of its own, so that all of them can use the same ports.
+        let loopback = "127.\(1 + digest[0] % 254).\(digest[1])"
+        func host(_ role: Host.Role, _ number: Int) -> Host {
+            let last = (role == .master ? 10 : 20) + number
+            return Host(
+                name: "\(role.rawValue.prefix(1))\(number)", role: role,
+                addresses: shape.hosting == .loopback ? ["\(loopback).\(last)"] : addresses.hostAddresses(last))
+        }
+        hosts = (0..<shape.masters).map { host(.master, $0 + 1) } + (0..<shape.workers).map { host(.worker, $0 + 1) }
+    }
+
+    private static func shapeFile(_ baseDirectory: String) -> String { "\(baseDirectory)/.tern/shape" }
+    var shapeFile: String { Self.shapeFile(baseDirectory) }
+
+    private static func savedShape(_ baseDirectory: String) throws -> ClusterShape {
+        let file = shapeFile(baseDirectory)
+        guard Files.exists(file) else { return ClusterShape() }
+        guard let shape = ClusterShape(text: try Files.text(file)) else { throw FileError("parse", file, EINVAL) }
+        return shape
+    }
+
+    var isOnLoopback: Bool { shape.hosting == .loopback }
+
+    /// Throws unless this user may act on the cluster. On loopback that is only its owner: processes and files that
+    /// root added would be out of the owner's reach.
+    func requireRights(_ reason: String) throws {
+        guard Files.exists(root) else {
+            throw CommandFailure("the cluster does not run here: 'make up' or 'tern up' starts it")
+        }
+        guard isOnLoopback else { return try requireRoot(reason) }
+        guard let owner = Files.status(shapeFile)?.user, owner != geteuid() else { return }
+        throw CommandFailure("this cluster belongs to the user with the ID \(owner): run this as that user")
+    }
+
+    /// Throws on loopback. `action` begins the message.
+    func requireNamespaces(_ action: String, instead: String? = nil) throws {
+        guard isOnLoopback else { return }
+        throw CommandFailure(
+            "\(action) needs a cluster that root has started with namespaces, and this one runs on loopback"
+                + (instead.map { "; \($0)" } ?? ""))
     }
 
     var masters: [Host] { hosts.filter { $0.role == .master } }
@@ -65,9 +107,9 @@ struct Layout {
     let legacyLoadBalancerRanges = [
         "10.89.0.100/30", "10.89.0.104/29", "10.89.0.112/28", "10.89.0.128/26", "10.89.0.192/29"
     ]
-    let apiPort = 6443
-    let peerPort = 2380
-    let etcdPort = 2379
+    var apiPort: Int { shape.apiPort }
+    var peerPort: Int { shape.peerPort }
+    var etcdPort: Int { shape.storePort }
     let proxyPort = 3128
 
     /// The directory with all of the cluster's files.
@@ -101,12 +143,12 @@ struct Layout {
         var folder = currentDirectory()
         while !folder.isEmpty {
             if Files.exists("\(folder)/.tern") || Files.exists("\(folder)/Package.swift") {
-                return Layout(baseDirectory: folder)
+                return try Layout(baseDirectory: folder)
             }
             folder = String(folder[..<(folder.lastIndex(of: "/") ?? folder.startIndex)])
         }
         if let baseDirectory = directory(ofKubeconfig: getenv("KUBECONFIG").map { String(cString: $0) } ?? "") {
-            return Layout(baseDirectory: baseDirectory)
+            return try Layout(baseDirectory: baseDirectory)
         }
         throw CommandFailure(
             "no development cluster here: run this where 'tern up' or 'make up' was run, or after '. .tern/env'")
@@ -114,30 +156,27 @@ struct Layout {
 
     /// The cluster that `tern up` starts: the current one, otherwise a new one in the current directory.
     static func forUp() throws -> Layout {
-        let layout = try currentOrNew()
-        // Refuses characters that would break the options of overlay mounts, or a string in containerd's configuration.
-        if let character = layout.baseDirectory.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) })
-        {
-            throw CommandFailure(
-                "the cluster cannot stand in \(layout.baseDirectory): containerd cannot use a path that contains "
-                    + "\(Go.quote(String(character))); rename the directory or use another one")
-        }
-        return layout
+        do { return try current() } catch is CommandFailure { return try Layout(baseDirectory: currentDirectory()) }
     }
 
-    private static func currentOrNew() throws -> Layout {
-        do { return try current() } catch is CommandFailure {
-            let folder = currentDirectory()
-            if let reason = reasonUnusable(folder) {
-                throw CommandFailure("the cluster cannot stand in \(folder): \(reason)")
-            }
-            return Layout(baseDirectory: folder)
+    /// Throws if the cluster cannot have its files in its directory.
+    func requireUsableDirectory() throws {
+        let isNew = !Files.exists(root) && !Files.exists("\(baseDirectory)/Package.swift")
+        if isNew, let reason = reasonUnusable(baseDirectory) {
+            throw CommandFailure("the cluster cannot stand in \(baseDirectory): \(reason)")
+        }
+        // Refuses characters that would break the options of overlay mounts, or a string in containerd's configuration.
+        if let character = baseDirectory.unicodeScalars.first(where: { ",:\\\"\n".unicodeScalars.contains($0) }) {
+            throw CommandFailure(
+                "the cluster cannot stand in \(baseDirectory): containerd cannot use a path that contains "
+                    + "\(Go.quote(String(character))); rename the directory or use another one")
         }
     }
 
     /// Why a cluster's files cannot be in this directory; nil when they can.
-    static func reasonUnusable(_ folder: String) -> String? {
+    private func reasonUnusable(_ folder: String) -> String? {
         if !folder.hasPrefix("/") || folder == "/" { return "use a directory of your own" }
+        if isOnLoopback { return nil }
         // Each host has its own version of these directories, which would hide the cluster's files.
         let hidden = ["/etc", "/run", "/var/run", "/var/lib", "/var/log", "/proc", "/sys", "/dev"]
         guard let hiddenParent = hidden.first(where: { folder == $0 || folder.hasPrefix($0 + "/") }) else { return nil }

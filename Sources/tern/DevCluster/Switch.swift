@@ -1,6 +1,6 @@
 // The network of the development cluster: a bridge (the "switch") in a network namespace of its own, and a veth pair to
 // each host's namespace. Nothing is created in the root namespace. Every step is idempotent and checks only its own
-// result, so an interrupted setup can be repeated.
+// result, so an interrupted setup can be repeated. A cluster on loopback has no switch.
 import Glibc
 import Worker
 
@@ -8,6 +8,7 @@ struct Switch {
     var layout: Layout
 
     func up() throws {
+        if layout.isOnLoopback { return }
         try addNamespace(layout.switchNamespace)
         let name = layout.switchNamespace
         if !linkExists("br0", in: name) {
@@ -27,6 +28,8 @@ struct Switch {
 
     /// Sets the host's port on the bridge down or up, like pulling or plugging in a cable.
     func setPort(_ host: Host, up: Bool) throws {
+        if up && layout.isOnLoopback { return }
+        try layout.requireNamespaces("cutting a host off", instead: "'tern pause \(host.name)' silences it")
         try ip(layout.switchNamespace, ["link", "set", host.name, up ? "up" : "down"])
     }
 

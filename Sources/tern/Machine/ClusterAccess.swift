@@ -53,8 +53,7 @@ struct ClusterAccess: ParsableArguments {
     }
 
     private func openLocalCluster() throws -> Connection {
-        try requireRoot("to read the cluster's identity")
-        guard let layout = try Layout.current(unlessInstalled: .master) else {
+        guard let layout = try Layout.administered() else {
             guard let master = try InstalledMaster.current() else { throw CommandFailure("this machine has no master") }
             return try master.open()
         }

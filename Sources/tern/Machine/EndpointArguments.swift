@@ -35,7 +35,7 @@ struct EndpointArguments: ParsableArguments {
     func channel() throws -> GRPCChannel {
         let master = endpoint == nil ? try InstalledMaster.current() : nil
         let endpoint =
-            endpoint ?? master.map { "https://\($0.address):\(InstalledMaster.storePort)" } ?? "http://127.0.0.1:2379"
+            endpoint ?? master.map { "https://\($0.address):\($0.storePort)" } ?? "http://127.0.0.1:2379"
         let pkiDir = pkiDir ?? master?.identity
         guard let url = EtcdURL(endpoint.contains("://") ? endpoint : "http://" + endpoint) else {
             throw ValidationError("--endpoint is malformed: \(endpoint)")

@@ -7,7 +7,7 @@ import Worker
 
 struct InstalledMaster {
     /// The port on which a master serves etcd's client API.
-    static let storePort = 2379
+    var storePort: Int
     /// The master's address as it is written before a port: in brackets if it is IPv6.
     var address: String
     /// The port of the API server.
@@ -25,8 +25,11 @@ struct InstalledMaster {
     init(_ settings: ServiceFlags) {
         address = (settings["--advertise-address"] ?? "127.0.0.1").bracketed
         port = settings["--secure-port"] ?? "6443"
+        storePort = Self.storePort(settings)
         identity = settings["--pki-dir"] ?? "\(settings["--data-dir"] ?? MachineServices.defaultDataDirectory)/pki"
     }
+
+    static func storePort(_ settings: ServiceFlags?) -> Int { Int(settings?["--store-port"] ?? "") ?? 2379 }
 
     /// The address without brackets.
     var host: String { address.filter { !"[]".contains($0) } }
@@ -47,6 +50,13 @@ extension Layout {
             guard isInstalled else { throw error }
             return nil
         }
+    }
+
+    /// As `current(unlessInstalled: .master)`, for a command that reads the cluster's keys: throws unless this user may.
+    static func administered() throws -> Layout? {
+        let (layout, reason) = (try current(unlessInstalled: .master), "to read the cluster's identity")
+        if let layout { try layout.requireRights(reason) } else { try requireRoot(reason) }
+        return layout
     }
 }
 

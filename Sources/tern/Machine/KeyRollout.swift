@@ -37,8 +37,7 @@ struct KeyRollout {
             (directory, connection) = (pkiDirectory, try cluster.open())
             return
         }
-        try requireRoot("to read the cluster's identity")
-        if let layout = try Layout.current(unlessInstalled: .master) {
+        if let layout = try Layout.administered() {
             try layout.enterNetwork()
             (directory, connection) = (layout.pki, try layout.connectToMasters())
         } else if let master = try InstalledMaster.current() {

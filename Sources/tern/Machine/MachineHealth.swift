@@ -1,6 +1,7 @@
 // The checks of `tern doctor` on this machine itself: services, ports, settings and network. They change nothing.
 import API
 import Glibc
+import LocalHosts
 import NetPKI
 import Operations
 import Worker

@@ -2,6 +2,7 @@
 // runs.
 import ArgumentParser
 import Glibc
+import LocalHosts
 import Operations
 import Worker
 

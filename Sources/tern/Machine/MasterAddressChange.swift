@@ -20,6 +20,7 @@ struct MasterAddressChange {
     private let address: String
     /// The directory with the cluster's CAs and keys.
     private let identity: String
+    private let storePort: Int
 
     /// Returns nil if the cluster already knows this master by its configured address, or does not know it yet. Masters
     /// with a separate peer network (`--initial-cluster`) keep their peer address.
@@ -33,6 +34,7 @@ struct MasterAddressChange {
         self.ownMember = ownMember
         self.address = address
         self.identity = identity
+        storePort = InstalledMaster.storePort(settings)
         others = members.filter { $0.id != ownMember.id }
     }
 
@@ -47,7 +49,7 @@ struct MasterAddressChange {
         repeat {
             for host in others.map(\.host) + [address] {
                 let endpoint = EndpointArguments(
-                    master: "https://\(host.bracketed):\(InstalledMaster.storePort)", identity: identity)
+                    master: "https://\(host.bracketed):\(storePort)", identity: identity)
                 do {
                     _ = try await endpoint.call("Cluster/MemberUpdate", request.bytes)
                     return printLine("The master \(ownMember.name) is at \(address) now. It was at \(ownMember.host).")

@@ -167,6 +167,7 @@ package struct MasterConfiguration: Sendable {
         default: (settings.nodePrefixV4, settings.nodePrefixV6) = ("\(nodePrefix)", "\(nodePrefixV6)")
         }
         settings.overlay = overlay
+        if etcdPort != 0 { settings.storePort = "\(etcdPort)" }
         settings.networkPolicy = "\(enforcesNetworkPolicies)"
         settings.proxy = "\(hasProxy)"
         settings.seccompDefault = "\(hasSeccompDefault)"

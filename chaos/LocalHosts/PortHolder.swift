@@ -2,46 +2,27 @@
 import API
 import CLinux
 import Glibc
-import Master
 import NIOCore
 import Operations
-import Worker
+import System
 
-struct PortHolder {
+package struct PortHolder {
     private var port: Int
     /// The PID of the process that has the port; nil if it is unknown.
     private var process: String?
     private var program = "another program"
     /// The systemd unit of that process, if it has one.
-    private var service: String?
+    package private(set) var service: String?
 
-    /// The first program that blocks a service with these settings; nil if its ports are free or held by the service
-    /// itself.
-    static func first(_ settings: ServiceFlags) throws -> PortHolder? {
-        for (host, port) in listenAddresses(settings) where try isTaken(host, port) {
-            let holder = try PortHolder(port)
-            if holder.service != "\(MachineServices.unit(settings.role)).service" { return holder }
-        }
-        return nil
-    }
+    /// Whether this process has the port itself.
+    package var isOwn: Bool { process == "\(getpid())" }
 
-    var trouble: String { "port \(port) is taken by \(program)" + (process.map { " (process \($0))" } ?? "") }
+    package var trouble: String { "port \(port) is taken by \(program)" + (process.map { " (process \($0))" } ?? "") }
 
-    var remedy: String {
+    package var remedy: String {
         if program == "docker-proxy" { return "docker ps --filter publish=\(port), then docker stop" }
         if let service { return "systemctl disable --now \(service)" }
         return process.map { "kill \($0)" } ?? "ss -ltnp 'sport = :\(port)'"
-    }
-
-    private static func listenAddresses(_ settings: ServiceFlags) -> [(host: String, port: Int)] {
-        let anyAddress = "0.0.0.0"
-        // A worker listens on its local load balancer for the masters, and on the kubelet's port.
-        guard settings.role == .master else { return [("127.0.0.1", 6444), (anyAddress, 10250)] }
-        let host = settings["--bind-address"] ?? anyAddress
-        let members = InitialMember.parse(settings["--initial-cluster"] ?? "") ?? []
-        let peerPort = members.first { $0.name == settings["--name"] }?.port ?? 2380
-        let apiPort = Int(settings["--secure-port"] ?? "") ?? 6443
-        return [apiPort, InstalledMaster.storePort, peerPort].map { (host, $0) }
     }
 
     /// Tries to bind the port, and returns whether it is in use. Returns false for a host name, or for an address that
@@ -58,11 +39,14 @@ struct PortHolder {
         return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) } != 0 && errno == EADDRINUSE
     }
 
-    /// Finds the process that listens on `port`, by looking for the inode of its socket in `/proc/*/fd`.
-    private init(_ port: Int) throws {
+    /// Finds the process that listens on `port`, by looking for the inode of its socket in `/proc/*/fd`. Returns nil
+    /// if the port is free.
+    package init?(host: String, port: Int) throws {
+        guard try Self.isTaken(host, port) else { return nil }
         self.port = port
         let tables = try ["/proc/net/tcp", "/proc/net/tcp6"].filter(Files.exists).map { path in try Files.text(path) }
-        let sockets = Set(tables.flatMap { ListeningSockets.inodes(port: port, in: $0) }.map { "socket:[\($0)]" })
+        let inodes = tables.flatMap { ListeningSockets.inodes(port: port, blocking: IPAddress(host), in: $0) }
+        let sockets = Set(inodes.map { "socket:[\($0)]" })
         let processes = Files.names(in: "/proc").filter { $0.allSatisfy(\.isNumber) }
         process = processes.first { process in
             let folder = "/proc/\(process)/fd"
