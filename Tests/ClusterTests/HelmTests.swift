@@ -49,8 +49,6 @@ extension ClusterTests {
 
     @discardableResult
     private func helm(_ words: String...) throws -> String {
-        let result = try cluster().attempt(program: [try #require(Self.helmProgram), "--namespace=notes"] + words)
-        guard result.status == 0 else { throw TestClusterError(description: "helm \(words): \(result.output)") }
-        return result.output
+        try cluster().output(of: [try #require(Self.helmProgram), "--namespace=notes"] + words)
     }
 }

@@ -83,8 +83,6 @@ extension ClusterTests {
 
     @discardableResult
     private func postgres(_ words: String...) throws -> String {
-        let result = try cluster().attempt(program: ["kubectl", "-n", "postgres"] + words)
-        guard result.status == 0 else { throw TestClusterError(description: "kubectl \(words): \(result.output)") }
-        return result.output
+        try cluster().output(of: ["kubectl", "-n", "postgres"] + words)
     }
 }

@@ -30,7 +30,7 @@ final class TestCluster: Sendable {
         return String(found[..<slash])
     }
 
-    static var isPossible: Bool { geteuid() == 0 && TernProgram.path != nil && tools != nil }
+    static var isPossible: Bool { Abilities.canMakeHosts && TernProgram.path != nil && tools != nil }
 
     /// Programs and manifests of users, for the tests.
     static var clients: String { "\(checkout)/Tests/ClusterTests/Clients" }
@@ -81,7 +81,20 @@ final class TestCluster: Sendable {
     /// kubectl, which must succeed.
     @discardableResult
     func kubectl(_ words: String...) throws -> String {
-        try Subprocess.run(inFolder(["kubectl"] + words), environment: environment)
+        try output(of: ["kubectl"] + words)
+    }
+
+    /// The standard output of a program, which must succeed. On a busy machine kubectl warns on standard error.
+    func output(of words: [String], timeoutSeconds: Int = 120) throws -> String {
+        let result = try Subprocess.runWithInput(
+            ["env", "-i"] + environment.map { "\($0)=\($1)" } + inFolder(words), input: [], variables: [:],
+            timeoutSeconds: timeoutSeconds)
+        let text = String(decoding: result.output, as: UTF8.self)
+        guard result.status == 0 else {
+            throw SubprocessError.failed(
+                command: words.joined(separator: " "), status: result.status, output: text + result.errors)
+        }
+        return text
     }
 
     /// kubectl whatever its exit status.
@@ -100,14 +113,14 @@ final class TestCluster: Sendable {
     /// A line of shell with kubectl on its PATH.
     @discardableResult
     func shell(_ line: String) throws -> String {
-        try Subprocess.run(inFolder(["sh", "-c", line]), environment: environment)
+        try output(of: ["sh", "-c", line])
     }
 
     /// An object or a list as JSON; null when it cannot be had.
     func json(_ words: String...) throws -> JSON {
-        let result = try Subprocess.attempt(
-            inFolder(["kubectl", "get"] + words + ["-o", "json"]), environment: environment)
-        return result.status == 0 ? try JSON.parse(Array(result.output.utf8)) : .null
+        do {
+            return try JSON.parse(Array(try output(of: ["kubectl", "get"] + words + ["-o", "json"]).utf8))
+        } catch SubprocessError.failed { return .null }
     }
 
     /// The name of the leader, as soon as there is one.

@@ -18,7 +18,7 @@ private func freeBytes(_ path: String) -> Int {
 }
 
 @Suite(
-    .serialized, .enabled(if: TernProgram.path != nil && geteuid() == 0, "needs the program, and root"),
+    .serialized, .enabled(if: TernProgram.path != nil && Abilities.canMakeHosts, "needs the program, and root"),
     .timeLimit(.minutes(5)))
 struct WatermarkTests {
     @Test func `a nearly full disk refuses new writes alone, and accepts them again by itself`()

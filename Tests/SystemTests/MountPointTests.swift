@@ -1,10 +1,11 @@
 // The list of mount points, from which a worker and the development cluster unmount before they delete.
 import Glibc
 import System
+import TestSupport
 import Testing
 
 struct MountPointTests {
-    @Test(.enabled(if: geteuid() == 0, "mounting needs root"))
+    @Test(.enabled(if: Abilities.canMakeHosts, "mounting needs root"))
     func `a mount is found in a folder with a space and a backslash in its name`() throws {
         var template = Array("/tmp/tern mounts\\-XXXXXX".utf8CString)
         let root = try #require(mkdtemp(&template).map { String(cString: $0) })

@@ -1,6 +1,7 @@
 // Directories of tenants: where paths lead, with and without openat2, and trees as a tenant may leave them behind.
 import Glibc
 import System
+import TestSupport
 import Testing
 
 /// Runs `body` with a new directory that has the folders `volume` and `outside`, each with a file.
@@ -116,7 +117,8 @@ struct TenantDirectoryTests {
         }
     }
 
-    @Test(.enabled(if: getuid() == 0, "needs root")) func `removal stops at a mount, whose files stay`() throws {
+    @Test(.enabled(if: Abilities.canMakeHosts, "needs root")) func `removal stops at a mount, whose files stay`() throws
+    {
         try inScratch { root, volume in
             try Files.bindMount(root + "/outside", at: root + "/volume/a/b")
             #expect(code { () throws(FileError) in try volume.remove("a") } == EBUSY)

@@ -1,6 +1,7 @@
 // A small ext4 file system in a file, whose power can be cut: writes that were not synced are lost, as on a real disk.
 // Needs root and loop devices. It must never stay mounted after a test.
 import Glibc
+import TestSupport
 import Worker
 
 package final class LoopDisk {
@@ -56,6 +57,6 @@ package final class LoopDisk {
     }
 
     package static var isPossible: Bool {
-        geteuid() == 0 && Files.exists("/dev/loop-control") && Subprocess.find("mkfs.ext4") != nil
+        Abilities.canMakeHosts && Files.exists("/dev/loop-control") && Subprocess.find("mkfs.ext4") != nil
     }
 }

@@ -3,14 +3,24 @@ import Glibc
 import Synchronization
 
 package enum FreePort {
-    private static let given = Mutex<Set<Int>>([])
-
-    /// A port without a listener that this process has not returned before, below the range from which the system takes
-    /// ports for outgoing connections.
+    /// A port without a listener that no running test process has taken, below the range from which the system takes
+    /// ports for outgoing connections, and above those of gateways.
     package static func take() -> Int {
         while true {
-            let port = Int.random(in: 12_000..<32_000)
-            if isFree(port), given.withLock({ $0.insert(port).inserted }) { return port }
+            let port = Int.random(in: 17_000..<32_000)
+            if isFree(port), reserve(port) { return port }
+        }
+    }
+
+    /// A lock on one byte for each port. The kernel releases the locks when the process ends.
+    private static let locks = open(
+        "/tmp/tern-test-ports-\(geteuid())", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    private static let given = Mutex<Set<Int>>([])
+
+    private static func reserve(_ port: Int) -> Bool {
+        precondition(locks >= 0, "the file /tmp/tern-test-ports-\(geteuid()) cannot be opened")
+        return given.withLock {
+            $0.insert(port).inserted && lseek(locks, port, SEEK_SET) == port && lockf(locks, F_TLOCK, 1) == 0
         }
     }
 

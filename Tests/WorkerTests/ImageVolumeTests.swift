@@ -7,6 +7,7 @@ import PodStorage
 import Pods
 import Synchronization
 import System
+import TestSupport
 import Testing
 
 private let container: JSON = [
@@ -55,7 +56,7 @@ struct ImageVolumeTests {
         bench.runtime.state.withLock { $0.imageFiles = [files] }
     }
 
-    @Test(.enabled(if: getuid() == 0, "needs root"))
+    @Test(.enabled(if: Abilities.canMakeHosts, "needs root"))
     func `for an older runtime the kubelet mounts the image, read-only, until the pod is gone`() async throws {
         try await ExecutorBench.with { bench in
             try offer(bench)
@@ -73,7 +74,7 @@ struct ImageVolumeTests {
         }
     }
 
-    @Test(.enabled(if: getuid() == 0, "needs root"))
+    @Test(.enabled(if: Abilities.canMakeHosts, "needs root"))
     func `a part of an image that is not there fails the container`() async throws {
         try await ExecutorBench.with { bench in
             try offer(bench)

@@ -14,7 +14,8 @@ private let socket = getenv("TERN_TEST_RUNTIME").map { String(cString: $0) }
 
 @Suite(
     .enabled(
-        if: socket != nil && getuid() == 0, "needs root and TERN_TEST_RUNTIME=unix:///path/of/a/private/containerd.sock"
+        if: socket != nil && Abilities.canMakeHosts,
+        "needs root and TERN_TEST_RUNTIME=unix:///path/of/a/private/containerd.sock"
     ), .serialized)
 struct KubeletRuntimeTests {
     private func with(_ nodeName: String, _ body: (KubeletBench) async throws -> Void) async throws {

@@ -119,7 +119,8 @@ private final class HeardBox: Sendable {
 
 @Suite(
     .enabled(
-        if: socket != nil && getuid() == 0, "needs root and TERN_TEST_RUNTIME=unix:///path/of/a/private/containerd.sock"
+        if: socket != nil && Abilities.canMakeHosts,
+        "needs root and TERN_TEST_RUNTIME=unix:///path/of/a/private/containerd.sock"
     ), .serialized,
     .timeLimit(.minutes(3)))
 struct KubeletServerTests {

@@ -6,11 +6,12 @@ import Kubelet
 import PodStorage
 import Pods
 import System
+import TestSupport
 import Testing
 
 private func mode(_ path: String) -> UInt32? { Files.status(path)?.permissions }
 
-@Suite(.enabled(if: getuid() == 0, "needs root"))
+@Suite(.enabled(if: Abilities.canMakeHosts, "needs root"))
 struct KubeletVolumeOwnerTests {
     private func prepared(
         _ bench: ExecutorBench, _ volumes: JSON, _ security: JSON = [:], container: JSON = [:]

@@ -12,7 +12,7 @@ final class PrivateRegistry: Sendable {
     @TaskLocal static var current: PrivateRegistry?
 
     static let isPossible =
-        geteuid() == 0
+        Abilities.canMakeHosts
         && ["docker-registry", "containerd", "ctr", "runc"].allSatisfy { Subprocess.find($0) != nil }
     static let user = "puller"
     static let password = "right"

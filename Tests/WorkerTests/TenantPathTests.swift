@@ -45,7 +45,7 @@ private final class Flag: Sendable {
 
 private func mode(_ path: String) -> UInt32? { Files.status(path)?.permissions }
 
-@Suite(.enabled(if: getuid() == 0, "needs root"), .timeLimit(.minutes(5)))
+@Suite(.enabled(if: Abilities.canMakeHosts, "needs root"), .timeLimit(.minutes(5)))
 struct TenantPathTests {
     private static let rounds = 3000
 
@@ -162,7 +162,7 @@ struct TenantPathTests {
 }
 
 /// Volumes of claims: who may reach them, and when they go.
-@Suite(.enabled(if: getuid() == 0, "needs root"), .timeLimit(.minutes(3)))
+@Suite(.enabled(if: Abilities.canMakeHosts, "needs root"), .timeLimit(.minutes(3)))
 struct ClaimedDirectoryTests {
     private static let volume: JSON = ["name": "data", "persistentVolumeClaim": ["claimName": "c"]]
 

@@ -6,11 +6,12 @@ import Glibc
 import Network
 import Synchronization
 import System
+import TestSupport
 import Testing
 import Worker
 
 /// A test that needs root and `ip`.
-let canMakeNamespaces = geteuid() == 0 && Subprocess.find("ip") != nil
+let canMakeNamespaces = Abilities.canMakeHosts && Subprocess.find("ip") != nil
 
 final class TestNode: Sendable {
     static let address = "10.89.77.1"
