@@ -1,5 +1,5 @@
 # The targets that people type. `make help` lists them.
-.PHONY: help up down build install deb tarball check test test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
+.PHONY: help up down build install deb tarball check test test-all test-long test-vm test-install test-compose test-upgrade test-adopt test-arm64 lint format flags sim chaos chaos-check bench fuzz twin
 .DEFAULT_GOAL := help
 SEED ?= 1
 COUNT ?= 1
@@ -21,7 +21,11 @@ PROGRAM ?= $(built)
 export TERN_BUILD := $(shell sh scripts/stamp.sh)
 # Installs missing headers. Where that fails, the compiler may still find them in another place.
 headers = { sh scripts/packages.sh compile || echo "building without these packages"; }
-# Quiet but for errors; what does not build is not run.
+# The quick build serves the daily targets, unless RELEASE=1. Packages and benchmarks always use the release build.
+kind := $(if $(filter 1,$(RELEASE)),release,quick)
+programs := .build/$(if $(filter 1,$(RELEASE)),release,debug)
+daily = @$(headers) && sh scripts/compile.sh .build/make.log $(kind) $(1)
+# The release build, quiet but for errors; what does not build is not run.
 quietly = @$(headers) && mkdir -p .build && { sh $(if $(is_cross),packaging/arm64/build.sh,scripts/build.sh release) $(1) > .build/make.log 2>&1 \
 	|| { grep -E 'error:' .build/make.log || tail -n 20 .build/make.log; exit 1; }; }
 
@@ -29,18 +33,18 @@ quietly = @$(headers) && mkdir -p .build && { sh $(if $(is_cross),packaging/arm6
 program = $(if $(filter $(built),$(PROGRAM)),$(call quietly,--product $(1)))
 run_tests = .build/release/ternPackageTests.xctest --testing-library swift-testing
 # The scripts read these from the environment, so that a filter may contain quotes.
-export FILTER REPEAT
+export FILTER REPEAT RELEASE
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
 
-up: ## build and start three masters and two workers on this machine; repeat to repair
-	@sh scripts/up.sh
+up: ## build and start three masters, and two workers if root can; repeat to repair: RELEASE=1 OPTIONS="--workers 3"
+	@sh scripts/up.sh $(OPTIONS)
 
 down: ## remove the cluster and its data; installed packages stay
 	@sh scripts/down.sh
 
-build: ## build every program; installs missing headers
+build: ## the release build of every program; installs missing headers
 	@$(headers)
 	sh scripts/build.sh release
 
@@ -57,11 +61,14 @@ tarball: ## make an archive for /usr/local in .build/package; takes ARCH too
 	$(call program,tern-store-sim)
 	@PROGRAM='$(PROGRAM)' sh packaging/tarball.sh
 
-check: ## the daily loop, without root: lint what changed, run the tests of pure code unoptimized; FILTER=regex runs any
+check: ## the daily loop, without root: lint what changed, run the tests of pure code; FILTER=regex runs any
 	@sh scripts/check.sh
 
-test: ## build everything and run every test, or those of FILTER=regex
+test: ## test every module and a fail-over, without root; or the tests of FILTER=regex
 	@sh scripts/test.sh
+
+test-all: ## every test and the lint; needs root, and installs servers and clients: RELEASE=1 FILTER=regex
+	@sh scripts/test.sh all
 
 test-long: ## all seeds of the simulations, and the tests with servers 30 times under load: REPEAT=n FILTER=regex
 	@sh scripts/test-long.sh
@@ -93,17 +100,16 @@ format: ## format the code in place
 	swift format --in-place --recursive Sources Tests chaos bench Package.swift
 
 flags: ## write docs/reference/flags.md from the help texts
-	$(call quietly,--build-tests)
-	UPDATE=1 $(run_tests) --filter 'HelpTests/.*the page of flags'
+	UPDATE=1 sh scripts/test.sh --filter 'HelpTests/.*the page of flags'
 
 sim: ## simulate the store: SEED=n COUNT=n WEATHER=name; or a whole cluster: CLUSTER=1 SEED=n COUNT=n ROUNDS=n
 ifeq ($(CLUSTER),1)
-	$(call quietly,--product tern-sim)
-	.build/release/tern-sim --seed $(SEED) --count $(COUNT) $(addprefix --rounds ,$(ROUNDS))
+	$(call daily,--product tern-sim)
+	$(programs)/tern-sim --seed $(SEED) --count $(COUNT) $(addprefix --rounds ,$(ROUNDS))
 else
-	$(call quietly,--product tern)
-	$(call quietly,--product tern-store-sim)
-	.build/release/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
+	$(call daily,--product tern)
+	$(call daily,--product tern-store-sim)
+	$(programs)/tern sim --seed $(SEED) --count $(COUNT) --weather $(WEATHER)
 endif
 
 twin: ## send the same random actions to Tern and Kubernetes, and print what differs: WHAT=node SEED=n STEPS=n OPTIONS=--help
@@ -114,13 +120,16 @@ twin: ## send the same random actions to Tern and Kubernetes, and print what dif
 chaos: ## faults of every kind while clients work, 10 minutes; needs `make up`: HOURS=n SEED=n FAULTS="kill pause@worker ..."
 	@ls /usr/lib/*/faketime/libfaketimeMT.so.1 >/dev/null 2>&1 || { echo "installing faketime, for clocks that are wrong"; \
 		apt-get install -y -q --no-install-recommends --no-remove faketime >/dev/null || true; }
-	$(call quietly,--product chaos)
-	.build/release/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
+	$(call daily,--product tern)
+	$(call daily,--product chaos)
+	$(programs)/chaos --faults $(or $(FAULTS),all) --workloads all --scale-seconds 60 --report .build/chaos.html \
 		$(if $(HOURS),--hours $(HOURS),--minutes 10) $(if $(filter file,$(origin SEED)),,--seed $(SEED))
 
-chaos-check: ## plant known mistakes in a debug build: chaos must find each
-	sh scripts/build.sh debug --product tern
-	sh scripts/build.sh debug --product chaos
+chaos-check: ## plant known mistakes in a copy of the quick build: chaos must find each
+	sh scripts/compile.sh .build/make.log quick --product chaos
+	TERN_PLANT_MISTAKES=1 sh scripts/compile.sh .build/make.log quick --product tern
+	install -D -t .build/planted .build/debug/tern .build/debug/chaos
+	sh scripts/compile.sh .build/make.log quick --product tern
 	sh chaos/check.sh
 
 bench: ## compare the store with etcd on this machine, 10 minutes: WHAT="puts failover ...", all, api, scale, objects or overload, RUNS=n KILLS=n
@@ -165,4 +174,4 @@ endif
 fuzz: ## long runs of the seeded mutators: FUZZ=n times what make test does
 	$(call quietly,--build-tests)
 	TIMES=$(FUZZ) $(run_tests) --no-parallel --filter FuzzTests
-	TIMES=$(FUZZ) sh scripts/test.sh --filter 'objects that grow'
+	TIMES=$(FUZZ) RELEASE=1 sh scripts/test.sh all --filter 'objects that grow'

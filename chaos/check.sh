@@ -1,9 +1,9 @@
 #!/bin/sh
-# Plants known mistakes in the masters of a debug build, and lets `chaos` run against each: it must find them, and it must pass
+# Plants known mistakes in the masters of a build with TERN_PLANT_MISTAKES, and lets `chaos` run against each: it must find them, and it must pass
 # a cluster without any. Each cluster stands in a folder of its own and is removed again. PROGRAMS: where tern and chaos are.
 set -eu
 cd "$(dirname "$0")/.."
-programs=$(cd "${PROGRAMS:-.build/debug}" && pwd)
+programs=$(cd "${PROGRAMS:-.build/planted}" && pwd)
 work=$(mktemp -d /tmp/tern-chaos-check-XXXXXX)
 mkdir -p "$work/scripts"
 cp Package.swift "$work"

@@ -1,23 +1,29 @@
 #!/bin/sh
-# `make check`: lints the changed files, builds the tests without optimization, and runs those of pure code. With FILTER
+# `make check`: lints the changed files, makes the quick build of the tests, and runs those of pure code. With FILTER
 # it runs the tests that match, whatever they need. It installs no server, and needs no root.
 set -eu
 cd "$(dirname "$0")/.."
 began=$(date +%s)
-# A changed commit would make SwiftPM plan the build again.
-unset TERN_BUILD
 mkdir -p .build
-sh scripts/packages.sh compile || echo "building without these packages"
-[ -e .build/debug/ternPackageTests.xctest ] || echo "the first build takes some minutes: see .build/check.log"
+sh scripts/packages.sh runner || echo "building without these packages"
 
 # A changed declaration compiles every test that imports its module again, so the other targets stay out of the build.
+TERN_TEST_TARGETS=
 [ -z "${FILTER:-}" ] || TERN_TEST_TARGETS=$(python3 scripts/test-targets.py "$FILTER")
 export TERN_TEST_TARGETS
 
 sh scripts/lint.sh changed >.build/lint.log 2>&1 &
 lint=$!
-sh scripts/build.sh debug --product ternPackageTests >.build/check.log 2>&1 \
-  || { grep -aE 'error:' .build/check.log | sort -u | grep . || tail -n 20 .build/check.log; exit 1; }
+case $TERN_TEST_TARGETS in
+  *SimulationTests*) sh scripts/compile.sh .build/check.log quick --build-tests ;;
+  *) sh scripts/compile.sh .build/check.log quick --product ternPackageTests ;;
+esac
+for target in $TERN_TEST_TARGETS; do
+  grep -rq TernProgram "Tests/$target" || continue
+  sh scripts/compile.sh .build/check.log quick --product tern
+  break
+done
+PATH=$PWD/.build/tools:$PWD/.tern/bin:$PATH:/usr/sbin:/sbin
 echo "built in $(($(date +%s) - began)) s"
 
 status=0

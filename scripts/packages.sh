@@ -3,12 +3,13 @@
 #   packages.sh           for the development cluster: the installed `tern up`
 #   packages.sh compile   for the compiler: `make build`, `make deb`, `make tarball`
 #   packages.sh build     both: `make up`
+#   packages.sh runner    for the compiler and the runner of tests: `make check`, `make test`
 #   packages.sh lint      for `make lint`
 #   packages.sh adopt     for `make test-adopt`
 #   packages.sh drivers   for `make twin WHAT=drivers`
 #   packages.sh emulate   for packages of another architecture: `make deb ARCH=arm64`
 #   packages.sh arm64     for `make test-arm64`
-#   packages.sh test      all but the last two, and the programs that tests run: `make test`
+#   packages.sh test      all but the last two, and the programs that tests run: `make test-all`
 set -eu
 fail() { echo "$*" >&2; exit 1; }
 purpose=${1:-cluster}
@@ -46,7 +47,9 @@ if is test; then
   /usr/bin/python3 -c 'import patroni, etcd, dns' 2>/dev/null || want="$want patroni python3-etcd python3-dnspython"
   /usr/bin/python3 -c 'import dbus, gi' 2>/dev/null || want="$want python3-dbus python3-gi"
 fi
-if is compile build test; then
+if is runner test; then need python3 python3; fi
+if is compile build runner test; then
+  need setpriv util-linux
   need git git; need strip binutils; need pkg-config pkg-config
   [ -e /usr/include/sqlite3.h ] || want="$want libsqlite3-dev"
   [ -e /usr/include/sodium.h ] || want="$want libsodium-dev"
@@ -59,6 +62,7 @@ command -v apt-get >/dev/null 2>&1 || fail "these packages are missing and apt-g
 sudo=
 if [ "$(id -u)" != 0 ]; then
   command -v sudo >/dev/null 2>&1 || fail "these packages are missing, and sudo is not there: install them as root: $want"
+  sudo true || fail "these packages are missing, and sudo refuses: install them as root: $want"
   sudo=sudo
 fi
 echo "Installing with apt-get: $want"
@@ -71,4 +75,4 @@ if [ ! -e /usr/sbin/policy-rc.d ]; then
   printf '#!/bin/sh\nexit 101\n' | $sudo tee $policy >/dev/null; $sudo chmod 755 $policy
 fi
 { $sudo apt-get update && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends --no-remove $want; } >"$log" 2>&1 \
-  || { tail -20 "$log" >&2; fail "apt-get failed"; }
+  || { tail -20 "$log" >&2; fail "apt-get could not install: $want"; }

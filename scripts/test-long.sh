@@ -4,6 +4,6 @@
 # `tern adopt`.
 set -eu
 cd "$(dirname "$0")/.."
-export TERN_TEST_LONG=1
-sh scripts/test.sh --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"
+export TERN_TEST_LONG=1 RELEASE=1
+sh scripts/test.sh all --lane pure --lane seeds --lane servers --repeat "${REPEAT:-30}"
 [ -n "${FILTER:-}" ] || sh Tests/Adopt/run.sh

@@ -1,8 +1,9 @@
 #!/bin/sh
-# What `make test` does beside the compiler: installs the packages and clients that tests use. With `whole` it also
+# What `make test-all` does beside the compiler: installs the packages and clients that tests use. With `whole` it also
 # lints, and fetches the system of the Debian machine.
 set -eu
 cd "$(dirname "$0")/.."
+PATH=$PWD/.build/tools:$PATH:/usr/sbin:/sbin
 sh scripts/packages.sh test
 # The real kubectl drives the clusters of Tests/ClusterTests. So do Helm and an operator in Python.
 sh scripts/kubectl.sh .build/tools >/dev/null || echo "the tests of the whole cluster will be skipped"
@@ -11,4 +12,4 @@ sh scripts/clients.sh .build/tools
 sh Tests/Twin/run.sh --help >/dev/null || echo "the twin's reference is not fetched yet"
 sh scripts/lint.sh
 # After a failure here, the machine's test tries again and reports the cause.
-[ "$(id -u)" != 0 ] || sh Tests/VM/machine.sh make debian13 || echo "Debian's system is not fetched yet"
+! sh scripts/namespaces.sh || sh Tests/VM/machine.sh make debian13 || echo "Debian's system is not fetched yet"

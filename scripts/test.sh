@@ -1,12 +1,14 @@
 #!/bin/sh
-# `make test`: one release build, and every test. While the compiler runs, it installs what the tests need, lints, and
-# fetches a Debian machine. With FILTER, or with arguments for scripts/runner, it runs only those tests.
+# `make test`: builds, and runs the tests but for those of Tests/left-out.txt. It needs no more than `make up` does.
+# `test.sh all` is `make test-all`: every test, the lint and a Debian machine. It installs what they need while the
+# compiler runs. `test.sh rest` does the same, without the tests that have just passed in `make test`.
+# With FILTER, or with further arguments for scripts/runner, only those tests run.
 set -eu
 cd "$(dirname "$0")/.."
 began=$(date +%s)
-tools=$PWD/.build/tools
-# A kubectl in the tools is there because the machine's own is too old.
-PATH=$tools:$PATH:/usr/sbin:/sbin
+. scripts/kind.sh
+level=short
+case ${1:-} in all | rest) level=$1; shift ;; esac
 [ -z "${FILTER:-}" ] || set -- "$@" --filter "$FILTER"
 whole=; [ $# != 0 ] || whole=yes
 stage() { printf '[%4d s] %s\n' $(($(date +%s) - began)) "$*"; }
@@ -31,25 +33,43 @@ trap end_running EXIT
 trap 'exit 1' INT TERM
 
 mkdir -p .build
-sh scripts/packages.sh compile
-beside test-prepare sh scripts/test-prepare.sh ${whole:+whole}
-prepare=$!
-
-stage "building: see .build/test-build.log"
-sh scripts/build.sh release --build-tests --explicit-target-dependency-import-check warn >.build/test-build.log 2>&1 \
-  || { grep -aE 'error:' .build/test-build.log | sort -u | grep . || tail -n 20 .build/test-build.log; exit 1; }
-# Parts of SwiftNIO that Tern does not use import Apple's `System` where they can, and the check takes ours for it.
-if grep -a 'imports another target' .build/test-build.log | grep -vE 'Target _?NIO\w* imports another target \(System\)'
-then echo "✘ Package.swift does not allow these imports"; exit 1; fi
-joined $prepare || { cat .build/test-prepare.log; echo "✘ the packages or the lint failed"; exit 1; }
-cat .build/test-prepare.log
-
-if [ -n "$whole" ]; then
-  rm -f .build/test-install.outcome
-  beside test-install sh scripts/test-debian.sh .build/test-install.outcome
-  set -- --beside .build/test-install.outcome
+export TERN_TEST_TARGETS=
+build() {
+  sh scripts/compile.sh .build/test-build.log $kind "$@"
+  [ $kind = release ] || awk '$2 + $3 >= 10 { printf "%s%s %d", count++ ? ", " : "CPU seconds: ", $1, $2 + $3 }
+    END { if (count) print "" }' .build/module-times
+}
+stage "making the $kind build"
+if [ "$level" = short ]; then
+  sh scripts/packages.sh runner
+  if obstacle=$(sh scripts/namespaces.sh); then sh scripts/packages.sh build
+  else stage "$obstacle, so the tests that need namespaces, mounts or pods will be skipped"; fi
+  results=.build/test
+  if [ -n "$whole" ]; then
+    TERN_TEST_TARGETS=$(basename -a Tests/*Tests | grep -vxFf Tests/left-out.txt | xargs)
+    build --product tern
+    build --product ternPackageTests
+    set -- --leave-out Tests/left-out.txt
+  else build --build-tests; fi
+else
+  # In the background, sudo could not ask for a password.
+  if [ "$(id -u)" = 0 ]; then sh scripts/packages.sh runner; else sh scripts/packages.sh test; fi
+  beside test-prepare sh scripts/test-prepare.sh ${whole:+whole}
+  prepare=$!
+  build --build-tests --explicit-target-dependency-import-check warn
+  # Parts of SwiftNIO that Tern does not use import Apple's `System` where they can, and the check takes ours for it.
+  if grep -a 'imports another target' .build/test-build.log | grep -vE 'Target _?NIO\w* imports another target \(System\)'
+  then echo "✘ Package.swift does not allow these imports"; exit 1; fi
+  joined $prepare || { cat .build/test-prepare.log; echo "✘ the packages or the lint failed"; exit 1; }
+  cat .build/test-prepare.log
+  results=.build/test-all
+  [ -z "$whole" ] || set -- --debian-machine
+  [ "$level" = all ] || set -- "$@" --after .build/test
+  case ${CI:-} in '' | 0 | false) ;; *) set -- "$@" --expected-skips Tests/expected-skips.txt ;; esac
 fi
 
 stage "testing"
-rm -rf .build/release/tern-cluster-test-logs-*
-python3 scripts/runner .build/release/ternPackageTests.xctest .build/test --began "$began" "$@"
+rm -rf "$programs"/tern-cluster-test-logs-*
+# A kubectl in these folders is there because the machine's own is too old.
+PATH=$PWD/.build/tools:$PWD/.tern/bin:$PATH:/usr/sbin:/sbin PROGRAM=$programs/tern \
+  python3 scripts/runner $programs/ternPackageTests.xctest $results --began "$began" "$@"

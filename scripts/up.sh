@@ -9,28 +9,33 @@ fail() { echo "make up: $*" >&2; exit 1; }
 command -v swift >/dev/null 2>&1 || fail "swift is not on PATH; Swift 6.2 or later is needed (https://www.swift.org/install/linux/)"
 version=$(swift --version 2>/dev/null | sed -n 's/.*Swift version \([0-9][0-9.]*\).*/\1/p' | head -1)
 case $version in 6.[2-9]*|6.[1-9][0-9]*|[7-9].*) ;; *) fail "Swift 6.2 or later is needed; found $version" ;; esac
-built=no; [ -x .build/release/tern ] && built=yes
-if [ $built = no ]; then
-  stage "Swift $version found. The first build takes 20 to 30 minutes on 2 cores and 2 GB of disk; later ones seconds."
-else stage "Swift $version found."; fi
+. scripts/kind.sh
 
-sudo=
-if [ "$(id -u)" != 0 ]; then
-  command -v sudo >/dev/null 2>&1 || fail "root is needed for network namespaces, and sudo is not there: run this as root"
-  sudo=sudo
+# A cluster on loopback belongs to the user who started it. Any other one gets root where root can make its hosts.
+sudo='' needs=compile
+if grep -qs ^loopback .tern/shape || echo " $* " | grep -q ' --loopback '; then
+  stage "The masters will run on loopback."
+elif obstacle=$(sh scripts/namespaces.sh); then
+  needs=build
+elif [ "$(id -u)" != 0 ] && command -v sudo >/dev/null 2>&1 && sudo sh scripts/namespaces.sh; then
+  sudo=sudo needs=build
+elif [ -e .tern/port ]; then
+  fail "the hosts of the cluster in .tern are namespaces, which need root, but $obstacle"
+else
+  stage "Namespaces cannot be made, because $obstacle. The masters will run on loopback, without workers: containers need root."
 fi
 
-sh scripts/packages.sh build || fail "the cluster needs these packages"
+sh scripts/packages.sh $needs || fail "nothing was built, because these packages are missing"
 
 mkdir -p .tern/log .tern/bin
 command -v kubectl >/dev/null 2>&1 || [ -x .tern/bin/kubectl ] || stage "Fetching kubectl"
 sh scripts/kubectl.sh .tern/bin >/dev/null || stage "Going on without kubectl: install 1.31 or later yourself"
 
-stage "Building"
-build() { sh scripts/build.sh release --product "$1"; }
-if ! { build tern && build tern-store-sim; } >.tern/log/build.log 2>&1; then
-  grep -E 'error:' .tern/log/build.log | sort -u | head -20 >&2
-  fail "the build failed; the whole output is in .tern/log/build.log"
+stage "Making the $kind build with Swift $version"
+if [ ! -x $programs/tern ]; then
+  minutes="about 10"; [ $kind = quick ] || minutes="20 to 30"
+  stage "The first one compiles some 65 modules, in $minutes minutes on 2 cores, and takes 2 GB of disk."
 fi
+sh scripts/compile.sh .tern/log/build.log $kind --product tern
 stage "Built"
-exec $sudo .build/release/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"}
+exec $sudo $programs/tern up ${TERN_IP_FAMILIES:+--ip-families "$TERN_IP_FAMILIES"} "$@"

@@ -22,4 +22,4 @@ if [ ! -x "$old" ]; then
   mv "$old.new" "$old"
   rm -rf "$work/source"
 fi
-TERN_RELEASED=$old exec sh scripts/test.sh --filter UpgradeTests
+TERN_RELEASED=$old exec sh scripts/test.sh all --filter UpgradeTests

@@ -1,7 +1,6 @@
 """Runs the tests of a built bundle in lanes, and prints one summary. `make check`, `test` and `test-long` call it."""
 
 import argparse
-import os
 import re
 import shutil
 import sys
@@ -10,14 +9,14 @@ from pathlib import Path
 
 import catalogue
 import lanes
+import omissions
 import summary
 from catalogue import Group, Need
 from lanes import Job
-from verdicts import Outcome, Verdict, verdicts
+from verdicts import Outcome, verdicts
 
-EXPECTED_SKIPS = Path("Tests/expected-skips.txt")
-# How long the Debian machine may take after the last lane has ended.
-DEBIAN_SECONDS_MAX = 1200
+# The file among the results with the titles of the tests that have passed.
+PASSED = "passed.txt"
 
 
 def pattern(text: str) -> re.Pattern[str]:
@@ -35,39 +34,36 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--skip", type=pattern, action="append", default=[], help="the same, to leave tests out")
     parser.add_argument("--lane", type=Need, action="append", help="run only these lanes")
     parser.add_argument("--repeat", type=int, default=1, help="how often the lane `servers` runs")
-    parser.add_argument("--beside", type=Path, help="the outcome of the Debian machine, which runs beside the lanes")
+    parser.add_argument("--leave-out", type=Path, help="a file that names tests to leave out, with the reasons")
+    parser.add_argument("--after", type=Path, help="the results of an earlier run, whose passed tests are left out")
+    parser.add_argument("--expected-skips", type=Path, help="a file with the only tests that may be skipped")
+    parser.add_argument("--debian-machine", action="store_true", help="also try the package on a Debian machine")
     parser.add_argument("--began", type=int, help="the Unix time at which the build began")
     return parser.parse_args()
 
 
-def chosen(groups: list[Group], options: argparse.Namespace) -> list[Group]:
+def chosen(groups: list[Group], unwanted: set[str], options: argparse.Namespace) -> list[Group]:
     def matches(test: catalogue.Test, patterns: list[re.Pattern[str]]) -> bool:
         return any(each.search(test.id) or each.search(test.title) for each in patterns)
 
     def is_wanted(test: catalogue.Test) -> bool:
+        if test.title in unwanted:
+            return False
         return (not options.filter or matches(test, options.filter)) and not matches(test, options.skip)
 
     found = [Group(group.need, [test for test in group.tests if is_wanted(test)]) for group in groups]
     return [group for group in found if group.tests and (not options.lane or group.need in options.lane)]
 
 
-def debian_machine(path: Path) -> Verdict:
-    """Waits for the line `OUTCOME SECONDS REASON` that scripts/test-debian.sh writes when it ends."""
-    title = "the package on a Debian machine"
-    deadline = time.monotonic() + DEBIAN_SECONDS_MAX
-    while not path.exists():
-        if time.monotonic() > deadline:
-            return Verdict(title, Outcome.FAILED, ["did not end: see .build/test-install.log"])
-        time.sleep(1)
-    outcome, seconds, reason = path.read_text(encoding="utf-8", errors="replace").split(" ", 2)
-    return Verdict(title, Outcome(outcome), [reason.strip()], float(seconds))
-
-
 def main() -> int:
     options = arguments()
     began = time.monotonic()
     every_test = catalogue.listed(options.bundle)
-    groups = chosen(catalogue.groups(every_test), options)
+    left_out = omissions.left_out(options.leave_out, every_test) if options.leave_out else {}
+    unwanted = set(left_out)
+    if options.after:
+        unwanted.update((options.after / PASSED).read_text(encoding="utf-8").splitlines())
+    groups = chosen(catalogue.groups(every_test), unwanted, options)
     if not groups:
         print("no test matches", file=sys.stderr)
         return 1
@@ -75,20 +71,25 @@ def main() -> int:
         shutil.rmtree(options.results)
     options.results.mkdir(parents=True)
     jobs = lanes.jobs_of(groups, options.results, options.repeat)
+    if options.debian_machine:
+        jobs.append(Job(Need.DEBIAN, [], options.results / "debian"))
 
     def report(job: Job) -> None:
         if options.filter and options.repeat == 1:
             print(job.log.read_text(encoding="utf-8", errors="replace"), end="")
-        print(f"[{job.ended - began:4.0f} s] {job.log}: {summary.counts(verdicts(job))}", flush=True)
+        times = f"{job.ended - job.began:.0f} s, CPU {job.cpu_seconds:.0f} s"
+        print(f"[{job.ended - began:4.0f} s] {job.log}: {summary.counts(verdicts(job))} ({times})", flush=True)
 
     lanes.run(jobs, options.bundle, every_test, report)
     found = [verdict for job in jobs for verdict in verdicts(job)]
-    if options.beside:
-        found.append(debian_machine(options.beside))
-    if os.environ.get("CI", "") not in ("", "0", "false"):
-        found = summary.with_unexpected_skips_failed(found, summary.expected_skips(EXPECTED_SKIPS))
+    passed = {verdict.title for verdict in found} - {each.title for each in found if each.outcome is not Outcome.PASSED}
+    (options.results / PASSED).write_text("\n".join(sorted(passed)), encoding="utf-8")
+    if options.expected_skips:
+        found = summary.with_unexpected_skips_failed(found, summary.expected_skips(options.expected_skips))
     lines = [] if options.filter or options.lane == [Need.PURE] else summary.slowest(found)
     ends = {job.need.value: job.ended - began for job in sorted(jobs, key=lambda job: job.ended)}
+    if left_out:
+        lines += omissions.report(left_out, options.results / "left-out.txt")
     lines += [*summary.skipped(found), *summary.failed(found), ""]
     lines.append("lanes: " + ", ".join(f"{lane} {seconds:.0f} s" for lane, seconds in ends.items()))
     if options.began:

@@ -19,6 +19,7 @@ class Need(enum.Enum):
     """What a group of tests needs. Each need has a lane of its own."""
 
     CLUSTER = "cluster"  # a development cluster
+    DEBIAN = "debian"  # a machine with systemd, for the package
     MACHINE = "machine"  # mounts, cgroups, loop devices, network namespaces
     RUNTIME = "runtime"  # a private containerd
     SERVERS = "servers"  # ports of loopback

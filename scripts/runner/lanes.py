@@ -1,32 +1,38 @@
-"""Runs groups of tests. Each need has a lane; the lanes run at once, and each runs a few processes at a time."""
+"""Runs groups of tests. Each need has a lane, and all lanes draw on one budget of cores."""
 
 import os
 import re
 import subprocess
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+import budget
+from budget import Claim
 from catalogue import Group, Need, Test, bundle_command
 
 
 @dataclass(frozen=True)
 class Lane:
-    processes: int  # at a time
+    claim: Claim  # of each process
     tests_per_process: int  # a process takes further suites until it has so many tests
 
 
+# In the order in which the lanes get cores.
 LANES = {
-    Need.CLUSTER: Lane(processes=3, tests_per_process=1),
-    Need.MACHINE: Lane(processes=1, tests_per_process=100),
-    Need.RUNTIME: Lane(processes=1, tests_per_process=100),
-    Need.SERVERS: Lane(processes=10 if os.environ.get("TERN_TEST_LONG") else 3, tests_per_process=30),
-    Need.SEEDS: Lane(processes=os.cpu_count() or 1, tests_per_process=1),
-    Need.PURE: Lane(processes=os.cpu_count() or 1, tests_per_process=150),
+    Need.MACHINE: Lane(Claim(0.5, alone_in="mounts"), tests_per_process=100),
+    Need.CLUSTER: Lane(Claim(0.75), tests_per_process=1),
+    Need.DEBIAN: Lane(Claim(0.75), tests_per_process=1),
+    Need.RUNTIME: Lane(Claim(0.5, alone_in="containerd"), tests_per_process=100),
+    Need.SERVERS: Lane(Claim(0.5), tests_per_process=30),
+    Need.SEEDS: Lane(Claim(1), tests_per_process=1),
+    Need.PURE: Lane(Claim(1), tests_per_process=150),
 }
+# `make test-long` overloads the machine on purpose, so that races show.
+OVERLOAD = 3 if os.environ.get("TERN_TEST_LONG") else 1
+DEBIAN_SECONDS_MAX = 1200
 # A network with only loopback. In it, no other process can take the port of a server that a test has stopped.
 APART = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "apart"]
 
@@ -39,7 +45,9 @@ class Job:
     tests: list[Test]
     stem: Path
     status: int | None = None
+    began: float = 0.0
     ended: float = 0.0
+    cpu_seconds: float = 0.0  # without the servers that the process has detached
 
     @property
     def log(self) -> Path:
@@ -53,6 +61,11 @@ class Job:
 @cache
 def can_part() -> bool:
     return subprocess.run(["env", *APART, "true"], stderr=subprocess.DEVNULL, check=False).returncode == 0
+
+
+@cache
+def can_make_hosts() -> bool:
+    return subprocess.run(["sh", "scripts/namespaces.sh"], stdout=subprocess.DEVNULL, check=False).returncode == 0
 
 
 def jobs_of(groups: list[Group], results: Path, repeats: int = 1) -> list[Job]:
@@ -90,30 +103,32 @@ def command(job: Job, bundle: Path, every_test: list[Test]) -> list[str]:
             return ["nice", "-n", "10", *words]
         case Need.SERVERS if can_part():
             return [*APART, *words]
-        case Need.RUNTIME if os.geteuid() == 0:
+        case Need.RUNTIME if can_make_hosts():
             return ["bash", "Tests/Tools/containerd.sh", "run", *words]
+        case Need.DEBIAN:
+            return ["timeout", "--foreground", "-k", "60", str(DEBIAN_SECONDS_MAX), "sh", "scripts/test-debian.sh"]
         case _:
             return words
 
 
 def run(jobs: list[Job], bundle: Path, every_test: list[Test], on_end: Callable[[Job], None]) -> None:
-    def run_one(job: Job) -> None:
-        with job.log.open("wb") as log:
-            words = command(job, bundle, every_test)
-            job.status = subprocess.call(words, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
-        job.ended = time.monotonic()
+    """After Ctrl-C, which the running processes get too, no further one starts."""
+    cores = budget.cores() * OVERLOAD
+    waiting = sorted(jobs, key=lambda job: list(LANES).index(job.need))
+    running: dict[int, tuple[Job, subprocess.Popen[bytes]]] = {}
+    while waiting or running:
+        claims = [LANES[job.need].claim for job, _ in running.values()]
+        position = budget.next_to_start([LANES[job.need].claim for job in waiting], claims, cores)
+        if position is not None:
+            job = waiting.pop(position)
+            job.began = time.monotonic()
+            with job.log.open("wb") as log:
+                words = command(job, bundle, every_test)
+                process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
+            running[process.pid] = job, process
+            continue
+        pid, status, usage = os.wait4(-1, 0)
+        job, process = running.pop(pid)
+        job.status = process.returncode = os.waitstatus_to_exitcode(status)
+        job.ended, job.cpu_seconds = time.monotonic(), usage.ru_utime + usage.ru_stime
         on_end(job)
-
-    # Without network namespaces, tests that wait would take each other's ports: they share one process at a time.
-    single = ThreadPoolExecutor(1)
-    pools = {
-        need: ThreadPoolExecutor(lane.processes) if can_part() or need in (Need.PURE, Need.SEEDS) else single
-        for need, lane in LANES.items()
-    }
-    try:
-        for future in [pools[job.need].submit(run_one, job) for job in jobs]:
-            future.result()
-    finally:
-        # After Ctrl-C, which the running processes get too, no further one starts.
-        for pool in pools.values():
-            pool.shutdown(wait=False, cancel_futures=True)

@@ -4,8 +4,10 @@ import enum
 import re
 from dataclasses import dataclass, field
 
-from catalogue import Test, records
+from catalogue import Need, Test, records
 from lanes import Job
+
+SKIP_STATUS: int | None = 77
 
 
 class Outcome(enum.Enum):
@@ -65,8 +67,16 @@ def verdict_of(test: Test, history: History, job: Job) -> Verdict:
     return Verdict(test.title, outcome, history.issues, history.ended - history.started)
 
 
+def debian_verdict(job: Job) -> Verdict:
+    outcome = {0: Outcome.PASSED, SKIP_STATUS: Outcome.SKIPPED}.get(job.status, Outcome.FAILED)
+    end = job.log.read_text(encoding="utf-8", errors="replace").splitlines()[-10:]
+    return Verdict("the package on a Debian machine", outcome, [*end, f"see {job.log}"], job.ended - job.began)
+
+
 def verdicts(job: Job) -> list[Verdict]:
     """One for each test of the job, and one for each failure that belongs to no test."""
+    if job.need is Need.DEBIAN:
+        return [debian_verdict(job)]
     rest = histories(job)
     found = [verdict_of(test, rest.pop(test.id, History()), job) for test in job.tests]
     found += [Verdict(suite, Outcome.FAILED, history.issues) for suite, history in rest.items() if history.issues]
