@@ -31,6 +31,8 @@ struct Progress: Sendable {
     var commitSent = LogIndex.zero
     /// Whether the peer's log was damaged, so that its acknowledgements do not count.
     var hasLostItsLog = false
+    /// The peer's latest request for a recovery index.
+    var recovery: RecoveryRequest?
     /// The tick at which a heartbeat response last made the leader probe this peer or send it an empty append.
     var lastProbeTick: UInt64?
     /// The ticks since the peer was last heard from; counted only if the cluster has a witness.

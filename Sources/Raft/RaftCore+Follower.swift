@@ -19,6 +19,7 @@ extension RaftCore {
         case .installSnapshot(let metadata): handleSnapshot(metadata, from: message.from)
         default: break
         }
+        askForRecoveryIndex(after: message)
     }
 
     /// Accepts `leader` as the leader of this term and restarts the election timer. Returns false if this peer leads
@@ -81,7 +82,7 @@ extension RaftCore {
     }
 
     /// Tells the leader that the logs match up to `index`, once that is durable.
-    private mutating func acknowledge(_ index: LogIndex, to leader: PeerID) {
+    mutating func acknowledge(_ index: LogIndex, to leader: PeerID) {
         sendWhenSaved(to: leader, .appendResponse(.init(index: index, hasLostItsLog: hasLostItsLog)))
     }
 
@@ -130,13 +131,5 @@ extension RaftCore {
         guard index > commitIndex else { return }
         commitIndex = index
         endRecoveryIfCaughtUp()
-    }
-
-    /// Lets this peer vote again once it has caught up after losing entries or its disk (see `hasLostItsLog`).
-    mutating func endRecoveryIfCaughtUp() {
-        if let lostIndex = lostThroughIndex, commitIndex >= lostIndex { lostThroughIndex = nil }
-        // The leader committed an entry of its own term without counting this peer, so the log up to there includes
-        // every entry that this peer helped to commit before it lost its disk.
-        if mayHaveLostItsDisk, commitIndex > .zero, log.term(at: commitIndex) == term { mayHaveLostItsDisk = false }
     }
 }

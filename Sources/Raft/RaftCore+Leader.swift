@@ -31,7 +31,10 @@ extension RaftCore {
 
     mutating func stepLeader(_ message: Message) {
         guard isLeader else { return }
-        if case .readIndex(let context) = message.body { return beginRead(.peer(message.from, context: context)) }
+        if case .readIndex(let context) = message.body {
+            if Recovery.isRequest(context) { return handleRecoveryRequest(context, from: message.from) }
+            return beginRead(.peer(message.from, context: context))
+        }
         guard let position = leaderState.position(of: message.from) else { return }
         leaderState.progress[position].isActive = true
         leaderState.progress[position].silentTicks = 0
@@ -78,6 +81,7 @@ extension RaftCore {
             recordPromise(response, at: position)
         }
         confirmReads()
+        answerRecoveryRequests()
         guard isLeader, mayProbeAgain(at: position) else { return }
         switch leaderState.progress[position].state {
         case .probe: leaderState.progress[position].state = .probe(isSent: false)

@@ -41,7 +41,7 @@ extension RaftCore {
         guard obeysWitnessRules(target) else { throw .witnessMisplaced }
         for voter in target.voters where !configuration.isVoter(voter) {
             guard let position = leaderState.position(of: voter), leaderState.progress[position].isActive,
-                leaderState.progress[position].match > .zero,
+                leaderState.progress[position].matchForQuorum > .zero,
                 commitIndex.distance(after: leaderState.progress[position].matchForQuorum) <= settings.promotionLagMax
             else { throw .notCaughtUp(voter) }
         }

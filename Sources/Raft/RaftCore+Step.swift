@@ -35,6 +35,7 @@ extension RaftCore {
         case .preVote, .vote, .preVoteResponse, .voteResponse, .timeoutNow: stepElection(message)
         case .append, .heartbeat, .commit, .installSnapshot: stepFollower(message)
         case .appendResponse, .heartbeatResponse, .readIndex: stepLeader(message)
+        case .readIndexResponse(recovery.context, let index): takeRecoveryIndex(index, from: message.from)
         case .readIndexResponse(let context, let index): finishForwardedReads(context: context, index: index)
         }
     }

@@ -49,6 +49,8 @@ package struct RaftCore: Sendable {
     /// True from a start with an empty disk until this peer has caught up (see `Restored.mayHaveLostItsDisk`). The
     /// shell keeps the flag on disk until the entries with which the peer caught up are saved.
     package internal(set) var mayHaveLostItsDisk: Bool
+    /// The request that ends `mayHaveLostItsDisk`.
+    var recovery: Recovery
 
     /// Messages that can be sent at once.
     var outbox: [Message] = []
@@ -107,6 +109,7 @@ package struct RaftCore: Sendable {
         generator = SeededGenerator(seed: seed)
         // The shift clears the top bit, which `ReadContext` uses as a flag.
         forwardedReads = ForwardedReads(nextContext: generator.next() >> 1)
+        recovery = Recovery(nonce: forwardedReads.nextContext)
         mayHaveLostItsDisk = restored.mayHaveLostItsDisk
         lostThroughIndex = restored.lostThroughIndex.flatMap { $0 > commitIndex ? $0 : nil }
         readConfigurations(after: snapshot.index)

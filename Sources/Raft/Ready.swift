@@ -89,7 +89,7 @@ package struct Restored: Hashable, Sendable {
     /// reaches it.
     package var lostThroughIndex: LogIndex?
     /// The disk was empty, and this peer has not caught up since: it may have been a member that lost its disk. It
-    /// neither votes nor campaigns until an entry of the leader's own term is committed here. False for the first
+    /// neither votes nor campaigns until it has committed a recovery index from its leader. False for the first
     /// members of a new cluster, which could not elect a leader otherwise.
     package var mayHaveLostItsDisk: Bool
 

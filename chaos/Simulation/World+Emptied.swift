@@ -72,14 +72,10 @@ extension World {
         }
     }
 
-    /// Not while it may have voted in a later term, and not while a leader of an earlier term may not know yet that it
-    /// was deposed: a witness that forgot its term would follow that one. False: not possible now.
+    /// Also while a candidate or a deposed leader relies on what the witness forgets. False: not possible now.
     mutating func emptyWitness(_ position: Int) -> Bool {
-        let term = hosts[position].disk.hardState.term
         guard hosts[position].life == nil, let members = leader.flatMap({ hosts[$0].life?.raft.configuration }),
-            members.isVoter(hosts[position].id),
-            hosts.allSatisfy({ !members.isVoter($0.id) || $0.life?.raft.term ?? term == term }),
-            leaders.allSatisfy({ hosts[$0].life?.raft.term == term })
+            members.isVoter(hosts[position].id)
         else { return false }
         report.count(.emptiedWitnesses)
         if keepsTrace { note("the disk of the witness \(hosts[position].id) is emptied") }
