@@ -49,6 +49,24 @@ extension ReplicaLab {
     #expect(lab.deadline(at: new) == nil, "the lease has ended, since log time has reached its deadline")
 }
 
+@Test func `a lease ends on time under a leader that was elected before it applied the last write`() {
+    var lab = ReplicaLab(3)
+    let old = lab.elect()
+    lab.put("first", at: old)
+    lab.pass(10_000)
+    // The followers get the only entry that records the idle time, but not its commit.
+    _ = lab.propose(.txn(Txn(success: [.put(Key("second"), [1])])), at: old)
+    lab.act(old)
+    lab.cut = [old]
+    let new = lab.elect()
+    #expect(lab.cores[new].view.get(Key("second")) != nil)
+    lab.run(grant(2_000), at: new)
+    lab.pass(1_900)
+    #expect(lab.deadline(at: new) != nil)
+    lab.pass(1_000)
+    #expect(lab.deadline(at: new) == nil)
+}
+
 @Test func `many changes of leadership do not end a lease early`() {
     var lab = ReplicaLab(3)
     var leader = lab.elect()

@@ -23,6 +23,16 @@ struct DecodedEntry: Sendable {
         return true
     }
 
+    /// The `logTime` of an entry, without the cost of decoding its command.
+    static func logTime(of entry: Entry) -> Int64? {
+        guard entry.kind == .normal else { return nil }
+        var reader = ByteReader(entry.data)
+        do throws(DecodeError) {
+            guard try reader.byte() >= EntryFormat.oldest else { return nil }
+            return try reader.signed()
+        } catch { return nil }
+    }
+
     init(_ entry: Entry) {
         self.entry = entry
         guard entry.kind == .normal else { return }

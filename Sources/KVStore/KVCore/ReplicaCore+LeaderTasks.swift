@@ -15,7 +15,7 @@ struct LeaderTasks: Sendable {
     /// The maximum number of leases that one command expires.
     static let leasesPerExpiryMax = 1024
     /// The term that this replica leads; nil while it does not.
-    private var term: Term?
+    private(set) var term: Term?
     /// The log time at the moment when this leader began.
     private var logTimeAtTermStart: Int64 = 0
     /// The leader's own clock at that moment.
@@ -61,6 +61,18 @@ struct LeaderTasks: Sendable {
 }
 
 extension ReplicaCore {
+    /// Starts or stops counting log time if leadership has changed. A new leader counts on from the latest time in its
+    /// log. The applied state may be hours behind that, and log time would stand still until the count had caught up.
+    mutating func updateLogTimeSource() {
+        let term = raft.isLeader ? raft.term : nil
+        guard term != leaderTasks.term else { return }
+        var latest = state.logTime
+        if raft.isLeader {
+            raft.forEachEntry(after: state.appliedIndex) { latest = max(latest, DecodedEntry.logTime(of: $0) ?? 0) }
+        }
+        leaderTasks.leadershipChanged(leading: term, logTime: latest, now: now)
+    }
+
     /// Runs the tasks that are due; called on each tick. A follower only sends progress notices to its watchers and
     /// samples its revision.
     mutating func runLeaderTasks() {

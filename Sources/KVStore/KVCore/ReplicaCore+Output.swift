@@ -50,7 +50,7 @@ extension ReplicaCore {
         } else {
             leaderlessSince = nil
         }
-        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        updateLogTimeSource()
         // State hashes, versions, disk space and wrong states are reported to the leader, so all are collected anew.
         stateAgreement.forgetReports()
         versionAgreement.forget()

@@ -208,7 +208,7 @@ extension ReplicaCore {
         // The state database is far behind, and the log cannot be compacted until it has caught up.
         guard raft.logBytes <= limits.logBytesHardMax else { return .overloaded }
         // Raft may have made this replica leader since the last output. The call does nothing if the term is known.
-        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        updateLogTimeSource()
         let entry = EntryFormat.entry(
             logTime: leaderTasks.currentLogTime(state.logTime, now: now), proposal: data,
             version: max(state.clusterVersion, minimumVersion))

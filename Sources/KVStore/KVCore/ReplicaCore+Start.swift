@@ -25,7 +25,7 @@ extension ReplicaCore {
         // End and restart the leader's term in `leaderTasks`, so that log time (the replicated clock) continues from
         // the loaded state.
         leaderTasks.leadershipChanged(leading: nil, logTime: state.logTime, now: now)
-        leaderTasks.leadershipChanged(leading: raft.isLeader ? raft.term : nil, logTime: state.logTime, now: now)
+        updateLogTimeSource()
         output.notices += watchHub.reset()
         output.hasNewState = true
         output.hasNewMembers = true
