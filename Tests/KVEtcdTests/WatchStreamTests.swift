@@ -92,6 +92,22 @@ enum WatchAsk {
         throw GRPCStatus(.unknown, "the stream ended")
     }
 
+    @Test func `a watch from a negative revision is canceled as compacted, and its stream goes on`() async throws {
+        let face = try await Face()
+        let call = try await open(face)
+        for start in [-1, Int64.min] {
+            call.send(WatchAsk.create("w/", id: 7, start: start))
+            let answer = try await next(call)
+            #expect(answer.isCreated && answer.isCanceled && answer.id == -1)
+            #expect(answer.reason == "etcdserver: mvcc: required revision has been compacted")
+        }
+        call.send(WatchAsk.create("w/", id: 7))
+        let answer = try await next(call)
+        #expect(answer.isCreated && !answer.isCanceled && answer.id == 7)
+        call.cancel()
+        try await face.end()
+    }
+
     /// Several writers write without a pause while `body` runs.
     private func hammering(_ face: Face, _ body: @escaping @Sendable () async throws -> Void) async throws {
         let isOver = Flag()

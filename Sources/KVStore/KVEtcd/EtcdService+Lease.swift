@@ -41,8 +41,10 @@ extension EtcdService {
                     throw EtcdStatus.readOnly
                 }
             }
-            try await mappingErrors { () async throws(ProposeError) in try await replica.revokeLease(id) }
-            return ProtobufWriter.response(header())
+            let revision = try await mappingErrors { () async throws(ProposeError) in
+                try await replica.revokeLease(id)
+            }
+            return ProtobufWriter.response(header(revision))
         }
     }
 

@@ -16,7 +16,7 @@ extension EtcdService {
         let bytesInUse = max(status.stateBytes, Self.databaseBytesMin)
         let databaseBytes = max(diskBytes(), bytesInUse)
         call.reply(
-            ProtobufWriter.response(header(status.revision)) { writer in
+            ProtobufWriter.response(header()) { writer in
                 writer.string(2, configuration.version)
                 writer.int(3, databaseBytes)
                 writer.uint64(4, status.leader?.rawValue ?? 0)

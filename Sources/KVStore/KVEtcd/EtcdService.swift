@@ -212,12 +212,12 @@ package final class EtcdService: GRPCService {
         try await mappingErrors { () async throws(ProposeError) in try await replica.barrier() }
     }
 
-    /// A response header with `revision`, or with the store's current revision if that is nil.
+    /// A response header. A call that reads or changes keys passes the `revision` at which it did so. Others get the
+    /// revision of the view, which is published before any answer; that of `replica.status` lags behind the answers.
     func header(_ revision: Revision? = nil) -> EtcdHeader {
-        let standing = replica.standing
-        return EtcdHeader(
+        EtcdHeader(
             cluster: configuration.clusterID, member: replica.configuration.id.rawValue,
-            revision: revision ?? standing.revision, term: standing.term)
+            revision: revision ?? replica.view().revision, term: replica.term)
     }
 
     func replyEmpty(_ call: GRPCServerCall, _ message: [UInt8]) throws(GRPCStatus) {

@@ -125,6 +125,8 @@ extension EtcdWatchStream {
     /// Creates the watch if the client may read its range. Later requests wait while a refusal is checked again, so
     /// that the answers keep their order.
     private func authorizeAndCreate(_ request: EtcdWatchRequest.Create) {
+        // As in etcd, this refusal comes before the check of permissions.
+        guard request.startRevision >= 0 else { return refuse(EtcdStatus.compacted.message) }
         guard let record = service.replica.auth, record.isEnforced else { return create(request) }
         let requirement = AuthRequirement(reads: [request.range])
         let ignoresAge = wasPermitted.load(ordering: .relaxed)

@@ -145,8 +145,12 @@ package final class Replica: Sendable {
         return ttl / 1000
     }
 
-    /// Ends the lease and deletes its keys.
-    package func revokeLease(_ id: LeaseID) async throws(ProposeError) { _ = try await execute(.revokeLease(id)) }
+    /// Ends the lease and deletes its keys. Returns the store's revision right after that.
+    @discardableResult
+    package func revokeLease(_ id: LeaseID) async throws(ProposeError) -> Revision {
+        guard case .done(let revision) = try await execute(.revokeLease(id)) else { throw .unknownOutcome }
+        return revision
+    }
 
     /// Returns a lease from the local state, and the current log time (the clock by which leases expire).
     package func lease(
@@ -269,8 +273,8 @@ package final class Replica: Sendable {
 
     package var status: ReplicaStatus { loop.status.withLock { $0 } }
 
-    /// The term and revision for response headers. Cheaper than copying the whole `status`.
-    package var standing: (term: Term, revision: Revision) { loop.status.withLock { ($0.term, $0.revision) } }
+    /// Equals `status.term`, without copying the whole status.
+    package var term: Term { loop.status.withLock { $0.term } }
 
     /// Whether the state is quarantined: it differs from the majority's and must not be served.
     package var isQuarantined: Bool { loop.status.withLock { $0.isQuarantined } }
