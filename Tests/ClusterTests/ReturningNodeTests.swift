@@ -44,6 +44,12 @@ struct ReturningNodeTests {
         #expect(try await ask(endedAgo: 80) == 403)
         #expect(try await ask(endedAgo: 20, group: "system:masters") == 403)
         #expect(try await ask(endedAgo: 20, by: masters.identity.storeCA) == 403)
+        // The node lives on with another key, and has not renewed its Lease since.
+        try await eventually("the leader's record") {
+            _ = try await send(admin, "POST", "/tern/heartbeat?node=w")
+            return try await send(admin, "GET", "/tern/heartbeat?node=w").status == 200
+        }
+        #expect(try await ask(endedAgo: 20) == 403)
         for client in [admin, anybody] { await client.shutdown() }
         await masters.stop(0)
     }

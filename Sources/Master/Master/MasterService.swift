@@ -191,7 +191,8 @@ struct MasterService: HTTPService {
     private func welcome(_ certificate: String, _ response: HTTPResponseWriter) {
         Task {
             do throws(StatusError) {
-                sendJSON(response, 200, ["certificate": .string(try await returning.prolong(certificate))])
+                let prolonged = try await returning.prolong(certificate, heartbeats)
+                sendJSON(response, 200, ["certificate": .string(prolonged)])
             } catch { sendJSON(response, error.code, error.status) }
         }
     }

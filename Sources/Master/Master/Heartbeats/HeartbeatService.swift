@@ -73,6 +73,27 @@ struct HeartbeatService: Sendable {
         }
     }
 
+    /// What the leader knows of a node's heartbeats.
+    enum LastHeartbeat: Sendable, Hashable {
+        /// In seconds since 1970.
+        case at(Double)
+        /// None has arrived since it leads, or it takes none.
+        case never
+        /// No leader has answered.
+        case unknown
+    }
+
+    func lastHeartbeat(of node: String) async -> LastHeartbeat {
+        guard !isInSafeMode, controllers.watchesNodes else { return .never }
+        if controllers.isActive { return controllers.heardAt(node).map { .at(Double($0) / 1000) } ?? .never }
+        guard let answer = await peers.askLeader("GET", "\(Self.relayPath)?node=\(node)") else { return .unknown }
+        guard answer.status == 200 else { return [403, 404].contains(answer.status) ? .never : .unknown }
+        do {
+            let time = try JSON.parse(Array(answer.body.readableBytesView))["time"]?.string
+            return time.flatMap(Timestamp.parse).map { .at($0) } ?? .unknown
+        } catch { return .unknown }
+    }
+
     private static func hear(
         _ nodes: [String], _ controllers: ControllerGroup, isInSafeMode: Bool
     ) -> HeartbeatRelay.Outcome {
