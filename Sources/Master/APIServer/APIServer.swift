@@ -41,7 +41,7 @@ package struct APIServerConfiguration: Sendable {
     package var seatsMax: Int?
     /// The audit settings; nil if there is no audit log.
     package var audit: AuditSettings?
-    /// A write that loses a conflict is retried only within this time after it began.
+    /// A write that waits this long for one answer of the store fails if its object has changed meanwhile.
     package var conflictRetryWindow = Duration.seconds(2)
     /// The time limit for all webhooks of one write, as upstream's for a request.
     package var webhookTimeMax = Duration.seconds(34)
@@ -150,7 +150,8 @@ package final class APIServer: HTTPService {
         renewalBatcher = LeaseRenewalBatcher(executor: configuration.leaseExecutor)
         writePlacement = WritePlacement(group)
         slowRequests = SlowRequests(logger)
-        health = HealthChecks(store: store, plugins: configuration.plugins, monitor: configuration.monitor)
+        health = HealthChecks(
+            store: store, confirmer: objects.confirmer, plugins: configuration.plugins, monitor: configuration.monitor)
         registerStorageMetrics()
     }
 
@@ -160,9 +161,6 @@ package final class APIServer: HTTPService {
     /// Begins to follow the store; call once, after the replica has started.
     package func start() {
         catalogue.follow(objects.store, on: feed.eventLoop)
-        // These three keep caches current: of RBAC rules, of webhooks and policies, and of the pods of each node.
-        objects.roles.follow(objects.store, on: feed.eventLoop)
-        objects.admissions.changes.follow(objects.store, on: feed.eventLoop)
         objects.pods.follow(objects.store, on: feed.eventLoop)
         flowControl?.start(objects, on: feed.eventLoop)
         remoteAPIs.follow(objects.store, on: feed.eventLoop)

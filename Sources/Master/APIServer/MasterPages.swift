@@ -82,8 +82,9 @@ extension APIServer {
         else { return false }
         run(exchange) { [self] () throws(StatusError) in
             let parts = path.split(byte: "/").dropFirst().map(String.init)
+            let view = try exchange.state.newest(in: objects.store).view
             let request = MasterPageRequest(
-                exchange: exchange, server: self, path: parts, objects: objects.reader(await latestView()))
+                exchange: exchange, server: self, path: parts, objects: objects.reader(view))
             // Builds the page again whenever its permission checks had to wait for an authorization webhook.
             let page = try await policy.access.runWithWebhooks(waiting: { () async throws(StatusError) in
                 try await pages.answer(request)
@@ -96,14 +97,5 @@ extension APIServer {
                 answer.status, type, answer.body, more: answer.headers.filter { $0.0 != "content-type" })
         }
         return true
-    }
-
-    /// Returns a linearizable view. Without a leader, returns this master's possibly stale state, because the dashboard
-    /// is needed most then.
-    private func latestView() async -> KVView {
-        do throws(StatusError) {
-            if !objects.store.isLeaderless { return try await objects.store.read(.linearizable).view }
-        } catch { logger.debug("dashboard uses local state", metadata: ["error": "\(error)"]) }
-        return objects.store.view()
     }
 }

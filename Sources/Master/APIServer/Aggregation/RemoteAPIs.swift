@@ -36,6 +36,8 @@ final class RemoteAPIs: Sendable {
         var conditionWriter: (any ObjectClient)?
         var loop: Task<Void, Never>?
         var isEnded = false
+        /// The revision from which `servers` was read.
+        var revision: Revision = .zero
     }
 
     private let check: RemoteCheck
@@ -48,6 +50,7 @@ final class RemoteAPIs: Sendable {
     private let metrics: AvailabilityMetrics
     private let logger: Logger
     private let state = Mutex(State())
+    private let changes: ChangeStamp = ChangeStamp(prefix: StoreKey.prefix(.apiServices))
     /// The number of servers, so that requests skip the lock in a cluster without aggregated APIs.
     private let serverCount = Atomic<Int>(0)
 
@@ -83,6 +86,11 @@ final class RemoteAPIs: Sendable {
         }.start()
     }
 
+    /// Makes the routes at least as new as the view, even if the watch has not delivered its changes yet.
+    func catchUp(with view: KVView) {
+        if changes.stamp(in: view) > state.withLock({ $0.revision }) { reload(view) }
+    }
+
     func end() {
         let loop = state.withLock { state in
             state.isEnded = true
@@ -108,6 +116,8 @@ final class RemoteAPIs: Sendable {
         let objects = reader.list(.apiServices, namespace: nil)
         let builtIn = catalogue.builtInVersions
         state.withLock { state in
+            guard view.revision >= state.revision else { return }
+            state.revision = view.revision
             var servers: [String: Server] = [:]
             for object in objects {
                 let previous = state.servers[object.name]

@@ -55,6 +55,14 @@ final class AuditTrail: Sendable {
         }
     }
 
+    /// Replaces the annotations of a provisional access decision by those of the final one.
+    func revise(_ annotations: [String: String]) {
+        state.withLock { state in
+            let others = state.event.annotations.filter { !$0.key.hasPrefix("authorization.k8s.io/") }
+            state.event.annotations = others.merging(annotations) { $1 }
+        }
+    }
+
     /// Records the complete response, and calls `send` as soon as the audit mode allows.
     func recordResponse(
         _ request: AuditedRequest, _ code: Int, _ contentType: String, _ body: ByteBuffer,

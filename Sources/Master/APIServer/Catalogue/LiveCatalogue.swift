@@ -36,6 +36,7 @@ package final class LiveCatalogue: Sendable {
     private let lastChangeRevision = Atomic<Int64>(-1)
     /// The compiled schemas of custom resources.
     let schemaCache: SchemaCache
+    private let definitionChanges: ChangeStamp = ChangeStamp(prefix: StoreKey.prefix(Definition.resource))
 
     init(_ first: Catalogue, schemaCache: SchemaCache) {
         published = Mutex(Published(catalogue: first))
@@ -69,6 +70,11 @@ package final class LiveCatalogue: Sendable {
         }
         for callback in callbacks { callback() }
         return published.withLock { $0.catalogue }
+    }
+
+    /// Makes `current` at least as new as the view, even if the watch has not delivered its changes yet.
+    func catchUp(with view: KVView) {
+        if definitionChanges.stamp(in: view).rawValue > published.withLock({ $0.revision }) { _ = refresh() }
     }
 
     /// Replaces the built-in kinds.

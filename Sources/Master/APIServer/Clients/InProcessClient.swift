@@ -41,12 +41,20 @@ package struct InProcessClient: ObjectClient {
         return resource
     }
 
+    /// Catches up with the leader, as `APIServer.judge` does for a request over HTTP.
+    private func confirm(for resource: GroupVersionResource) async throws(StatusError) -> ConfirmedState {
+        let state = try await objects.confirmer.confirm()
+        if !resource.group.isEmpty { objects.catalogue.catchUp(with: state.view()) }
+        return state
+    }
+
     /// Builds the `WriteCall` that an HTTP request with this verb and path would have. `objectName` is empty for a
     /// collection.
     private func makeCall(
         _ verb: String, _ gvr: GroupVersionResource, _ namespace: String?, _ objectName: String,
         _ subresource: String? = nil
-    ) throws(StatusError) -> WriteCall {
+    ) async throws(StatusError) -> WriteCall {
+        let state = try await confirm(for: gvr)
         let resource = try resource(gvr)
         let scope = resource.isNamespaced ? namespace : nil
         if resource.isNamespaced && (scope ?? "").isEmpty {
@@ -59,7 +67,7 @@ package struct InProcessClient: ObjectClient {
             name: objectName,
             path: gvr.path(namespace: scope, name: objectName.isEmpty ? nil : objectName, subresource: subresource))
         return WriteCall(
-            attributes: attributes, resource: resource, namespace: scope, name: objectName,
+            state: state, attributes: attributes, resource: resource, namespace: scope, name: objectName,
             subresource: subresource ?? "",
             fieldManager: Self.fieldManager, isInProcess: true, fence: fence)
     }
@@ -69,15 +77,15 @@ package struct InProcessClient: ObjectClient {
     ) async throws(StatusError)
         -> JSON
     {
+        let view = try await confirm(for: resource).view()
         let schema = try self.resource(resource)
         let key = StoreKey.object(resource, namespace: schema.isNamespaced ? namespace : nil, name: name)
-        let read = try await objects.store.read(.linearizable)
         // A view decrypts values, so one that is still encrypted has no matching key.
-        if let kv = read.view.get(key), kv.isEncrypted { throw Refusals.unreadable(kv, read.view.opener) }
+        if let kv = view.get(key), kv.isEncrypted { throw Refusals.unreadable(kv, view.opener) }
         // A kind with a conversion webhook is returned in the version in which the object is stored.
-        guard let kv = read.view.get(key),
+        guard let kv = view.get(key),
             let json = StoredObject(kv.value, revision: kv.modRevision)?.tree(
-                objects.storedVersion(of: kv, schema, read.view))
+                objects.storedVersion(of: kv, schema, view))
         else {
             throw Status.notFound(resource, name)
         }
@@ -90,11 +98,11 @@ package struct InProcessClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?,
         parameters: [String: String]
     ) async throws(StatusError) -> JSON {
-        let call = try makeCall("get", resource, namespace, name, subresource)
+        let call = try await makeCall("get", resource, namespace, name, subresource)
         if let subresource, call.resource.subresource(subresource)?.verbs.contains("get") != true {
             throw Status.unknownResource()
         }
-        let view = try await objects.store.read(.linearizable).view
+        let view = call.state.view()
         try await objects.convertStoredObject(call, view)
         guard let kv = view.get(call.key), let object = try objects.storedObject(kv, call) else {
             throw Status.notFound(resource, name)
@@ -173,7 +181,7 @@ package struct InProcessClient: ObjectClient {
     package func create(
         _ resource: GroupVersionResource, namespace: String?, name: String?, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        var call = try makeCall("create", resource, namespace, name ?? "", subresource)
+        var call = try await makeCall("create", resource, namespace, name ?? "", subresource)
         if let subresource {
             call.name = name ?? object.name
             return try await objects.post(call, subresource: subresource, object).object
@@ -192,7 +200,7 @@ package struct InProcessClient: ObjectClient {
     package func update(
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, _ object: JSON
     ) async throws(StatusError) -> JSON {
-        let call = try makeCall("update", resource, namespace, name, subresource)
+        let call = try await makeCall("update", resource, namespace, name, subresource)
         let decoder = BodyDecoder(schema: objects.schema)
         // Sorts the keys of free-form fields, such as a ControllerRevision's `data`, as upstream's controllers do.
         let raw = BodyDecoder.Raw(tree: decoder.sortingFreeForm(object, call.resource.kind))
@@ -203,7 +211,7 @@ package struct InProcessClient: ObjectClient {
         _ resource: GroupVersionResource, namespace: String?, name: String, subresource: String?, type: PatchType,
         _ patch: JSON
     ) async throws(StatusError) -> JSON {
-        let requestedCall = try makeCall("patch", resource, namespace, name, subresource)
+        let requestedCall = try await makeCall("patch", resource, namespace, name, subresource)
         // Patches in the stored version, which needs no conversion webhook: controllers patch metadata, which is the
         // same in all versions. Only the scale subresource depends on the version.
         let call = subresource == "scale" ? requestedCall : objects.inStoredVersion(requestedCall, objects.store.view())
@@ -215,13 +223,13 @@ package struct InProcessClient: ObjectClient {
     )
         async throws(StatusError)
     {
-        _ = try await objects.delete(try makeCall("delete", resource, namespace, name), Removal(options))
+        _ = try await objects.delete(try await makeCall("delete", resource, namespace, name), Removal(options))
     }
 
     package func deleteCollection(
         _ resource: GroupVersionResource, namespace: String?, _ list: ListOptions, _ options: DeleteOptions
     ) async throws(StatusError) {
-        let call = try makeCall("deletecollection", resource, namespace, "")
+        let call = try await makeCall("deletecollection", resource, namespace, "")
         let query = try Self.query(call.resource, list, isWatch: false)
         _ = try await objects.deleteCollection(call, query, Removal(options))
     }

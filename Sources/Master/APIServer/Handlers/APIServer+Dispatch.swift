@@ -12,22 +12,8 @@ extension APIServer {
         guard exchange.path.isResource else {
             return respondNonResource(exchange, isDraining: draining.load(ordering: .acquiring), health)
         }
-        guard let target = resolve(exchange) else { return resolveAfterCatchUp(exchange) }
+        guard let target = resolve(exchange) else { return refuseUnknown(exchange) }
         dispatch(exchange, target)
-    }
-
-    /// Another master may just have created this CRD. So before it answers "not found", this master catches up with the
-    /// leader and resolves the path again.
-    private func resolveAfterCatchUp(_ original: Exchange) {
-        // A CRD's group always contains a dot.
-        guard original.path.group.contains(".") else { return refuseUnknown(original) }
-        read(original, .linearizable) { [self] outcome in
-            var exchange = original
-            exchange.catalogue = catalogue.current
-            exchange.renderer = Renderer(schema: exchange.schema, now: original.renderer.now)
-            guard case .success = outcome, let target = resolve(exchange) else { return refuseUnknown(exchange) }
-            dispatch(exchange, target)
-        }
     }
 
     private func dispatch(

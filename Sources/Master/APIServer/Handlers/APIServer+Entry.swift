@@ -1,6 +1,6 @@
 // The way of every request to its handler; `respond` shows the stages. Authentication and authorization use the headers
-// alone, so that unknown clients cannot make the server buffer a body. This master's state may be stale, so a denial is
-// sent only after a ReadIndex has confirmed it.
+// alone, so that unknown clients cannot make the server buffer a body. No request reaches a handler before `judge` has
+// passed it.
 import API
 import Access
 import KVCore
@@ -9,12 +9,13 @@ import NetHTTP
 import NetPKI
 import Objects
 
-/// The result of authentication and authorization, computed before the request body is read.
+/// The provisional result of authentication and authorization, computed before the request body is read.
 struct Admitted: HTTPAdmittedContext {
     var path: RequestPath
     var attributes: RequestAttributes
     var auditID: String
     var audit: AuditTrail?
+    var claim: AccessClaim
 
     /// Called if the HTTP server refuses the request after all, because its body is too large or too slow.
     func refused(status: Int) { audit?.end(status: status) }
@@ -35,14 +36,16 @@ extension APIServer {
     ) {
         let auditID = Self.auditID(head)
         guard let path = path(of: head) else { return completion(.refused(Self.invalidPathResponse(auditID))) }
-        checkAccess(head, Self.attributes(path, .anonymous, head), auditID, on: eventLoop) { [self] verdict, audit in
+        checkAccess(head, Self.attributes(path, .anonymous, head), auditID, on: eventLoop) {
+            [self] verdict, claim, audit in
             if let refusal = verdict.refusal {
                 var answer = Self.errorResponse(refusal, auditID)
                 answer.headers += flowHeaders(verdict)
                 guard let audit else { return completion(.refused(answer)) }
                 return audit.recordRefusal(refusal) { [answer] in completion(.refused(answer)) }
             }
-            let context = Admitted(path: path, attributes: verdict.attributes, auditID: auditID, audit: audit)
+            let context = Admitted(
+                path: path, attributes: verdict.attributes, auditID: auditID, audit: audit, claim: claim)
             // The body counts against the memory share of `party`.
             completion(.admitted(party: verdict.attributes.user.name, context: context))
         }
@@ -55,7 +58,9 @@ extension APIServer {
         authorize(exchange) { [self] exchange in
             applyConcurrencyLimits(exchange) { [self] exchange in
                 joinRenewalBatch(exchange) { [self] exchange in
-                    enterWriteScope(exchange) { exchange in dispatch(exchange) }
+                    judge(exchange) { [self] exchange in
+                        enterWriteScope(exchange) { exchange in dispatch(exchange) }
+                    }
                 }
             }
         }
@@ -83,16 +88,17 @@ extension APIServer {
         response.onClose { observer.responseClosed() }
         exchange.representation.isPretty = ["1", "t", "T", "true", "True", "TRUE"].contains(request.query("pretty"))
         exchange.audit = admitted?.audit
+        exchange.claim = admitted?.claim
         admitted?.audit?.endOnClose(response)
         return exchange
     }
 
-    /// Authenticates and authorizes the request, unless `admit` has done so before its body was read.
+    /// Screens the request, unless `admit` has done so before its body was read.
     private func authorize(_ original: Exchange, then next: @escaping NextStage) {
         if original.request.context is Admitted { return next(original) }
         let response: HTTPResponseWriter = original.response
         checkAccess(original.request, original.attributes, original.auditID, on: response.eventLoop) {
-            [self] verdict, audit in
+            [self] verdict, claim, audit in
             var exchange = original
             exchange.audit = audit
             if let refusal = verdict.refusal {
@@ -107,6 +113,7 @@ extension APIServer {
             }
             audit?.endOnClose(response)
             exchange.attributes = verdict.attributes
+            exchange.claim = claim
             next(exchange)
         }
     }
@@ -171,67 +178,30 @@ extension APIServer {
 
 /// Authentication and authorization.
 extension APIServer {
-    /// Authenticates and authorizes a request, and opens its audit trail. The user in `attributes` is ignored.
+    /// Screens a request, and opens its audit trail. The user in `attributes` is ignored.
     func checkAccess(
         _ request: HTTPRequest, _ attributes: RequestAttributes, _ auditID: String, on eventLoop: any EventLoop,
-        _ done: @escaping @Sendable (Verdict, AuditTrail?) -> Void
+        _ done: @escaping @Sendable (Verdict, AccessClaim, AuditTrail?) -> Void
     ) {
         let receivedAt = Timestamp.nowSeconds()
         let credentials = Self.credentials(request, path: attributes.path, now: receivedAt)
         if let peerCertificate = request.clientCertificate {
             metrics.recordCertificateExpiry(until: peerCertificate.notAfter, now: receivedAt)
         }
+        let claim = AccessClaim(attributes, credentials, knownRevision: objects.confirmer.revision)
         @Sendable func finish(_ verdict: Verdict) {
             if let secret = verdict.usedSecret { secretUsage.recordUse(secret, client(), logger) }
-            guard let auditLog else { return done(verdict, nil) }
+            guard let auditLog else { return done(verdict, claim, nil) }
             let subject = AuditSubject(
                 attributes: verdict.attributes, caller: verdict.caller, annotations: verdict.annotations)
             auditLog.open(request, subject, auditID: auditID, receivedAt: receivedAt) { trail, refusal in
                 var verdict = verdict
                 if let refusal { verdict.refusal = refusal }
-                if eventLoop.inEventLoop { return done(verdict, trail) }
-                eventLoop.execute { [verdict] in done(verdict, trail) }
+                if eventLoop.inEventLoop { return done(verdict, claim, trail) }
+                eventLoop.execute { [verdict] in done(verdict, claim, trail) }
             }
         }
-        decideAccess(attributes, credentials, request, on: eventLoop, finish)
-    }
-
-    /// Delivers the access decision on the event loop: at once, or after webhooks have responded or the leader has
-    /// confirmed a denial.
-    private func decideAccess(
-        _ attributes: RequestAttributes, _ credentials: Credentials, _ request: HTTPRequest,
-        on eventLoop: any EventLoop,
-        _ done: @escaping @Sendable (Verdict) -> Void
-    ) {
-        // Creating a `Verdict` authenticates and authorizes the request, from this master's current state.
-        let localVerdict = Verdict(attributes, credentials, policy.access, objects.reader())
-        let hasWebhooks = policy.access.hasWebhooks
-        // Impersonation checks several permissions in turn, so a pending webhook response may change who the user is.
-        if localVerdict.refusal == nil, !hasWebhooks || credentials.impersonation.isEmpty { return done(localVerdict) }
-        if hasWebhooks { return decideWithWebhooks(attributes, credentials, request.remoteHost, on: eventLoop, done) }
-        // Before a denial is final, fetches missing OpenID Connect keys, catches up with the leader (`barrier` is a
-        // ReadIndex) and decides again.
-        policy.access.refreshIssuerKeys(credentials) { [self] in
-            let host = request.remoteHost
-            @Sendable func refuse(_ error: StatusError) {
-                var verdict = localVerdict
-                verdict.refusal = error
-                eventLoop.execute { [verdict] in done(verdict) }
-            }
-            guard accountLimits.pendingDenials.acquire(1, by: host) else {
-                return refuse(AccountLimits.tooManyRequests)
-            }
-            objects.store.barrier { [self] outcome in
-                accountLimits.pendingDenials.release(1, by: host)
-                switch outcome {
-                case .success:
-                    eventLoop.execute {
-                        done(Verdict(attributes, credentials, self.policy.access, self.objects.reader()))
-                    }
-                case .failure(let error): refuse(StoreRefusal.status(error))
-                }
-            }
-        }
+        screen(claim, from: request.remoteHost, on: eventLoop, finish)
     }
 
     /// Collects the client certificate, the bearer token, and the impersonation and front-proxy headers.

@@ -16,8 +16,8 @@ extension APIServer {
                 try await requireCreatePermission(exchange)
                 try await admitConnect(exchange, resource, subresourceSchema)
             }
-            let read = try await objects.store.read(.linearizable)
-            let reader = objects.reader(read.view)
+            let view = try exchange.state.requireConfirmed().view()
+            let reader = objects.reader(view)
             guard let pod = reader.get(.pods, namespace: exchange.path.scope, name: exchange.path.name) else {
                 throw Status.notFound(.pods, exchange.path.name)
             }

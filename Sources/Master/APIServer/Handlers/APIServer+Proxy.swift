@@ -15,8 +15,8 @@ extension APIServer {
                     "invalid \(resource.singular) request \(Go.quote(exchange.path.name))")
             }
             try await admitConnect(exchange, resource, subresource)
-            let read = try await objects.store.read(.linearizable)
-            var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(read.view))
+            let view = try exchange.state.requireConfirmed().view()
+            var backend = try backendRequest(name, resource, exchange.path.scope, objects.reader(view))
             // Only a kubelet has its own TLS settings. Exec and similar paths need the same right here as on the pod.
             if backend.tls != nil, Self.reachesIntoPod(exchange.path.rest) {
                 try await requireCreatePermission(exchange)

@@ -17,7 +17,7 @@ extension APIServer {
         _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void
     ) {
         let loop = exchange.response.eventLoop
-        objects.store.read(freshness) { outcome in
+        exchange.state.read(freshness, from: objects.store) { outcome in
             if loop.inEventLoop { done(outcome) } else { loop.execute { done(outcome) } }
         }
     }
@@ -44,30 +44,9 @@ extension APIServer {
         // A view decrypts values, so one that is still encrypted has no matching key.
         if let kv, kv.isEncrypted { return exchange.fail(Refusals.unreadable(kv, read.view.opener)) }
         guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
-            // This master may lag behind, so a missing object is looked up again with a linearizable read. That is
-            // skipped if the read was already linearizable, or if there is no leader to ask.
-            guard let version = exchange.query("resourceVersion"), !version.isEmpty, !read.isStale else {
-                return exchange.fail(Status.notFound(resource.resource, path.name))
-            }
-            return confirmAbsence(exchange, resource)
+            return exchange.fail(Status.notFound(resource.resource, path.name))
         }
         convertAndSend(exchange, resource, stored, isStale: read.isStale)
-    }
-
-    private func confirmAbsence(_ exchange: Exchange, _ resource: ResourceSchema) {
-        read(exchange, .linearizable) { [self] outcome in
-            switch outcome {
-            case .failure(let error): exchange.fail(error)
-            case .success(let read):
-                let kv = read.view.get(
-                    StoreKey.object(resource.resource, namespace: exchange.path.scope, name: exchange.path.name))
-                if let kv, kv.isEncrypted { return exchange.fail(Refusals.unreadable(kv, read.view.opener)) }
-                guard let kv, let stored = StoredObject(kv.value, revision: kv.modRevision) else {
-                    return exchange.fail(Status.notFound(resource.resource, exchange.path.name))
-                }
-                convertAndSend(exchange, resource, stored, isStale: false)
-            }
-        }
     }
 
     /// Sends the object, after a conversion webhook if it needs one. `isStale` says that it was read without a leader,

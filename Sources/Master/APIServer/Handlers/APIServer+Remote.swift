@@ -27,6 +27,8 @@ extension APIServer {
     private func forward(_ exchange: Exchange, to api: RemoteAPI) {
         guard api.isAvailable else { return exchange.text(503, "service unavailable\n") }
         run(exchange) { [self] () throws(StatusError) in
+            // The other server answers with its present objects, whatever this master's state is.
+            if exchange.path.isResource { _ = try exchange.state.requireConfirmed() }
             let endpoint: HTTPEndpoint
             do throws(StatusError) {
                 endpoint = try services.endpoint(

@@ -24,7 +24,7 @@ extension APIServer {
             return true
         }
         run(exchange) { [self] () throws(StatusError) in
-            let reader = objects.reader(try await objects.store.read(.linearizable).view)
+            let reader = objects.reader(try exchange.state.requireConfirmed().view())
             switch (exchange.path.resource, exchange.path.subresource) {
             case ("nodes", ""): try await respondNodeUsage(exchange, kubelets, reader)
             case ("pods", ""): try await respondPodUsage(exchange, kubelets, reader)

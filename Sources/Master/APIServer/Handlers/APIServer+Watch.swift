@@ -109,12 +109,14 @@ extension APIServer {
             wantsBookmarks: query.allowsBookmarks,
             timeoutSeconds: query.timeoutSeconds ?? Int.random(in: 1800...3600), converting: objects)
         let marksInitialEventsEnd = initial != nil && query.sendsInitialEvents == true && query.allowsBookmarks
-        sink.sendInitial((initial ?? [])[...]) { [feed] in
+        sink.sendInitial((initial ?? [])[...]) { [self] in
             // The watch holds its Priority and Fairness seat only until the initial objects are sent.
             exchange.seat?.end()
             if marksInitialEventsEnd { sink.bookmark(after, endsInitial: true) }
-            let id = feed.join(subscription, sink)
-            exchange.response.onClose { feed.leave(id, resource.resource.stored) }
+            permitNewerState(exchange, orElse: sink.finish) { [feed] in
+                let id = feed.join(subscription, sink)
+                exchange.response.onClose { feed.leave(id, resource.resource.stored) }
+            }
         }
     }
 }

@@ -59,7 +59,7 @@ extension APIServer {
     /// Collects the write's user, target and query options. Throws if an option is invalid.
     func writeCall(_ exchange: Exchange, _ resource: ResourceSchema) throws(StatusError) -> WriteCall {
         var call = WriteCall(
-            attributes: exchange.attributes, resource: resource,
+            state: try exchange.state.requireConfirmed(), attributes: exchange.attributes, resource: resource,
             namespace: resource.isNamespaced ? exchange.path.scope : nil,
             name: exchange.path.name, subresource: exchange.path.subresource)
         call.fieldValidation = exchange.query("fieldValidation") ?? ""

@@ -2,6 +2,7 @@
 // of the request as an object (`PodExecOptions`, ...), with the operation CONNECT.
 import API
 import NetHTTP
+import Objects
 
 extension APIServer {
     /// Throws when a webhook or policy refuses the connection.
@@ -9,8 +10,8 @@ extension APIServer {
         _ exchange: Exchange, _ resource: ResourceSchema, _ subresource: SubresourceSchema
     ) async throws(StatusError) {
         let call = WriteCall(
-            attributes: exchange.attributes, resource: resource, namespace: exchange.path.scope,
-            name: exchange.path.name, subresource: subresource.name)
+            state: try exchange.state.requireConfirmed(), attributes: exchange.attributes, resource: resource,
+            namespace: exchange.path.scope, name: exchange.path.name, subresource: subresource.name)
         let options = ConnectOptions.object(exchange, subresource.kind)
         let outcome = try await objects.admitConnectOptions(call, options)
         if outcome.object != options {

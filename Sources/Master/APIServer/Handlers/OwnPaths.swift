@@ -12,18 +12,34 @@ extension APIServer {
     package func permit(
         _ request: HTTPRequest, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
     ) {
-        // A request with a body was already checked, by `admit`, before its body was read.
-        if let admitted = request.context as? Admitted {
-            return proceedOrRefuse(admitted.audit, nil, "", response, handler)
-        }
+        // A request with a body was already screened, by `admit`, before its body was read.
+        if let admitted = request.context as? Admitted { return judge(admitted, response, handler) }
         let auditID = Self.auditID(request)
         guard let path = path(of: request) else { return response.send(Self.invalidPathResponse(auditID)) }
         let attributes = Self.attributes(path, .anonymous, request)
-        checkAccess(request, attributes, auditID, on: response.eventLoop) { [self] verdict, audit in
-            guard let audit, let refusal = verdict.refusal else {
-                return proceedOrRefuse(audit, verdict.refusal, auditID, response, handler)
+        checkAccess(request, attributes, auditID, on: response.eventLoop) { [self] verdict, claim, audit in
+            guard let refusal = verdict.refusal else {
+                let admitted = Admitted(
+                    path: path, attributes: verdict.attributes, auditID: auditID, audit: audit, claim: claim)
+                return judge(admitted, response, handler)
             }
+            guard let audit else { return response.send(Self.errorResponse(refusal, auditID)) }
             audit.recordRefusal(refusal) { response.send(Self.errorResponse(refusal, auditID)) }
+        }
+    }
+
+    private func judge(
+        _ admitted: Admitted, _ response: HTTPResponseWriter, _ handler: @escaping @Sendable () -> Void
+    ) {
+        admitted.audit?.endOnClose(response)
+        let user = admitted.attributes.user
+        // These paths need the state only for the client's rights. So `system:masters` can repair a lone master.
+        let need: StateNeed = admitted.claim.isIrrevocable(for: user) ? .local : StateNeed(admitted.path) { _ in nil }
+        judge(admitted.claim, user, need, admitted.audit, response) { result in
+            switch result {
+            case .success: handler()
+            case .failure(let refusal): response.send(Self.errorResponse(refusal, admitted.auditID))
+            }
         }
     }
 

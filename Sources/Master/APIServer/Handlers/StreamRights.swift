@@ -22,16 +22,10 @@ extension APIServer {
         if attributes.verb == "create" { return }
         attributes.verb = "create"
         let createAttributes = attributes
-        let consultation = AccessConsultation()
-        func decide() async throws(StatusError) -> AuthorizationDecision {
-            try await policy.access.runWithWebhooks(using: consultation) { () throws(StatusError) in
-                policy.access.authorize(createAttributes, reader: objects.reader())
-            }
+        let reader = objects.reader(try exchange.state.requireConfirmed().view())
+        let decision = try await policy.access.runWithWebhooks(using: AccessConsultation()) { () throws(StatusError) in
+            policy.access.authorize(createAttributes, reader: reader)
         }
-        if try await decide().outcome == .allowed { return }
-        // This master may lag behind, so it catches up with the leader (ReadIndex) before a denial is final.
-        try await objects.store.barrier()
-        let decision = try await decide()
         if decision.outcome != .allowed { throw Refusals.refused(createAttributes, decision) }
     }
 }

@@ -2,6 +2,7 @@
 // kube-apiserver. Liveness never depends on other masters, because a restart cannot restore a majority. A response
 // header tells load balancers whether this master has a leader.
 import API
+import KVCore
 import NIOCore
 import NetHTTP
 import Objects
@@ -12,6 +13,7 @@ package typealias PluginHealth = @Sendable () -> (name: String, problem: String?
 
 struct HealthChecks: Sendable {
     let store: any ReplicatedStore
+    let confirmer: StateConfirmer
     /// The check of the KMS plugins, where there are any.
     var plugins: PluginHealth = { nil }
     var monitor: LoopMonitor?
@@ -22,8 +24,16 @@ struct HealthChecks: Sendable {
     /// `ClientDisconnector` time to ask the clients to reconnect first.
     private static let leaderlessGracePeriod = Duration.seconds(3)
 
-    static let livenessChecks = ["ping", "log", "etcd"]
-    static let readinessChecks = ["ping", "log", "etcd", "etcd-readiness", "storage-space", "informer-sync", "shutdown"]
+    /// The checks of each endpoint, under kube-apiserver's names. `ping` fails by giving no answer.
+    private static let checks: [String: [String]] = [
+        "livez": ["ping"], "healthz": ["ping", "etcd"],
+        "readyz": ["ping", "etcd", "etcd-readiness", "storage-space", "informer-sync", "shutdown"]
+    ]
+    /// Probes that were written for kube-apiserver may name these on any endpoint. `log` is another name for `ping`.
+    private static let alwaysKnownChecks: [String] = ["log", "etcd"]
+    /// The checks that need a ReadIndex.
+    private static let storeChecks: Set<String> = ["etcd", "etcd-readiness", "informer-sync"]
+    private static let unsyncedReason: String = "this master has not caught up with the cluster's state yet"
     private static let withheldReason = "reason withheld"
     private static let trailingReason: String = "this master's disk hangs, or is far slower than the others'"
     private static let noLeaderReason: String = "this master reaches no leader"
@@ -34,8 +44,7 @@ struct HealthChecks: Sendable {
     func respond(_ exchange: Exchange, isDraining: Bool) -> Bool {
         let segments = exchange.path.path.split(byte: "/", omittingEmptySubsequences: false).dropFirst().map(
             String.init)
-        guard let root = segments.first, ["healthz", "livez", "readyz"].contains(root) else { return false }
-        var names = root == "readyz" ? Self.readinessChecks : Self.livenessChecks
+        guard let root = segments.first, var names = Self.checks[root] else { return false }
         // Unlike kube-apiserver, a master stays ready without its KMS plugin: it can serve everything that needs no new
         // data key.
         let pluginCheck = root == "healthz" ? plugins() : nil
@@ -49,33 +58,35 @@ struct HealthChecks: Sendable {
         }
         // The name of the single check that the path selects, as in `/livez/etcd`; empty for all checks.
         let singleCheck = segments.dropFirst().joined(separator: "/")
-        if segments.count > 1 && !names.contains(singleCheck) {
+        if segments.count > 1 && !(names + Self.alwaysKnownChecks).contains(singleCheck) {
             exchange.text(404, "404 page not found\n")
             return true
         }
         let excluded = Set(exchange.request.queryAll("exclude"))
-        guard root == "readyz" else {
-            sendResults(exchange, root, names, singleCheck, excluded, failed: known)
-            return true
-        }
-        // A read would wait for the disk, or for a leader.
-        if store.isTrailing || store.isLeaderless {
-            let reason: String = store.isTrailing ? Self.trailingReason : Self.noLeaderReason
-            let failed: [String: String] = known.merging(["etcd": reason, "etcd-readiness": reason]) { $1 }
-            sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
-            return true
-        }
-        // Readiness needs a successful ReadIndex. The store's checks keep kube-apiserver's names, `etcd` and so on.
-        store.barrier { [names, known] outcome in
+        if isDraining { known["shutdown"] = Self.withheldReason }
+        let selected = singleCheck.isEmpty ? Set(names).subtracting(excluded) : [singleCheck]
+        checkStore(isNeeded: !selected.isDisjoint(with: Self.storeChecks)) { [names, known] problem in
             var failed = known
-            if isDraining { failed["shutdown"] = Self.withheldReason }
-            if case .failure = outcome {
-                for name in ["etcd", "etcd-readiness"] { failed[name] = Self.noLeaderReason }
+            for name in ["etcd", "etcd-readiness"] { failed[name] = problem }
+            if problem != nil, confirmer.revision == nil || store.isQuarantined {
+                failed["informer-sync"] = Self.unsyncedReason
             }
-            if store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
+            if root == "readyz", store.refusesGrowth { failed["storage-space"] = Self.noSpaceReason }
+            failed = failed.filter { selected.contains($0.key) }
             sendResults(exchange, root, names, singleCheck, excluded, failed: failed)
         }
         return true
+    }
+
+    /// Passes on why this master cannot confirm its state; nil if it can, or if no selected check asks.
+    private func checkStore(isNeeded: Bool, _ done: @escaping @Sendable (String?) -> Void) {
+        guard isNeeded else { return done(nil) }
+        // A read would wait for the disk, or for a leader.
+        if store.isTrailing { return done(Self.trailingReason) }
+        if store.isLeaderless { return done(Self.noLeaderReason) }
+        confirmer.confirm { result in
+            if case .success = result { done(nil) } else { done(Self.noLeaderReason) }
+        }
     }
 
     /// `root` is `healthz`, `livez` or `readyz`, and `names` are its checks. `singleCheck` is empty unless the path
@@ -91,12 +102,11 @@ struct HealthChecks: Sendable {
             guard let reason = failed[singleCheck] else { return exchange.text(200, "ok", more: leaderHeaders) }
             return exchange.text(500, "internal server error: \(singleCheck) failed: \(reason)\n")
         }
-        let failures = failed.filter { !excluded.contains($0.key) }
         var lines = names.map { name in
             if excluded.contains(name) { return "[+]\(name) excluded: ok" }
-            return failures[name].map { "[-]\(name) failed: \($0)" } ?? "[+]\(name) ok"
+            return failed[name].map { "[-]\(name) failed: \($0)" } ?? "[+]\(name) ok"
         }
-        let unknown = excluded.subtracting(names).sorted()
+        let unknown = excluded.subtracting(names + Self.alwaysKnownChecks).sorted()
         if !unknown.isEmpty {
             lines.append(
                 "warn: some health checks cannot be excluded: no matches for "
@@ -104,7 +114,7 @@ struct HealthChecks: Sendable {
             )
         }
         let isVerbose = exchange.query("verbose") != nil
-        if failures.isEmpty {
+        if failed.isEmpty {
             return exchange.text(
                 200, isVerbose ? (lines + ["\(root) check passed", ""]).joined(separator: "\n") : "ok",
                 more: leaderHeaders

@@ -16,7 +16,7 @@ struct Exchange: Sendable {
     /// Records the request's metrics and span.
     let observer: RequestObserver
     var renderer: Renderer
-    /// The catalogue when the request began.
+    /// The catalogue when the request was judged.
     var catalogue: Catalogue
     /// Limits the bytes of large responses that the user's clients have not read yet.
     let responseBudget: FairBudget
@@ -24,6 +24,10 @@ struct Exchange: Sendable {
     var representation = Representation.json
     /// Warnings that every answer to this request carries.
     var warnings: [String] = []
+    /// The request's credentials; nil until they have passed the first check.
+    var claim: AccessClaim?
+    /// The state on which the request was judged. Handlers read and write through it.
+    var state: RequestState = .unjudged
     /// The request's audit trail; nil if it is not audited.
     var audit: AuditTrail?
     /// The request's seat in flow control; nil if it needs none.

@@ -92,8 +92,8 @@ extension ResourceStore {
 
     /// The options of an exec, attach, port-forward or proxy after admission.
     func admitConnectOptions(_ call: WriteCall, _ options: JSON) async throws(StatusError) -> WriteOutcome {
-        // Nothing is written, so there is no Raft term to check. `commit` repeats the closure as webhooks respond.
-        try await commit(nil, call.consultation) { (view) throws(StatusError) in
+        // `commit` repeats the closure as webhooks respond.
+        try await commit(call) { (view) throws(StatusError) in
             let (object, notes) = try admitPosted(call, .connect, options, view)
             return .answer(WriteOutcome(object: object, warnings: notes.warnings), notes.annotations)
         }

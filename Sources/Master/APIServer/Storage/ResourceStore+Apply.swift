@@ -21,7 +21,7 @@ extension ResourceStore {
         if call.subresource == "scale" { return try await applyScale(call, request, decoder) }
         let config = try Self.validatedConfig(request.config, call, as: call.resource.kind)
         // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
-        let outcome = try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
+        let outcome = try await commit(call, reading: call) { (view) throws(StatusError) in
             var (call, decoder) = (call, decoder)
             decoder.keepsRefusedNulls = true
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {

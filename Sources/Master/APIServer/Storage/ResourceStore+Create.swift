@@ -45,7 +45,7 @@ extension ResourceStore {
         }
         // Constants, because the closure below cannot capture variables.
         let (finalCall, newObject) = (call, prepared)
-        let outcome = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+        let outcome = try await commit(call) { (view) throws(StatusError) in
             try planCreate(finalCall, newObject, view)
         }
         if isPod && !call.isDryRun { journal.record(.create, outcome.object, call) }

@@ -10,7 +10,7 @@ import Objects
 extension ResourceStore {
     /// Deletes one object.
     func delete(_ call: WriteCall, _ removal: Removal) async throws(StatusError) -> WriteOutcome {
-        try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+        try await commit(call) { (view) throws(StatusError) in
             // Uses the version in which the object is stored, so that no conversion webhook is needed.
             try planDelete(inStoredVersion(call, view), removal, view)
         }
@@ -57,7 +57,7 @@ extension ResourceStore {
         let guards: [Compare] = [.modRevision(of: call.key, is: kv.modRevision)] + write.guards
         switch decision {
         case .unchanged(let object):
-            return .unchanged(WriteOutcome(object: object, warnings: write.warnings), at: call.key)
+            return .answer(WriteOutcome(object: object, warnings: write.warnings))
         case .remove(let object):
             var outcome = WriteOutcome.of(object, call.resource.kind, write.warnings)
             outcome.isRemoved = true
@@ -81,8 +81,9 @@ extension ResourceStore {
     func deleteCollection(
         _ call: WriteCall, _ query: ListQuery, _ removal: Removal
     ) async throws(StatusError) -> (result: ListScan.Result, revision: Revision) {
-        let read = try await store.read(try query.freshness())
-        var scan = ListScan(read.view, call.resource, call.namespace, query.filter)
+        let freshness = try query.freshness()
+        let view = freshness == .linearizable ? call.state.view() : try await store.read(freshness).view
+        var scan = ListScan(view, call.resource, call.namespace, query.filter)
         scan.limit = query.limit
         scan.after = query.continueToken?.after ?? []
         let filtersAfterConversion = call.resource.custom?.traits.webhook != nil && query.filter.dependsOnContent
@@ -100,7 +101,7 @@ extension ResourceStore {
             error.isUnexecuted = false
             throw error
         }
-        return (page, read.view.revision)
+        return (page, view.revision)
     }
 
     /// Deletes the objects concurrently. After the first error it starts no more deletions, and returns that error.

@@ -13,12 +13,8 @@ extension ResourceStore {
         let write = WriteRequest(
             operation: .create, attributes: call.attributes, kind: call.resource.kind, object: object, old: nil,
             isDryRun: call.isDryRun, now: now())
+        let view = call.state.view()
         // `awaited` returns the store key of the missing object, if there is one.
-        guard policy.admission.awaited(write, reader: reader()) != nil else { return }
-        // Catches up first, because this master may not have the namespace yet. If that fails, the create reports the
-        // error.
-        do { try await store.barrier() } catch { return }
-        let view = store.view()
         guard let key = policy.admission.awaited(write, reader: reader(view)),
             view.get(StoreKey.object(.namespaces, namespace: nil, name: call.attributes.namespace)) != nil
         else { return }
@@ -26,7 +22,7 @@ extension ResourceStore {
     }
 
     /// Returns with the first change of a key, when the store ends the watch, or after `limit`.
-    private func waitForChange(of key: Key, after revision: Revision, within limit: Duration) async {
+    func waitForChange(of key: Key, after revision: Revision, within limit: Duration) async {
         let (changes, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let watch = store.watch(KeyRange(key), after: revision) { delivery in
             if case .progress = delivery { return }

@@ -15,15 +15,11 @@ extension ResourceStore {
         }
     }
 
-    /// Answers reviews and token requests from memory, and confirms a denial with a ReadIndex. A token is issued only
-    /// after a ReadIndex, because it outlives the response, and a master that is cut off may not know that the account
-    /// was deleted.
+    /// Answers reviews and token requests from memory.
     func postVirtual(_ call: WriteCall, _ object: JSON) async throws(StatusError) -> WriteOutcome {
-        if call.subresource == "token" { try await store.barrier() }
         await policy.reviews.prepare(call.attributes, object, now: now())
-        // Nothing is written (`.answer`), so there is no Raft term to check. `commit` repeats the closure as webhooks
-        // respond.
-        return try await commit(nil, call.consultation) { (view) throws(StatusError) in
+        // `commit` repeats the closure as webhooks respond.
+        return try await commit(call) { (view) throws(StatusError) in
             let reader = reader(view)
             // The ServiceAccount of a token request; nil for a review.
             var parent: JSON?
@@ -53,7 +49,7 @@ extension ResourceStore {
             throw Status.badRequest("name in URL does not match name in Binding object")
         }
         let now = now()
-        let outcome = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+        let outcome = try await commit(call) { (view) throws(StatusError) in
             let (posted, notes) = try admitPosted(call, .create, binding, view)
             try PodBinding.checkTarget(of: posted, name: call.name)
             guard let kv = view.get(call.key),
@@ -81,7 +77,7 @@ extension ResourceStore {
         deletion.subresource = ""
         deletion.isDryRun = removal.isDryRun
         let (deleteCall, deleteOptions, now) = (deletion, removal, now())
-        _ = try await commit(call.fence, call.consultation) { (view) throws(StatusError) in
+        _ = try await commit(call) { (view) throws(StatusError) in
             let notes = try admitPosted(call, .create, eviction, view).notes
             var plan = try planEviction(deleteCall, deleteOptions, view, now: now)
             plan.annotations += notes.annotations

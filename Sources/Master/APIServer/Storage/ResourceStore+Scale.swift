@@ -30,7 +30,7 @@ extension ResourceStore {
         let config = try Self.validatedConfig(request.config, call, as: Scale.kind)
         _ = try decoder.check(config, as: Scale.kind)
         let path = Scale.replicas(call.resource)
-        var outcome = try await commit(call.fence, call.consultation, reading: call.onParentOfScale) {
+        var outcome = try await commit(call, reading: call.onParentOfScale) {
             (view) throws(StatusError) in
             var call = call.onParentOfScale
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {

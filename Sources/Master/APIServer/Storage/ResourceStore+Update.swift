@@ -16,7 +16,7 @@ extension ResourceStore {
     {
         let call = await withEventLease(original)
         // `commit` runs the closure again, with a newer view, after a conflict or a webhook's response.
-        return try await commit(call.fence, call.consultation, reading: call) { (view) throws(StatusError) in
+        return try await commit(call, reading: call) { (view) throws(StatusError) in
             guard let kv = view.get(call.key), let old = try storedObject(kv, call) else {
                 return try planUpsert(call, transform, view)
             }
@@ -137,7 +137,7 @@ extension ResourceStore {
         if write.effects.isEmpty && !isStale
             && StoredObject.haveSameContent(value, kv.value, if: unchanged.object == old)
         {
-            return .unchanged(unchanged, at: call.key)
+            return .answer(unchanged)
         }
         return WritePlan(
             txn: Txn(compares: guards, success: [.put(call.key, value, lease: call.lease)] + write.effects),

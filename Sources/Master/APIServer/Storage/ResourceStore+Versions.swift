@@ -94,7 +94,7 @@ extension ResourceStore {
         let value = StoredObject.encode(objects.first ?? .null, version: traits.storageVersion)
         // A single operation means that the transaction writes nothing but the object.
         if let unchanged = pending.unchanged, unchanged.value == value, txn.success.count == 1 {
-            return .unchanged(unchanged.outcome, at: pending.call.key)
+            return .answer(unchanged.outcome)
         }
         txn.success = txn.success.map { op in
             guard case .put(var request) = op, request.key == pending.call.key else { return op }

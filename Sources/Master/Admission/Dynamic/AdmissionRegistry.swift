@@ -136,18 +136,16 @@ extension AdmissionRegistry.Compiled {
 /// The current registry, rebuilt by the first request after a change.
 package final class LiveAdmissionRegistry: Sendable {
     /// Tracks the revision of the last change to any admission configuration.
-    package let changes = ChangeStamp(prefix: "/registry/\(KindTable.admissionGroup)/")
+    private let changes = ChangeStamp(prefix: "/registry/\(KindTable.admissionGroup)/")
     private let registry = Mutex<AdmissionRegistry?>(nil)
 
     package init() {}
 
     /// Returns a registry that is at least as new as the view.
     package func current(_ view: KVView, _ schema: SchemaTable) -> AdmissionRegistry {
-        // Nil while changes are not being watched. Any newer view then causes a rebuild.
-        let lastChange = changes.stamp
+        let lastChange = changes.stamp(in: view)
         return registry.withLock { registry in
-            if let registry, registry.revision >= view.revision { return registry }
-            if let registry, let lastChange, registry.revision.rawValue >= lastChange { return registry }
+            if let registry, registry.revision >= lastChange { return registry }
             let rebuilt = AdmissionRegistry(view, schema, after: registry)
             registry = rebuilt
             return rebuilt

@@ -60,6 +60,16 @@ package final class QuotaLedger: Sendable {
         return hasQuota
     }
 
+    /// The keys of the quotas that a charge may change.
+    package static func keys(of charge: QuotaCharge, _ view: KVView) -> [Key] {
+        var keys: [Key] = []
+        view.forEachStored(range(charge)) { quota in
+            keys.append(quota.key)
+            return true
+        }
+        return keys
+    }
+
     private static func range(_ charge: QuotaCharge) -> KeyRange {
         .prefix(Key(StoreKey.prefix(.resourceQuotas, namespace: charge.namespace)))
     }

@@ -1,32 +1,36 @@
-// Tracks when a key prefix of the store last changed. Compiled roles, webhooks and policies are cached while the stamp
-// stays the same. The replica's thread writes it when it publishes a change, and every request reads it.
+// Tells whether a key prefix of the store has changed. Compiled roles, webhooks and policies are cached while the stamp
+// stays the same. The stamp comes from the view itself and not from a watch, so no cache is older than its reader's
+// view.
 import KVCore
-import KVReplica
-import NIOCore
 import Synchronization
 
 package final class ChangeStamp: Sendable {
-    private let prefix: String
-    /// The revision of the last change; -1 while the watch is not running.
-    private let revision = Atomic<Int64>(-1)
-
-    package init(prefix: String) { self.prefix = prefix }
-
-    /// The revision of the last change. It is nil while the watch is not running; callers must not cache anything then.
-    package var stamp: Int64? {
-        let value = revision.load(ordering: .acquiring)
-        return value < 0 ? nil : value
+    /// Revisions at which the prefix has the same content, and its number of keys there.
+    private struct Span {
+        var revisions: ClosedRange<Revision>
+        var count: Int
     }
 
-    /// Starts watching the prefix.
-    package func follow(_ store: any ReplicatedStore, on eventLoop: any EventLoop) {
-        StoreFollower(store, prefix: prefix, on: eventLoop) { [weak self] notification in
-            guard let self else { return }
-            switch notification {
-            case .began(let changed), .changed(let changed, _): revision.store(changed.rawValue, ordering: .releasing)
-            case .reached: break
-            case .lost: revision.store(-1, ordering: .releasing)
+    private let range: KeyRange
+    private let span: Mutex<Span?> = Mutex(nil)
+
+    package init(prefix: String) { range = .prefix(Key(prefix)) }
+
+    /// A revision from which the prefix has not changed up to the view's. Views with equal stamps have equal content.
+    package func stamp(in view: KVView) -> Revision {
+        span.withLock { span in
+            if let span, view.revision <= span.revisions.upperBound {
+                return min(view.revision, span.revisions.lowerBound)
             }
-        }.start()
+            let count = view.count(range)
+            var since = view.revision
+            // A deletion lowers the count, unless another key was written.
+            if let span, span.count == count {
+                since = span.revisions.lowerBound
+                view.forEach(range, modifiedAfter: span.revisions.upperBound) { _ in since = view.revision }
+            }
+            span = Span(revisions: since...view.revision, count: count)
+            return since
+        }
     }
 }

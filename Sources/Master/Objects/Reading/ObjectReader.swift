@@ -3,8 +3,7 @@
 import API
 
 /// Reads objects from local memory, as complete trees with apiVersion, kind and resourceVersion. `ViewReader`
-/// implements it over `Replica.view()`. The local state may lag behind the leader, so the API server does a ReadIndex
-/// before it returns an error that is based on such a read.
+/// implements it over a view, and is as current as that view.
 package protocol ObjectReader: Sendable {
     func get(_ resource: GroupVersionResource, namespace: String?, name: String) -> JSON?
     func list(_ resource: GroupVersionResource, namespace: String?) -> [JSON]

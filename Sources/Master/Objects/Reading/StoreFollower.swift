@@ -1,4 +1,4 @@
-// A watch on a key prefix of the store that resubscribes after a gap. It keeps derived data current for `ChangeStamp`,
+// A watch on a key prefix of the store that resubscribes after a gap. It keeps derived data current for
 // `PodIndex`, the served kinds, Priority and Fairness, aggregated APIs and the watch feed. It reports a gap before any
 // cached data can be used again.
 import KVCore

@@ -10,15 +10,17 @@ package struct ViewReader: ObjectReader {
     package let schema: SchemaTable
     package let trees: TreeCache
     package let pods: PodIndex
-    /// The revision at which the roles last changed, so that compiled roles can be cached; nil if it is unknown.
-    package var stamp: Int64?
+    private let roles: ChangeStamp?
 
-    package init(view: KVView, schema: SchemaTable, trees: TreeCache, pods: PodIndex, stamp: Int64? = nil) {
+    /// Changes with the roles, so that compiled roles can be cached.
+    package var stamp: Int64? { roles?.stamp(in: view).rawValue }
+
+    package init(view: KVView, schema: SchemaTable, trees: TreeCache, pods: PodIndex, roles: ChangeStamp? = nil) {
         self.view = view
         self.schema = schema
         self.trees = trees
         self.pods = pods
-        self.stamp = stamp
+        self.roles = roles
     }
 
     package func resource(of kind: GroupVersionKind) -> GroupVersionResource? {
