@@ -1,9 +1,21 @@
-// `/readyz` while the store has no room for new objects.
+// The health endpoints while the store has no majority, or no room for new objects.
 import Foundation
 import KVReplica
 import Testing
 
 @Suite(.serialized) struct HealthTests {
+    @Test func `a master without a majority lives, and is neither healthy nor ready`() async throws {
+        let first = try await TestServer()
+        let alone = try await SecondMaster(first, CutOffStore(replica: first.replica))
+        #expect(try alone.ask("GET", "/livez?verbose").body == "[+]ping ok\nlivez check passed\n")
+        #expect(try alone.ask("GET", "/healthz?exclude=etcd").status == 200)
+        for path in ["/healthz", "/healthz/etcd", "/livez/etcd", "/readyz", "/readyz/informer-sync"] {
+            #expect(try alone.ask("GET", path).status == 500, "\(path)")
+            #expect(try first.curl("GET", path).status == 200, "\(path)")
+        }
+        await alone.stop()
+    }
+
     @Test func `a master whose store has no room is not ready, says why, and lives`() async throws {
         let server = try await TestServer(store: { $0.stateBytesMax = 200_000 })
         #expect(try server.curl("GET", "/readyz?verbose").body.contains("[+]storage-space ok"))
@@ -18,7 +30,7 @@ import Testing
         #expect(try server.curl("GET", "/livez").status == 200)
         let results = try server.curl("GET", "/metrics/slis").body
         #expect(results.contains("kubernetes_healthcheck{name=\"storage-space\",type=\"readyz\"} 0"))
-        #expect(results.contains("kubernetes_healthcheck{name=\"etcd\",type=\"livez\"} 1"))
+        #expect(results.contains("kubernetes_healthcheck{name=\"ping\",type=\"livez\"} 1"))
         let failures = "kubernetes_healthchecks_total{name=\"storage-space\",type=\"readyz\",status=\"error\"} 2"
         #expect(results.contains(failures))
         // Prometheus scrapes both pages as one instance; kube-prometheus drops only this series from the second.

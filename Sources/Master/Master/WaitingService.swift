@@ -27,8 +27,9 @@ final class WaitingService: HTTPService {
         let firstSegment = request.path.split(separator: "/").first ?? ""
         switch firstSegment {
         // The master is alive, but `retry-after` keeps balancers away from it.
-        case "livez", "healthz": sendText(response, 200, "ok")
-        case "readyz": sendText(response, 500, "[-]membership failed: \(reason)\nreadyz check failed\n")
+        case "livez": sendText(response, 200, "ok")
+        case "readyz", "healthz":
+            sendText(response, 500, "[-]membership failed: \(reason)\n\(firstSegment) check failed\n")
         default:
             let answer = APIServer.answer(
                 to: HTTPServerError(status: 503, message: "this master does not serve: \(reason)"))
