@@ -147,7 +147,6 @@ import Testing
 
     @Test func `a request that was judged on local state reads nothing newer`() async throws {
         let judged = first.replica.view().revision
-        try create(maps, "later")
         func read(_ freshness: Freshness) async -> Revision? {
             await withCheckedContinuation { continuation in
                 RequestState.local(judged).read(freshness, from: first.replica) { result in
@@ -157,7 +156,8 @@ import Testing
             }
         }
         for old in [Freshness.any, .atLeast(judged), .exactly(judged)] { #expect(await read(old) == judged) }
-        for new in [Freshness.linearizable, .atLeast(judged.next), .exactly(judged.next)] {
+        try create(maps, "later")
+        for new in [Freshness.linearizable, .any, .atLeast(judged.next), .exactly(judged.next)] {
             #expect(await read(new) == nil)
         }
         await first.stop()

@@ -116,4 +116,19 @@ private final class Rival: Sendable {
         #expect(refusal?.code == 504)
         await base.stop()
     }
+
+    @Test func `a held update creates a new object, and brings no deleted one back`() async throws {
+        let base = try await TestServer()
+        let store = MeddledStore(base.replica)
+        let held = base.another(over: store, heldAfter: .zero).client()
+        let object: JSON = ["apiVersion": "v1", "kind": "Endpoints", "metadata": ["name": "e"]]
+        _ = try await held.update(.endpoints, namespace: "default", name: "e", subresource: nil, object)
+        store.lag()
+        #expect(try base.curl("DELETE", "/api/v1/namespaces/default/endpoints/e").status == 200)
+        let refusal = await #expect(throws: StatusError.self) {
+            _ = try await held.update(.endpoints, namespace: "default", name: "e", subresource: nil, object)
+        }
+        #expect(refusal?.code == 504)
+        await base.stop()
+    }
 }

@@ -42,7 +42,7 @@ extension ResourceStore {
             let finalPlan = try await inStorageVersion(planned, view)
             recordAuditAnnotations(finalPlan)
             guard var txn = finalPlan.txn else { return finalPlan.outcome }
-            if let since = attempts.hold.since, isOvertaken(call, since: since, view) {
+            if let since = attempts.hold.since, await isOvertaken(call, since: since, view) {
                 throw Status.timeout("the request was held too long and others wrote meanwhile; nothing was written")
             }
             txn.isPartOfDeletion = finalPlan.isPartOfDeletion(in: view)
@@ -86,10 +86,11 @@ extension ResourceStore {
     }
 
     /// Whether the call's object may have been written or deleted after the revision.
-    private func isOvertaken(_ call: WriteCall, since revision: Revision, _ view: KVView) -> Bool {
+    private func isOvertaken(_ call: WriteCall, since revision: Revision, _ view: KVView) async -> Bool {
         if let record = view.stored(call.key) { return record.modRevision > revision }
         if call.attributes.verb == "create" { return false }
-        do { return try store.view(at: revision).stored(call.key) != nil } catch { return true }
+        let before = Freshness.exactly(revision)
+        do { return try await store.read(before).view.stored(call.key) != nil } catch { return true }
     }
 
     /// Returns when the tickets are gone, or have been given up because their server does not use them.

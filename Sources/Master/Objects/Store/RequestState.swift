@@ -23,10 +23,9 @@ package enum RequestState: Sendable {
             return ReadView(view: try requireConfirmed().view(), isStale: false)
         }
         let latest = store.view()
-        if latest.revision == revision { return ReadView(view: latest, isStale: true) }
-        do { return ReadView(view: try store.view(at: revision), isStale: true) } catch {
-            throw StoreRefusal.status(.noLeader)
-        }
+        // The master has caught up in this very moment, so the client's next attempt is judged on the new state.
+        guard latest.revision == revision else { throw StoreRefusal.status(.noLeader) }
+        return ReadView(view: latest, isStale: true)
     }
 
     /// Gets a view with the requested freshness. `done` is called once, on any thread.
