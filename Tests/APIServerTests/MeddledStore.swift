@@ -51,7 +51,9 @@ final class MeddledStore: ReplicatedStore {
         replica.barrier(done)
     }
     func view() -> KVView { oldView.withLock { $0 } ?? replica.view() }
-    func view(at revision: Revision) throws(ReadError) -> KVView { try replica.view(at: revision) }
+    func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    ) { replica.view(at: revision, range, done) }
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID {
         let watch = replica.watch(range, after: after) { [self] delivery in
             let isHeld = held.withLock { $0?.append { deliver(delivery) } != nil }

@@ -63,7 +63,9 @@ private final class ScriptedStore: ReplicatedStore {
         done(.failure(.noLeader))
     }
     func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void) { done(.failure(.noLeader)) }
-    func view(at revision: Revision) throws(ReadError) -> KVView { view() }
+    func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    ) { done(.success(view())) }
     func grantLease(ttlSeconds: Int64) async throws(ProposeError) -> LeaseID { throw .noLeader }
     var leaderlessSince: ContinuousClock.Instant? { nil }
     var isLeaderless: Bool { false }

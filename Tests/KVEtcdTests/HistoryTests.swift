@@ -120,8 +120,9 @@ import Testing
     /// The number of refusals among many simultaneous reads.
     private func refused(_ face: Face) async throws -> Int {
         let answers = Mutex((done: 0, refused: 0))
-        for _ in 0..<(4 * HistoryReads.viewsMax) {
-            face.replica.view(at: Revision(5), .all) { result in
+        for number in 0..<(4 * HistoryReads.viewsMax) {
+            // Each read has a range of its own, so that no cached view answers it.
+            face.replica.view(at: Revision(5), .only(Key("other/\(number)"))) { result in
                 answers.withLock { answers in
                     answers.done += 1
                     if case .failure(.unavailable) = result { answers.refused += 1 }

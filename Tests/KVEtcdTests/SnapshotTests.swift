@@ -132,7 +132,7 @@ import Testing
         // All threads that make snapshots are blocked.
         let gate = DispatchSemaphore(value: 0)
         let threads = NIOSingletons.blockingPoolThreadCountSuggestion
-        for _ in 0..<threads { NIOThreadPool.singleton.submit { _ in gate.wait() } }
+        for _ in 0..<threads { BulkWork.threads.submit { _ in gate.wait() } }
         for _ in 0..<2 {
             let call = try await face.channel.serverStream(path, [])
             // The answer to a later call on the same connection shows that the member has received the request.

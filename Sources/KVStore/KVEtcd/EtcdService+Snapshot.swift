@@ -54,7 +54,7 @@ extension EtcdService {
             guard let export = await replica.export() else { return call.finish(EtcdStatus.stopped) }
             // The state may have been replaced since the call was permitted.
             if let refused = permissionError(call, .root, export.snapshot.view.auth) { return call.finish(refused) }
-            NIOThreadPool.singleton.submit { [self] state in
+            BulkWork.threads.submit { [self] state in
                 guard case .active = state else { return call.finish(EtcdStatus.stopped) }
                 do {
                     // The closure tells the writer whether the snapshot is still wanted. `plan` computes the size.

@@ -1,7 +1,6 @@
 // Limits concurrent reads of history from disk, because each one decodes whole revisions and takes the state writer's
 // lock. Reads of past revisions queue up to a limit and are then refused. Watches that replay history run one at a
-// time, and share their reads through `HistoryCache`.
-import NIOCore
+// time on `ReplayExecutor`, and share their reads through `HistoryCache`.
 import Synchronization
 
 package final class HistoryReads: Sendable {
@@ -12,9 +11,6 @@ package final class HistoryReads: Sendable {
 
     private struct State {
         var viewCount = 0
-        var isReplayReading = false
-        /// The replays that wait for their turn to read.
-        var waiting = CircularBuffer<UnsafeContinuation<Void, Never>>()
         var readCount = 0
     }
     private let state = Mutex(State())
@@ -34,25 +30,4 @@ package final class HistoryReads: Sendable {
     }
 
     func endView() { state.withLock { $0.viewCount -= 1 } }
-
-    /// Waits until no other replay is reading. Replays proceed in order of arrival.
-    func beginReplay() async {
-        await withUnsafeContinuation { (waiting: UnsafeContinuation<Void, Never>) in
-            let mayStartNow = state.withLock { state in
-                if state.isReplayReading { state.waiting.append(waiting) }
-                defer { state.isReplayReading = true }
-                return !state.isReplayReading
-            }
-            if mayStartNow { waiting.resume() }
-        }
-    }
-
-    func endReplay() {
-        let next = state.withLock { state in
-            let next = state.waiting.popFirst()
-            state.isReplayReading = next != nil
-            return next
-        }
-        next?.resume()
-    }
 }

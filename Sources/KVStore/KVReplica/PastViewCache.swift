@@ -11,8 +11,16 @@ package struct PastViewCache: Sendable {
     private struct CachedView: Sendable {
         var view: KVView
         var revision: Revision
+        /// The keys for which the view is correct.
+        var range: KeyRange
         /// In milliseconds of a monotonic clock, like every `now` here.
         var lastUsed: Int64
+
+        func covers(_ wanted: KeyRange) -> Bool {
+            guard range.lower <= wanted.lower else { return false }
+            guard let upper = range.upper else { return true }
+            return wanted.upper.map { $0 <= upper } ?? false
+        }
     }
     private var entries: [CachedView] = []
 
@@ -20,14 +28,14 @@ package struct PastViewCache: Sendable {
 
     package var isEmpty: Bool { entries.isEmpty }
 
-    package mutating func find(_ revision: Revision, now: Int64) -> KVView? {
-        guard let index = entries.firstIndex(where: { $0.revision == revision }) else { return nil }
+    package mutating func find(_ revision: Revision, _ range: KeyRange = .all, now: Int64) -> KVView? {
+        guard let index = entries.firstIndex(where: { $0.revision == revision && $0.covers(range) }) else { return nil }
         entries[index].lastUsed = now
         return entries[index].view
     }
 
-    package mutating func add(_ revision: Revision, _ view: KVView, now: Int64) {
-        entries.insert(CachedView(view: view, revision: revision, lastUsed: now), at: 0)
+    package mutating func add(_ revision: Revision, _ view: KVView, _ range: KeyRange = .all, now: Int64) {
+        entries.insert(CachedView(view: view, revision: revision, range: range, lastUsed: now), at: 0)
         if entries.count > Self.viewsMax { entries.removeLast() }
     }
 

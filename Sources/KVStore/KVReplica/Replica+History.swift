@@ -6,6 +6,7 @@ import KVDisk
 import Logging
 import NIOPosix
 import Synchronization
+import System
 
 /// Why history cannot be read.
 package enum HistoryError: Error, Hashable, Sendable {
@@ -26,20 +27,31 @@ extension Replica {
     package func view(
         at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
     ) {
-        let snapshot = loop.published.withLock { $0.read() }
+        do throws(ReadError) { return done(.success(try view(at: revision))) } catch {
+            // A revision that memory no longer reaches may still be on disk.
+            guard case .compacted = error else { return done(.failure(.refused(error))) }
+        }
+        let generation = loop.generation.load(ordering: .acquiring)
         do throws(ReadError) {
-            // Memory holds the changes after `windowFloor`.
-            if revision >= snapshot.windowFloor { return done(.success(try view(at: revision))) }
-            let past = try PastView(snapshot, at: revision, range)
+            let past = try PastView(loop.published.withLock { $0.read() }, at: revision, range)
+            if let cached = loop.pastViews.withLock({ $0.find(revision, range, now: Clock.milliseconds()) }) {
+                return done(.success(cached))
+            }
             guard historyReads.beginView() else {
                 return done(.failure(.unavailable("too many concurrent reads of old revisions")))
             }
-            NIOThreadPool.singleton.submit { [self] state in
+            BulkWork.threads.submit { [self] state in
                 guard case .active = state else {
                     historyReads.endView()
                     return done(.failure(.unavailable("stopped")))
                 }
                 let result = buildViewFromDisk(past)
+                loop.pastViews.withLock { views in
+                    // Does not cache a view of a state that a snapshot has replaced meanwhile.
+                    guard case .success(let view) = result, generation == loop.generation.load(ordering: .acquiring)
+                    else { return }
+                    views.add(revision, view, range, now: Clock.milliseconds())
+                }
                 // Releases the slot first, so that a caller that asks again at once is not refused.
                 historyReads.endView()
                 done(result)
@@ -89,16 +101,16 @@ extension Replica {
 
     /// Starts a watch whose first revisions must be read from disk.
     func replay(
-        _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
-        _ deliver: @escaping @Sendable (WatchDelivery) -> Void
+        _ id: WatchID, _ range: KeyRange, after: Revision, reportsPieces: Bool,
+        _ isWritable: @escaping @Sendable () -> Bool, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) {
         let isAdmitted = loop.replays.withLock { replays in
             guard replays.count < HistoryReads.replaysMax else { return false }
             return replays.insert(id).inserted
         }
         guard isAdmitted else { return deliver(.tooMany) }
-        Task { [self] in
-            let last = await replayFromDisk(id, range, after: after, isWritable, deliver)
+        Task(executorPreference: ReplayExecutor.shared) { [self] in
+            let last = await replayFromDisk(id, range, after: after, reportsPieces: reportsPieces, isWritable, deliver)
             let isLast = loop.replays.withLock { replays in
                 replays.remove(id)
                 return replays.isEmpty
@@ -111,8 +123,8 @@ extension Replica {
     /// Sends a watch its history from disk, piece by piece. Returns the final delivery if the watch must end. Returns
     /// nil if the watch has caught up and continues from memory, or was cancelled.
     private func replayFromDisk(
-        _ id: WatchID, _ range: KeyRange, after: Revision, _ isWritable: @escaping @Sendable () -> Bool,
-        _ deliver: @escaping @Sendable (WatchDelivery) -> Void
+        _ id: WatchID, _ range: KeyRange, after: Revision, reportsPieces: Bool,
+        _ isWritable: @escaping @Sendable () -> Bool, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) async -> WatchDelivery? {
         // The last revision that was delivered; the next piece must begin with `next.next`.
         var next = after
@@ -124,7 +136,7 @@ extension Replica {
                 if loop.isMailboxClosed { return .ended(.stopped) }
                 continue
             }
-            let readResult = await readPiece(id, range, after: next, through: floor)
+            let readResult = readPiece(range, after: next, through: floor)
             guard isReplaying(id) else { return nil }
             guard case .success(let nextPiece) = readResult else {
                 return .ended(loop.isMailboxClosed ? .stopped : .unreadable)
@@ -136,7 +148,9 @@ extension Replica {
                 continue
             }
             guard piece.first == next.next else { return .compacted(max(piece.first, view().compactRevision)) }
-            if !piece.deliveries.isEmpty { await deliverOnLoop(piece.deliveries, deliver) }
+            let deliveries = reportsPieces ? piece.deliveries + [.progress(piece.last)] : piece.deliveries
+            // Both branches give the other replays their turn.
+            if deliveries.isEmpty { await Task.yield() } else { await deliverOnLoop(deliveries, deliver) }
             next = piece.last
             retries = 0
             while !isWritable(), isReplaying(id) { guard await pause() else { return .ended(.stopped) } }
@@ -163,31 +177,11 @@ extension Replica {
 
     private struct ReadFailure: Error {}
 
-    /// The next piece of history, from the cache or from disk; nil if it is not written yet. Fails if the disk fails or
-    /// the watch is gone.
+    /// The next piece of history, from the cache or from disk; nil if it is not written yet. Blocks while it reads.
     private func readPiece(
-        _ id: WatchID, _ range: KeyRange, after: Revision, through: Revision
-    ) async -> Result<HistoryPiece?, ReadFailure> {
-        if let piece = loop.historyCache.withLock({ $0.next(range, after: after) }) { return .success(piece) }
-        await historyReads.beginReplay()
-        defer { historyReads.endReplay() }
-        guard isReplaying(id) else { return .failure(ReadFailure()) }
-        // An earlier watch in the queue may have read the same piece.
-        if let piece = loop.historyCache.withLock({ $0.next(range, after: after) }) { return .success(piece) }
-        return await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<HistoryPiece?, ReadFailure>, Never>) in
-            NIOThreadPool.singleton.submit { [self] state in
-                guard case .active = state, isReplaying(id) else {
-                    return continuation.resume(returning: .failure(ReadFailure()))
-                }
-                continuation.resume(returning: readFromDisk(range, after: after, through: through))
-            }
-        }
-    }
-
-    private func readFromDisk(
         _ range: KeyRange, after: Revision, through: Revision
     ) -> Result<HistoryPiece?, ReadFailure> {
+        if let piece = loop.historyCache.withLock({ $0.next(range, after: after) }) { return .success(piece) }
         let generation = loop.generation.load(ordering: .acquiring)
         do throws(DiskError) {
             guard let store = loop.stateStore.withLock({ $0 }) else { return .failure(ReadFailure()) }

@@ -229,15 +229,16 @@ package final class Replica: Sendable {
     // MARK: Changes
 
     /// Delivers every change in the range after the revision (nil: from now), a revision at a time, in order and once.
-    /// History that memory no longer holds comes from disk.
+    /// History that memory no longer holds comes from disk, with a `.progress` after each piece.
     package func watch(
         _ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
-    ) -> WatchID { watch(range, after: after, isWritable: { true }, deliver) }
+    ) -> WatchID { watch(range, after: after, reportsPieces: true, isWritable: { true }, deliver) }
 
-    /// Starts a watch with backpressure: the replay from disk pauses while `isWritable` returns false.
+    /// Starts a watch with backpressure: the replay from disk pauses while `isWritable` returns false. Without
+    /// `reportsPieces`, the first `.progress` says that the watch has caught up.
     package func watch(
-        _ range: KeyRange, after requested: Revision?, isWritable: @escaping @Sendable () -> Bool,
-        _ deliver: @escaping @Sendable (WatchDelivery) -> Void
+        _ range: KeyRange, after requested: Revision?, reportsPieces: Bool = false,
+        isWritable: @escaping @Sendable () -> Bool, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> WatchID {
         // Revision 1 is the empty store and has no changes, so no watch needs to start before it.
         let after = requested.map { max($0, Revision(1)) }
@@ -246,7 +247,9 @@ package final class Replica: Sendable {
             loop.post(.watch(id, range, after: nil, deliver, fromDisk: nil))
             return id
         }
-        let fromDisk: @Sendable () -> Void = { [self] in replay(id, range, after: after, isWritable, deliver) }
+        let fromDisk: @Sendable () -> Void = { [self] in
+            replay(id, range, after: after, reportsPieces: reportsPieces, isWritable, deliver)
+        }
         if isOnlyOnDisk(after) {
             fromDisk()
         } else {

@@ -28,7 +28,9 @@ struct CutOffStore: ReplicatedStore {
         done(.failure(.noLeader))
     }
     func view() -> KVView { replica.view() }
-    func view(at revision: Revision) throws(ReadError) -> KVView { try replica.view(at: revision) }
+    func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    ) { replica.view(at: revision, range, done) }
     func watch(
         _ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void
     ) -> WatchID { replica.watch(range, after: after, deliver) }

@@ -109,8 +109,9 @@ package struct InProcessClient: ObjectClient {
     {
         let schema = try self.resource(resource)
         let query = try Self.query(schema, options, isWatch: false)
-        let read = try await objects.store.read(try query.freshness())
-        var scan = ListScan(read.view, schema, schema.isNamespaced ? namespace : nil, query.filter)
+        let scope = schema.isNamespaced ? namespace : nil
+        let read = try await objects.store.read(try query.freshness(of: schema, in: scope))
+        var scan = ListScan(read.view, schema, scope, query.filter)
         scan.limit = query.effectiveLimit
         // Paginated lists use small pages, because parsed objects take several times the memory of their JSON.
         if scan.limit > 0 { scan.bytesMax = Self.pageBytesMax }

@@ -2,6 +2,7 @@
 // 404, as in kube-apiserver.
 import API
 import Access
+import KVReplica
 import NIOCore
 import NIOPosix
 import NetHTTP
@@ -162,7 +163,7 @@ extension APIServer {
                 return exchange.send(200, type, cached, more: headers)
             }
             // Building the document takes too long for an event loop.
-            return NIOThreadPool.singleton.submit { _ in
+            return BulkWork.threads.submit { _ in
                 exchange.send(200, type, openAPI.v2(protobuf: isProtobuf), more: headers)
             }
         }

@@ -4,6 +4,7 @@ import Synchronization
 import API
 import Access
 import KVCore
+import KVReplica
 import NIOCore
 import NIOPosix
 import NetHTTP
@@ -101,7 +102,7 @@ extension APIServer {
         }
         do {
             let query = try listQuery(exchange, resource)
-            let freshness = try query.freshness()
+            let freshness = try query.freshness(of: resource, in: exchange.path.scope)
             read(exchange, freshness) { [self] outcome in
                 switch outcome {
                 case .success(let read): answerList(exchange, resource, query, read)
@@ -149,7 +150,7 @@ extension APIServer {
             return exchange.fail(
                 Status.tooManyRequests("Too many lists wait, please try again later.", retryAfterSeconds: 1))
         }
-        NIOThreadPool.singleton.submit { _ in
+        BulkWork.threads.submit { _ in
             Self.queuedScans.subtract(1, ordering: .relaxed)
             if !exchange.response.isFinished { work() }
         }

@@ -12,8 +12,10 @@ import Objects
 enum WatchStart: Sendable {
     /// The watch first sends all existing objects, read with this freshness, and then the later changes.
     case objects(Freshness)
-    /// The watch sends the changes after this revision; -1 stands for the current revision.
+    /// The watch sends the changes after this revision.
     case after(Revision)
+    /// The watch sends the changes after the current revision, which is read with this freshness.
+    case now(Freshness)
 
     /// The start that a query asks for. Throws Kubernetes' error for an invalid resourceVersion.
     static func of(_ query: ListQuery) throws(StatusError) -> WatchStart {
@@ -23,11 +25,8 @@ enum WatchStart: Sendable {
         }
         if query.sendsInitialEvents == true { return .objects(freshness) }
         // The resourceVersion "" gives `.linearizable`, "0" gives `.any`, and any other number `.atLeast`.
-        switch freshness {
-        case .linearizable: return query.sendsInitialEvents == false ? .after(Revision(-1)) : .objects(.linearizable)
-        case .any: return query.sendsInitialEvents == false ? .after(Revision(-1)) : .objects(.any)
-        case .atLeast(let revision), .exactly(let revision): return .after(revision)
-        }
+        if case .atLeast(let revision) = freshness { return .after(revision) }
+        return query.sendsInitialEvents == false ? .now(freshness) : .objects(freshness)
     }
 }
 
@@ -44,15 +43,31 @@ extension APIServer {
                 exchange.query($0)
             }
             switch try WatchStart.of(query) {
-            case .after(let revision):
-                let after = revision.rawValue < 0 ? objects.store.view().revision : revision
-                startWatch(exchange, resource, query, after: after, initial: nil)
+            case .after(let revision) where revision <= objects.store.view().revision:
+                startWatch(exchange, resource, query, after: revision, initial: nil)
+            // Only a ReadIndex tells a master that lags from a revision that the store does not have.
+            case .after(let revision): startWatch(exchange, resource, query, reading: .linearizable, after: revision)
+            case .now(let freshness): startWatch(exchange, resource, query, reading: freshness, after: nil)
             case .objects(let freshness):
                 read(exchange, freshness) { [self] outcome in startWatchWithObjects(exchange, resource, query, outcome)
                 }
             }
         } catch {
             exchange.fail(error)
+        }
+    }
+
+    /// Starts a watch without existing objects after a read. If `after` is nil, it begins at the revision of that read.
+    private func startWatch(
+        _ exchange: Exchange, _ resource: ResourceSchema, _ query: ListQuery, reading freshness: Freshness,
+        after: Revision?
+    ) {
+        read(exchange, freshness) { [self] outcome in
+            switch outcome {
+            case .failure(let error): exchange.fail(error)
+            case .success(let read):
+                startWatch(exchange, resource, query, after: after ?? read.view.revision, initial: nil)
+            }
         }
     }
 

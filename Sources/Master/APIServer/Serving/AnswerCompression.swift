@@ -1,5 +1,6 @@
 // Compresses large responses with gzip for clients that accept it, such as kubectl and client-go. Watches, logs and
 // streams are not compressed. It never runs on an event loop, because a long list takes a second.
+import KVReplica
 import NIOCore
 import NIOPosix
 import NetHTTP
@@ -22,8 +23,10 @@ enum AnswerCompression {
         }
     }
 
-    static func send(_ answer: HTTPServerResponse, _ response: HTTPResponseWriter) {
-        NIOThreadPool.singleton.submit { _ in
+    /// An urgent answer does not wait for the lists in the queue.
+    static func send(_ answer: HTTPServerResponse, _ response: HTTPResponseWriter, isUrgent: Bool) {
+        let threads = isUrgent ? NIOThreadPool.singleton : BulkWork.threads
+        threads.submit { _ in
             guard !response.isFinished else { return }
             var result = answer
             if let compressed = Gzip.compress(answer.body) {

@@ -84,7 +84,8 @@ struct Exchange: Sendable {
         answer.isUnexecuted = isUnexecuted
         let isCompressed = AnswerCompression.isWanted(request, status, bytes: size)
         recorded(status, contentType, body) { [response, answer] in
-            if isCompressed { AnswerCompression.send(answer, response) } else { response.send(answer) }
+            guard isCompressed else { return response.send(answer) }
+            AnswerCompression.send(answer, response, isUrgent: contentType == MetricsRegistry.contentType)
         }
     }
 

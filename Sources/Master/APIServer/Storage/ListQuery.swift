@@ -86,15 +86,16 @@ struct ListQuery: Sendable {
     }
 
     /// How fresh the list must be.
-    func freshness() throws(StatusError) -> Freshness {
-        if let token = continueToken { return token.revision.map { .exactly($0) } ?? .linearizable }
+    func freshness(of resource: ResourceSchema, in namespace: String?) throws(StatusError) -> Freshness {
+        var range: KeyRange { .prefix(Key(StoreKey.prefix(resource.resource, namespace: namespace))) }
+        if let token = continueToken { return token.revision.map { .exactly($0, range) } ?? .linearizable }
         // "" gives `.linearizable`, "0" gives `.any`, and any other number `.atLeast`.
         guard let freshness = Freshness.parse(resourceVersion) else {
             throw Status.badRequest("invalid resource version: \(Freshness.invalidVersionMessage(resourceVersion))")
         }
         // Without a `match`, a limit asks for exactly that revision too.
         if match == "Exact" || (match.isEmpty && limit > 0), case .atLeast(let revision) = freshness {
-            return .exactly(revision)
+            return .exactly(revision, range)
         }
         return freshness
     }

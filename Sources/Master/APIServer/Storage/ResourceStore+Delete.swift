@@ -81,7 +81,7 @@ extension ResourceStore {
     func deleteCollection(
         _ call: WriteCall, _ query: ListQuery, _ removal: Removal
     ) async throws(StatusError) -> (result: ListScan.Result, revision: Revision) {
-        let read = try await store.read(try query.freshness())
+        let read = try await store.read(try query.freshness(of: call.resource, in: call.namespace))
         var scan = ListScan(read.view, call.resource, call.namespace, query.filter)
         scan.limit = query.limit
         scan.after = query.continueToken?.after ?? []

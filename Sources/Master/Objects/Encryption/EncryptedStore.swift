@@ -31,7 +31,9 @@ package final class EncryptedStore: ReplicatedStore {
 
     package func view() -> KVView { opened(store.view()) }
 
-    package func view(at revision: Revision) throws(ReadError) -> KVView { opened(try store.view(at: revision)) }
+    package func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    ) { store.view(at: revision, range) { done($0.map { self.opened($0) }) } }
 
     private func opened(_ view: KVView) -> KVView {
         var view = view

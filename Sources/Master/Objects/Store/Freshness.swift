@@ -11,7 +11,8 @@ package enum Freshness: Sendable, Hashable {
     /// The state in memory, however old it is.
     case any
     case atLeast(Revision)
-    case exactly(Revision)
+    /// The keys of the range as they were at the revision. The view may show other keys in a later state.
+    case exactly(Revision, KeyRange)
 
     /// Parses the `resourceVersion` of a get; nil if it is not a number.
     package static func parse(_ version: String) -> Freshness? {
@@ -36,7 +37,7 @@ package struct ReadView: Sendable {
 }
 
 extension ReplicatedStore {
-    /// Gets a view with the requested freshness. `done` is called once, on this thread or on the store's thread.
+    /// Gets a view with the requested freshness. `done` is called once, on any thread.
     package func read(_ freshness: Freshness, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void) {
         // A member is quarantined while its state is missing or wrong. A linearizable read has a barrier anyway.
         guard freshness != .linearizable, isQuarantined else { return readLocally(freshness, done) }
@@ -58,7 +59,7 @@ extension ReplicatedStore {
         case .linearizable: afterBarrier(done) { .success(ReadView(view: view(), isStale: false)) }
         case .any: readAny(done)
         case .atLeast(let revision): readAtLeast(revision, done)
-        case .exactly(let revision): readExactly(revision, done)
+        case .exactly(let revision, let range): readExactly(revision, range, done)
         }
     }
 
@@ -100,26 +101,28 @@ extension ReplicatedStore {
         }
     }
 
-    private func readExactly(_ revision: Revision, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void)
-    {
-        switch viewAt(revision) {
-        case .success(let view): done(.success(ReadView(view: view, isStale: false)))
-        case .failure(.compacted(let oldest)):
-            done(.failure(Status.expired(requested: "\(revision)", oldest: "\(oldest)")))
-        case .failure(.future):
-            afterBarrier(done) {
-                switch viewAt(revision) {
-                case .success(let view): .success(ReadView(view: view, isStale: false))
-                case .failure(.compacted(let oldest)):
-                    .failure(Status.expired(requested: "\(revision)", oldest: "\(oldest)"))
-                case .failure(.future(let current)):
-                    .failure(Status.resourceVersionTooLarge("\(revision)", current: "\(current)"))
+    private func readExactly(
+        _ revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<ReadView, StatusError>) -> Void
+    ) {
+        readAtLeast(revision) { reached in
+            guard case .success = reached else { return done(reached) }
+            view(at: revision, range) { outcome in
+                switch outcome {
+                case .success(let view): done(.success(ReadView(view: view, isStale: false)))
+                case .failure(let error): done(.failure(error.status(reading: revision)))
                 }
             }
         }
     }
+}
 
-    func viewAt(_ revision: Revision) -> Result<KVView, ReadError> {
-        do { return .success(try view(at: revision)) } catch { return .failure(error) }
+extension HistoryError {
+    fileprivate func status(reading revision: Revision) -> StatusError {
+        switch self {
+        case .refused(.compacted(let oldest)): Status.expired(requested: "\(revision)", oldest: "\(oldest)")
+        case .refused(.future(let current)): Status.resourceVersionTooLarge("\(revision)", current: "\(current)")
+        case .unavailable(let reason):
+            Status.tooManyRequests("resource version \(revision) cannot be read now: \(reason)", retryAfterSeconds: 1)
+        }
     }
 }

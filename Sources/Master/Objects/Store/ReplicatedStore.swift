@@ -14,7 +14,10 @@ package protocol ReplicatedStore: Sendable {
     func barrier(_ done: @escaping @Sendable (Result<Void, ProposeError>) -> Void)
     /// A snapshot of this member's state in memory, which may lag behind the leader.
     func view() -> KVView
-    func view(at revision: Revision) throws(ReadError) -> KVView
+    /// The state of the keys in `range` at an earlier revision, from memory or from disk.
+    func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    )
     /// Delivers the changes in `range` that follow the revision `after`, until the watch ends or is cancelled.
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID
     func cancel(_ watch: WatchID)
