@@ -40,9 +40,8 @@ struct ResumedWatchTests {
         }
 
         /// The task ends with the names of the added objects up to `m<last>`, or with the code of an error.
-        func watch(after number: Int, until last: Int, only: String? = nil) async throws -> Task<[String], any Error> {
-            var options = ListOptions(resourceVersion: versions[number])
-            if let only { options.fieldSelector = "metadata.name=\(only)" }
+        func watch(after number: Int, until last: Int) async throws -> Task<[String], any Error> {
+            let options = ListOptions(resourceVersion: versions[number])
             let events = try await server.client().watch(.configMaps, namespace: "default", options)
             return Task {
                 var names: [String] = []
@@ -93,18 +92,6 @@ struct ResumedWatchTests {
         master.store.releaseDeliveries()
         #expect(try await expired.value == ["410"])
         #expect(try await resumed.value == ["m18", "m19", "m20"])
-        await master.stop()
-    }
-
-    @Test(.timeLimit(.minutes(5)))
-    func `a watch of one name expires if the history does not come, and a wide one waits for it`() async throws {
-        let master = try await Restarted(last: 5)
-        master.store.holdDeliveries()
-        let wide = try await master.watch(after: 2, until: 5)
-        let narrow = try await master.watch(after: 2, until: 5, only: "m5")
-        #expect(try await narrow.value == ["410"])
-        master.store.releaseDeliveries()
-        #expect(try await wide.value == ["m3", "m4", "m5"])
         await master.stop()
     }
 

@@ -16,6 +16,7 @@ private final class HostPortWebhook: HTTPService {
     private struct State {
         var mode = Mode.sound
         var sizes: [Int] = []
+        var held: [@Sendable () -> Void]?
     }
     private let state = Mutex(State())
 
@@ -26,7 +27,14 @@ private final class HostPortWebhook: HTTPService {
     /// The number of objects in each call so far.
     var sizes: [Int] { state.withLock { $0.sizes } }
 
+    /// Keeps back all answers until `release`.
+    func hold() { state.withLock { $0.held = [] } }
+    var isHoldingCall: Bool { state.withLock { $0.held?.isEmpty == false } }
+    func release() { for answer in state.withLock({ $0.held.take() }) ?? [] { answer() } }
+
     func respond(to request: HTTPRequest, _ response: HTTPResponseWriter) {
+        let isHeld = state.withLock { $0.held?.append { self.respond(to: request, response) } != nil }
+        if isHeld { return }
         guard let review = Self.parsed(request.body), let question = review["request"] else {
             return response.send(status: 400, headers: [], body: ByteBuffer())
         }
@@ -112,6 +120,28 @@ private final class HostPortWebhook: HTTPService {
         var widget = CustomResourceTests.widget(name, spec)
         widget["apiVersion"] = .string("example.com/v\(version)")
         return widget
+    }
+
+    @Test func `a watch gets the events that wait for the webhook when its definition is deleted`() async throws {
+        let server = try await TestServer()
+        let loops = server.startLoops()
+        let hook = HostPortWebhook()
+        let (http, port) = try await server.startKubelet(hook)
+        try await Self.define(server, port: port)
+        let made = try server.json("POST", Self.first, body: Self.widget(1, "a", ["hostPort": "x:1"])).body
+        hook.hold()
+        let watch = try server.watch(Self.second + "?watch=1&resourceVersion=\(made.resourceVersion)")
+        #expect(try server.curl("DELETE", Self.first + "/a").status == 200)
+        try await eventually("the webhook is called") { hook.isHoldingCall }
+        #expect(try server.curl("DELETE", CustomResourceTests.definitions + "/widgets.example.com").status == 200)
+        try await eventually("the kind is gone") { try server.curl("GET", Self.first).status == 404 }
+        hook.release()
+        try await watch.waitForEnd()
+        let events = try await watch.events { !$0.isEmpty }
+        #expect(events.count == 1 && events[0]["type"] == "DELETED", "\(events)")
+        loops.stop()
+        await http.stop(grace: .zero)
+        await server.stop()
     }
 
     @Test func `reads, writes, watches and lists work in each version`() async throws {

@@ -18,7 +18,6 @@ struct WatcherID: Hashable, Sendable {
 final class Watcher {
     let subscription: WatchSubscription
     let sink: any WatchSink
-    let began: NIODeadline
     let deadline: NIODeadline?
     /// Every event up to this revision was sent or did not match.
     var processedRevision: Revision
@@ -31,7 +30,6 @@ final class Watcher {
     init(_ subscription: WatchSubscription, _ sink: any WatchSink, now: NIODeadline) {
         self.subscription = subscription
         self.sink = sink
-        began = now
         processedRevision = subscription.after
         deadline = subscription.timeoutSeconds.map { now + .seconds(Int64($0)) }
         // The first bookmark comes soon, so that a quiet watch is resumable from the start.
@@ -146,6 +144,8 @@ struct FeedState {
     var tickCount = 0
     /// The timer for bookmarks and timeouts.
     var ticker: RepeatedTask?
+    /// The watches of resources that are no longer served, until they have their last events.
+    var closing: [WatcherID: ClosingWatch] = [:]
     private(set) var hubsByPrefix: [String: ResourceHub] = [:]
     private var hubsByResource: [GroupVersionResource: ResourceHub] = [:]
 

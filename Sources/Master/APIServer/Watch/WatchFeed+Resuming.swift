@@ -34,17 +34,6 @@ extension WatchFeed {
             id: readID, after: after, watch: watch, events: RecentEvents(after: after, hasNodes: hub.recent.hasNodes))
     }
 
-    /// Makes the watchers of one node or one name list again if their history is slow to come, as from a busy disk or
-    /// CPU. Their lists are short and come from memory, and a kubelet starts no pod while it waits.
-    func expireSlowCatchUps(_ hub: ResourceHub, _ now: NIODeadline) {
-        for (id, watcher) in hub.catchingUp where now - watcher.began >= .seconds(10) {
-            let filter: ObjectFilter = watcher.subscription.filter
-            guard filter.onlyNode != nil || filter.onlyName != nil else { continue }
-            watcher.sink.fail(Status.expired(requested: "\(watcher.processedRevision)", oldest: "\(hub.recent.start)"))
-            endCatchUp(id, hub)
-        }
-    }
-
     // MARK: One read for all
 
     private func handleBackfillDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
@@ -52,7 +41,9 @@ extension WatchFeed {
         else { return }
         switch delivery {
         case .events(let revision, let events):
+            let start = hub.backfill?.events.start
             if revision <= hub.recent.start { collect(events, for: hub) }
+            if let moved = hub.backfill?.events.start, moved != start { releaseWatchers(of: hub, before: moved) }
             if revision >= hub.recent.start { completeBackfill(of: hub) }
         case .progress(let revision): if revision >= hub.recent.start { completeBackfill(of: hub) }
         // In both cases the watchers that cannot be served learn the reason from their own subscriptions.
@@ -70,6 +61,13 @@ extension WatchFeed {
             return
         }
         for change in events.compactMap(hub.change) { hub.backfill?.events.record(change, keeping: eventsMax) }
+    }
+
+    /// The backfill has dropped events that these watchers need, so they do not wait for its end.
+    private func releaseWatchers(of hub: ResourceHub, before start: Revision) {
+        for (id, watcher) in hub.catchingUp where watcher.catchUpWatch == nil && watcher.processedRevision < start {
+            catchUp(id, watcher, hub)
+        }
     }
 
     private func completeBackfill(of hub: ResourceHub) {
@@ -94,40 +92,51 @@ extension WatchFeed {
     /// Gives the watcher its own subscription to the store, until it has reached the hub's retained events.
     private func catchUp(_ id: WatcherID, _ watcher: Watcher, _ hub: ResourceHub) {
         let resource = hub.resource
+        subscribe(watcher, hub) { self.handleCatchUpDelivery(id, resource, $0) }
+    }
+
+    /// Subscribes to the changes that the watcher has not processed. `handle` runs on the feed's event loop.
+    func subscribe(_ watcher: Watcher, _ hub: ResourceHub, _ handle: @escaping @Sendable (WatchDelivery) -> Void) {
         let subscription = watcher.subscription
-        let prefix = StoreKey.prefix(resource, namespace: subscription.namespace)
+        let prefix = StoreKey.prefix(hub.resource, namespace: subscription.namespace)
         let name = subscription.namespace != nil || !hub.isNamespaced ? subscription.filter.onlyName : nil
         let range = name.map { KeyRange.only(Key(prefix + $0)) } ?? .prefix(Key(prefix))
-        watcher.catchUpWatch = store.watch(range, after: subscription.after) { delivery in
-            self.eventLoop.execute { self.handleCatchUpDelivery(id, resource, delivery) }
+        watcher.catchUpWatch = store.watch(range, after: watcher.processedRevision) { delivery in
+            self.eventLoop.execute { handle(delivery) }
         }
     }
 
-    private func handleCatchUpDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
-        guard let hub = state.value.hub(resource), let watcher = hub.catchingUp[id] else { return }
+    /// Passes a delivery of its own subscription to a watcher. Returns false if the watch has ended.
+    func forward(_ delivery: WatchDelivery, to watcher: Watcher, _ hub: ResourceHub) -> Bool {
         switch delivery {
         case .events(let revision, let events):
             for event in events.map({ store.opened($0) }) {
                 if event.isEncrypted {
                     let record = event.previous.flatMap { $0.isEncrypted ? $0 : nil } ?? event.current
                     watcher.sink.fail(Refusals.unreadable(record, store.opener))
-                    return endCatchUp(id, hub)
+                    return false
                 }
-                if let change = hub.change(event), !watcher.receive(change) { return endCatchUp(id, hub) }
+                if let change = hub.change(event), !watcher.receive(change) { return false }
             }
             watcher.processedRevision = max(watcher.processedRevision, revision)
         case .progress(let revision): watcher.processedRevision = max(watcher.processedRevision, revision)
         case .compacted(let oldest):
             watcher.sink.fail(Status.expired(requested: "\(watcher.subscription.after)", oldest: "\(oldest)"))
-            endCatchUp(id, hub)
+            return false
         // The store has refused or ended the subscription. The client may watch again.
         case .tooMany, .reset, .ended:
             watcher.sink.finish()
-            endCatchUp(id, hub)
+            return false
         }
+        return true
+    }
+
+    private func handleCatchUpDelivery(_ id: WatcherID, _ resource: GroupVersionResource, _ delivery: WatchDelivery) {
+        guard let hub = state.value.hub(resource), let watcher = hub.catchingUp[id] else { return }
+        guard forward(delivery, to: watcher, hub) else { return endCatchUp(id, hub) }
         // Moves the watcher to the shared hub as soon as it has caught up, because its own subscription duplicates the
         // work.
-        guard hub.catchingUp[id] != nil, watcher.processedRevision >= hub.recent.start else { return }
+        guard watcher.processedRevision >= hub.recent.start else { return }
         endCatchUp(id, hub)
         watcher.catchUpWatch = nil
         hub.add(id, watcher)

@@ -24,7 +24,7 @@ struct WatchSubscription: Sendable {
     var resource: ResourceSchema
     var namespace: String?
     var filter: ObjectFilter
-    /// The revision after which events are delivered.
+    /// The revision after which events are delivered. If this master has not applied it, the watch expires.
     var after: Revision
     var wantsBookmarks: Bool
     /// The duration of the watch; nil for no limit.
@@ -87,13 +87,17 @@ final class WatchFeed: Sendable {
     func dismissClients() {
         eventLoop.execute {
             for hub in self.state.value.hubsByPrefix.values { self.end(hub.removeClientWatchers()) }
+            self.abortClosing { !$0.isInProcess }
         }
     }
 
-    /// Sets the served resources. Watches of all other resources end.
+    /// Sets the served resources. The watches of a changed or removed resource end.
     func serve(_ resources: [ResourceSchema]) {
         eventLoop.execute {
-            for hub in self.state.value.serve(resources) { self.endWatches(of: hub) }
+            for hub in self.state.value.serve(resources) {
+                let canResume = self.state.value.hub(hub.resource) != nil
+                if canResume { self.endWatches(of: hub) } else { self.closeWatches(of: hub) }
+            }
         }
     }
 
@@ -119,6 +123,7 @@ final class WatchFeed: Sendable {
     private func endAll() {
         state.value.isFollowing = false
         for hub in state.value.hubsByPrefix.values { endWatches(of: hub) }
+        abortClosing { _ in true }
     }
 
     private func endWatches(of hub: ResourceHub) {
@@ -139,7 +144,7 @@ final class WatchFeed: Sendable {
         let event = store.opened(stored)
         if event.isEncrypted {
             // The event cannot be decrypted, and must not be skipped silently. So all watches of the resource end. A
-            // client that resumes from before the event gets an error in `handleCatchUpDelivery`.
+            // client that resumes from before the event gets an error in `forward`.
             hub.reset(at: event.current.modRevision)
             return endWatches(of: hub)
         }
@@ -173,6 +178,7 @@ extension WatchFeed {
     /// Removes a watcher. `resource` is the watched resource in its `stored` form, which has no version.
     func leave(_ id: WatcherID, _ resource: GroupVersionResource) {
         eventLoop.execute {
+            self.removeClosing(id)
             guard let hub = self.state.value.hub(resource) else { return }
             self.endCatchUp(id, hub)
             self.remove(id, from: hub)
@@ -181,15 +187,22 @@ extension WatchFeed {
 
     private func addWatcher(_ id: WatcherID, _ subscription: WatchSubscription, _ sink: any WatchSink) {
         guard state.value.isFollowing else { return sink.finish() }
-        guard let hub = state.value.hub(subscription.resource.resource.stored) else {
-            // The resource was removed while the request was on its way here; the client learns that when it watches
-            // again.
-            return sink.finish()
+        // The client has seen a history that a restore has discarded. Its watch would skip all changes up to there.
+        if subscription.after > state.value.revision, case let current = store.view().revision,
+            subscription.after > current
+        {
+            return sink.fail(
+                Status.expired("resource version \(subscription.after) is ahead of the store (\(current)); list again"))
         }
         let watcher = Watcher(subscription, sink, now: NIODeadline.now())
         if let objects = subscription.converting, subscription.resource.custom?.traits.webhook != nil {
             watcher.conversion = makeConversion(id, watcher, objects)
         }
+        // The resource may have been removed or changed while the request was on its way here.
+        guard let hub = state.value.hub(subscription.resource.resource.stored) else {
+            return close(id, watcher, ResourceHub(subscription.resource))
+        }
+        guard hub.edition == subscription.resource.custom?.traits.edition else { return sink.finish() }
         resume(id, watcher, in: hub)
     }
 
@@ -250,7 +263,10 @@ extension WatchFeed {
             for (id, watcher) in hub.catchingUp where !tickWatcher(watcher, now, watcher.processedRevision) {
                 endCatchUp(id, hub)
             }
-            expireSlowCatchUps(hub, now)
+        }
+        for (id, closing) in state.value.closing {
+            let watcher = closing.watcher
+            if tickWatcher(watcher, now, watcher.processedRevision) { finishIfComplete(id) } else { removeClosing(id) }
         }
     }
 
