@@ -81,7 +81,7 @@ extension ResourceStore {
     func deleteCollection(
         _ call: WriteCall, _ query: ListQuery, _ removal: Removal
     ) async throws(StatusError) -> (result: ListScan.Result, revision: Revision) {
-        let freshness = try query.freshness()
+        let freshness = try query.freshness(of: call.resource, in: call.namespace)
         let view = freshness == .linearizable ? call.state.view() : try await store.read(freshness).view
         var scan = ListScan(view, call.resource, call.namespace, query.filter)
         scan.limit = query.limit
