@@ -17,7 +17,15 @@ struct TwinTests {
     private static let scenes =
         "Deployment,StatefulSet,DaemonSet,Job,ReplicaSet,ReplicationController,Pod,PersistentVolume,Thing"
 
-    @Test(.serialized, arguments: ["--mode answers --steps 400", "--mode states --steps 80 --kinds \(scenes)"])
+    private static let rules: String =
+        "ServiceAccount,ValidatingAdmissionPolicy,LimitRange,PodDisruptionBudget,ConfigMap"
+
+    /// Only the leader runs controllers, so their states are compared with one master, which costs less.
+    @Test(
+        .serialized,
+        arguments: [
+            "--mode answers --steps 100 --then-rules \(rules)", "--mode states --masters 1 --steps 80 --kinds \(scenes)"
+        ])
     func `Tern and Kubernetes agree`(options: String) { compare(options) }
 
     @Test(.enabled(if: TestCluster.isPossible, "needs root and kubectl"))

@@ -21,9 +21,11 @@ from answers import Answers
 from charts import Charts
 from compare import Aspect
 from drivers import Drivers
+from judged import Judged
+from masters import Tern
 from node import Nodes
 from search import Limits, Search, Tally
-from servers import ControlPlane, Kubernetes, Tern
+from servers import ControlPlane, Kubernetes
 from settled import Settled
 from stock import Cluster
 from walks import Source
@@ -35,8 +37,12 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="sh Tests/Twin/run.sh", description=__doc__)
     parser.add_argument("--reference", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--program", type=Path, default=Path(".build/release/tern"), help="the program of Tern")
-    parser.add_argument("--mode", choices=["answers", "states", "charts", *NODE_MODES], default="answers",
-                        help="compare the API's answers, the controllers' states, Helm's releases, pods, or plugins")
+    parser.add_argument("--mode", choices=["answers", "rules", "states", "charts", *NODE_MODES], default="answers",
+                        help="compare the API's answers, those after a change of a rule, the controllers' states, "
+                             "Helm's releases, pods, or plugins")
+    parser.add_argument("--masters", type=int, choices=[1, 3], default=3, help="of Tern; the third one lags")
+    parser.add_argument("--then-rules", metavar="KINDS",
+                        help="after the mode answers, play one walk of the mode rules on the same servers")
     parser.add_argument("--charts", type=Path, help="for the mode charts: a folder with NAME/old and NAME/new")
     parser.add_argument("--itself", action="store_true", help="compare Kubernetes with a second Kubernetes")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="of the first walk; default: random")
@@ -48,19 +54,25 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--ignore", type=Aspect, choices=list(Aspect), action="append", default=[],
                         help="leave this out of the comparison; may be repeated")
     parser.add_argument("--keep-going", action="store_true", help="print each distinct difference once, and count it")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.then_rules and options.mode != "answers":
+        parser.error("--then-rules needs the mode answers")
+    if options.masters == 1 and (options.then_rules or options.mode == "rules"):
+        parser.error("the mode rules needs three masters")
+    return options
 
 
 def _start(options: argparse.Namespace, stack: ExitStack) -> list[ControlPlane]:
     """The control plane under test, then the reference."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="twin-")))
-    place = (options.reference, folder / "tested", "127.0.0.2")
-    tested = Kubernetes(*place) if options.itself else Tern(options.program.absolute(), *place)
+    place = (options.reference, folder / "tested")
+    program = options.program.absolute()
+    tested = Kubernetes(*place, "127.0.0.2") if options.itself else Tern(program, *place, options.masters)
     planes: list[ControlPlane] = [tested, Kubernetes(options.reference, folder / "reference", "127.0.0.3")]
     for plane in planes:
         stack.callback(plane.end)
     with ThreadPoolExecutor() as pool:
-        list(pool.map(ControlPlane.start, planes))
+        list(pool.map(lambda plane: plane.start(), planes))
     return planes
 
 
@@ -78,6 +90,8 @@ def _mode(options: argparse.Namespace, planes: list[ControlPlane]) -> Tally:
     listed = [] if options.itself else accepted.read()
     if options.mode == "states":
         return Settled(planes, list(filter(None, options.kinds.split(","))), listed, limits)
+    if options.mode == "rules":
+        return Judged(planes, list(filter(None, options.kinds.split(","))), listed, limits)
     if options.mode == "charts":
         return Charts(planes, options.charts, listed, limits)
     answers = Answers(planes, _sources(options, planes), Aspect.MANAGED_FIELDS not in options.ignore)
@@ -97,10 +111,17 @@ def _nodes(options: argparse.Namespace, stack: ExitStack) -> Tally:
 def _search(options: argparse.Namespace, stack: ExitStack) -> bool:
     """Whether the servers agreed."""
     planes = [] if options.mode in NODE_MODES else _start(options, stack)
-    search = _mode(options, planes) if planes else _nodes(options, stack)
-    print(f"from seed {options.seed}", flush=True)
+    agreed = _run(_mode(options, planes) if planes else _nodes(options, stack), options.seed, planes)
+    if options.then_rules:
+        following = argparse.Namespace(**vars(options) | {"mode": "rules", "steps": 1, "kinds": options.then_rules})
+        agreed &= _run(_mode(following, planes), options.seed, planes)
+    return agreed
+
+
+def _run(search: Tally, seed: int, planes: list[ControlPlane]) -> bool:
+    print(f"from seed {seed}", flush=True)
     try:
-        search.run(options.seed)
+        search.run(seed)
     except (OSError, http.client.HTTPException, RuntimeError):
         for plane in planes:
             plane.check()

@@ -1,12 +1,13 @@
 """The mode "Answers": compares what two API servers answer and store, with no controller in between.
 
-Tern's master runs controllers, and the reference runs none. So both get an admission policy that lets only the
+Tern's masters run controllers, and the reference runs none. So both get an admission policy that lets only the
 twin's user write the twin's objects.
 """
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cache
 from random import Random
 
 from actions import NAMESPACE, Action, Verb, Walk
@@ -68,7 +69,8 @@ class Answers:
         return Step(found, bool(found and differences(*states)), theirs.answer.code, holding)
 
 
-def _prepare(plane: ControlPlane) -> None:
+@cache
+def keep_controllers_out(plane: ControlPlane) -> None:
     client = plane.client
     client.require("POST", POLICIES, {"metadata": {"name": "only-twin"}, "spec": POLICY})
     binding = {"policyName": "only-twin", "validationActions": ["Deny"]}
@@ -76,6 +78,11 @@ def _prepare(plane: ControlPlane) -> None:
     probe = {"metadata": {"name": NAMESPACE}}
     plane.wait("the policy refuses other users",
                lambda: client.send("POST", "/api/v1/namespaces?dryRun=All", probe, user="other").code == 422)
+
+
+def _prepare(plane: ControlPlane) -> None:
+    keep_controllers_out(plane)
+    client = plane.client
     for name in NAMESPACES:
         client.require("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
     client.require("POST", f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts", {"metadata": {"name": "default"}})
@@ -95,8 +102,10 @@ def _define(plane: ControlPlane, walk: Walk) -> None:
 
 def _play(plane: ControlPlane, walk: Walk) -> list[Outcome]:
     normaliser, outcomes, stored = Normaliser(datetime.now(UTC)), [], None
-    for action in walk.actions:
+    for index, action in enumerate(walk.actions):
         before = stored
+        # A replay takes the same masters. They go backwards, because the next one catches up when it serves the read.
+        plane.client.turn_to(-index)
         answer = perform(plane.client, walk.subject, action, before)
         stored = read(plane.client, walk.subject)
         warnings = tuple(normaliser.text(warning) for warning in answer.warnings)

@@ -1,5 +1,6 @@
 """The administrator's two ways to an API server: bare HTTP requests, and kubectl."""
 import http.client
+import itertools
 import json
 import re
 import ssl
@@ -15,6 +16,8 @@ from tree import JSON, text
 PORT = 6443
 REQUEST_SECONDS_MAX = 30
 IDLE_SECONDS_MAX = 60
+# The programs of Kubernetes collect their garbage less often, which saves CPU time.
+GO_SETTINGS = {"GOGC": "400"}
 
 
 @dataclass(frozen=True)
@@ -34,38 +37,56 @@ class Credentials:
 
 
 class Client:
-    """One API server. Each thread has a connection of its own."""
+    """The servers of one cluster. Each thread has its own connections, and sends each request to the next server."""
 
-    def __init__(self, address: str, credentials: Credentials, kubectl: Path, folder: Path, port: int = PORT) -> None:
+    def __init__(self, addresses: list[str], credentials: Credentials, kubectl: Path, folder: Path,
+                 port: int = PORT) -> None:
         context = ssl.create_default_context(cafile=credentials.authority)
         context.load_cert_chain(credentials.certificate, credentials.key)
-        self.address, self.context, self.local = address, context, threading.local()
+        self.addresses, self.context, self.local = addresses, context, threading.local()
+        self.token_context = ssl.create_default_context(cafile=credentials.authority)
+        self.first_turns, self.restarts = itertools.count(), dict.fromkeys(addresses, 0)
         self.folder, self.port = folder, port
         self.may_panic = False
         self.command = [str(kubectl), f"--kubeconfig={folder}/kubeconfig", f"--cache-dir={folder}/cache"]
-        cluster = {"server": f"https://{address}:{port}", "certificate-authority": str(credentials.authority)}
+        cluster = {"server": f"https://{addresses[0]}:{port}", "certificate-authority": str(credentials.authority)}
         user = {"client-certificate": str(credentials.certificate), "client-key": str(credentials.key)}
         (folder / "kubeconfig").write_text(text({
             "apiVersion": "v1", "kind": "Config", "current-context": "twin",
             "clusters": [{"name": "twin", "cluster": cluster}], "users": [{"name": "twin", "user": user}],
             "contexts": [{"name": "twin", "context": {"cluster": "twin", "user": "twin"}}]}))
 
-    def _connect(self, timeout: float | None) -> http.client.HTTPSConnection:
-        return http.client.HTTPSConnection(self.address, self.port, context=self.context, timeout=timeout)
+    def turn_to(self, master: int) -> None:
+        """This thread's next request goes to that server."""
+        self.local.turns = itertools.count(master)
 
-    @property
-    def connection(self) -> http.client.HTTPSConnection:
+    def forget(self, master: int) -> None:
+        """No thread uses its present connections to that server again."""
+        self.restarts[self._address(master)] += 1
+
+    def _address(self, master: int | None = None) -> str:
+        if not hasattr(self.local, "turns"):
+            self.turn_to(next(self.first_turns))
+        return self.addresses[(next(self.local.turns) if master is None else master) % len(self.addresses)]
+
+    def _connect(self, address: str, timeout: float | None, has_token: bool = False) -> http.client.HTTPSConnection:
+        context = self.token_context if has_token else self.context
+        return http.client.HTTPSConnection(address, self.port, context=context, timeout=timeout)
+
+    def _connection(self, address: str, has_token: bool) -> http.client.HTTPSConnection:
         """A server closes a connection that has been idle for long."""
-        if time.monotonic() > getattr(self.local, "expiry", 0):
-            self.local.connection = self._connect(REQUEST_SECONDS_MAX)
-        self.local.expiry = time.monotonic() + IDLE_SECONDS_MAX
-        return self.local.connection
+        kept = vars(self.local).setdefault("connections", {})
+        connection, expiry, restarts = kept.get((address, has_token), (None, 0, 0))
+        if time.monotonic() > expiry or restarts != self.restarts[address]:
+            connection = self._connect(address, REQUEST_SECONDS_MAX, has_token)
+        kept[address, has_token] = (connection, time.monotonic() + IDLE_SECONDS_MAX, self.restarts[address])
+        return connection
 
     def watch(self, collection: str) -> Iterator[JSON]:
         """The events of a collection, without end. The existing objects come first."""
         version = "0"
         while True:
-            connection = self._connect(None)
+            connection = self._connect(self._address(), None)
             connection.request("GET", f"{collection}?watch=true&timeoutSeconds=86400&resourceVersion={version}")
             for event in map(json.loads, connection.getresponse()):
                 if event.get("type") not in ("ADDED", "MODIFIED", "DELETED"):
@@ -73,17 +94,24 @@ class Client:
                 version = event["object"]["metadata"]["resourceVersion"]
                 yield event
 
-    def send(self, method: str, path: str, body: JSON = None, form: str = "json", user: str = "") -> Answer:
-        """`form` is the media type after `application/`. `user` is a user to impersonate."""
+    def send(self, method: str, path: str, body: JSON = None, form: str = "json", user: str = "",
+             master: int | None = None, token: str = "") -> Answer:
+        """`form` is the media type after `application/`. `user` is a user to impersonate.
+
+        `master` chooses a server out of turn. `token` takes the place of the administrator's certificate.
+        """
         headers = {"content-type": f"application/{form}", "accept": "application/json", "user-agent": "twin"}
         if user:
             headers |= {"impersonate-user": user, "impersonate-group": "system:masters"}
+        if token:
+            headers["authorization"] = f"Bearer {token}"
+        connection = self._connection(self._address(master), bool(token))
         try:
-            self.connection.request(method, path, None if body is None else text(body).encode(), headers)
-            response = self.connection.getresponse()
+            connection.request(method, path, None if body is None else text(body).encode(), headers)
+            response = connection.getresponse()
             content = response.read().decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
-            self.connection.close()
+            connection.close()
             # Go's server hangs up on a request whose handler panics, and serves on.
             if self.may_panic and method in ("PATCH", "POST") and isinstance(error, http.client.RemoteDisconnected):
                 return Answer(500, {"kind": "Status", "message": "the server hung up"})
@@ -103,9 +131,10 @@ class Client:
 
     def kubectl(self, arguments: list[str], manifest: JSON) -> Answer:
         """Runs kubectl with `manifest` as its input. What it prints becomes the message of a Status."""
+        server = f"--server=https://{self._address()}:{self.port}"
         result = subprocess.run(
-            [*self.command, *arguments], input=text(manifest), capture_output=True, text=True,
-            timeout=REQUEST_SECONDS_MAX, env={"HOME": str(self.folder)})
+            [*self.command, server, *arguments], input=text(manifest), capture_output=True, text=True,
+            timeout=REQUEST_SECONDS_MAX, env={"HOME": str(self.folder), **GO_SETTINGS})
         lines = (result.stdout + result.stderr).splitlines()
         # kubectl prints the refusal of its second request as a warning.
         warned = [line for line in lines if re.match("Warning: (?!failed to re-apply)", line)]

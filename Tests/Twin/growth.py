@@ -37,7 +37,7 @@ def connect(folder):
     files = [folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
     for file in files:
         file.write_bytes(base64.b64decode(fields[f"{file.name}-data"]))
-    return Client("127.0.0.1", Credentials(*files), Path("kubectl"), folder, int(Path(".tern/port").read_text()))
+    return Client(["127.0.0.1"], Credentials(*files), Path("kubectl"), folder, int(Path(".tern/port").read_text()))
 
 
 def places(value, at=()):

@@ -1,16 +1,16 @@
 """Starts and ends the control planes. Each has a folder and an address of loopback, and knows the user `twin`."""
-import base64
 import http.client
-import re
 import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 
-from client import Client, Credentials
+from client import GO_SETTINGS, Client, Credentials
 
 USER = "twin"
 START_SECONDS_MAX = 180
+# The index of the master that lags.
+LAGGARD = 2
 # The simulated nodes send no heartbeats, and the failed nodes of one walk must not hold back those of another.
 CONTROLLER_OPTIONS = ["--node-monitor-grace-period=24h", "--node-monitor-period=1s", "--node-eviction-rate=100",
                       "--unhealthy-zone-threshold=1", "--horizontal-pod-autoscaler-sync-period=1s"]
@@ -28,9 +28,12 @@ class ControlPlane:
     """The processes of one cluster. `client` exists after `start`."""
     name: str
     client: Client
+    # Whether a change of a right or a rule may take effect after it was acknowledged.
+    has_caches = False
 
     def __init__(self, reference: Path, folder: Path, address: str) -> None:
         self.reference, self.folder, self.address = reference, folder, address
+        self.addresses = [address]
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         folder.mkdir()
 
@@ -38,10 +41,20 @@ class ControlPlane:
         raise NotImplementedError
 
     def start(self) -> None:
-        self.client = Client(self.address, self.launch(), self.reference / "kubectl", self.folder)
+        self.client = Client(self.addresses, self.launch(), self.reference / "kubectl", self.folder)
         self.client.may_panic = isinstance(self, Kubernetes)
-        self.wait("it is ready", lambda: self.client.send("GET", "/readyz").code == 200)
+        self.wait("it is ready", lambda: all(self.client.send("GET", "/readyz").code == 200 for _ in self.addresses),
+                  pause=0.25)
         self.add_defaults()
+
+    def lag(self, seconds: float) -> None:
+        """Sets by how much one master lags. Like the next two, it does nothing where there is only one server."""
+
+    def stop_laggard(self) -> None:
+        """Returns when that master has exited."""
+
+    def start_laggard(self) -> None:
+        """Returns when that master takes requests, and before it has heard from the others."""
 
     def add_defaults(self) -> None:
         """Adds the objects with which a cluster of Tern begins."""
@@ -51,10 +64,11 @@ class ControlPlane:
         account = "/api/v1/namespaces/default/serviceaccounts/default"
         self.wait("the controllers run", lambda: self.client.send("GET", account).code == 200)
 
-    def spawn(self, program: Path, *options: str) -> None:
-        with open(self.folder / f"{program.name}.log", "wb") as log:
-            self.processes[program.name] = subprocess.Popen(
-                [program, *options], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, env={})
+    def spawn(self, program: Path, *options: str, name: str = "") -> None:
+        name = name or program.name
+        with open(self.folder / f"{name}.log", "ab") as log:
+            self.processes[name] = subprocess.Popen(
+                [program, *options], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, env=GO_SETTINGS)
 
     def check(self) -> None:
         """Raises, with the end of its log, if a process has exited."""
@@ -65,7 +79,7 @@ class ControlPlane:
     def _log_end(self, name: str) -> str:
         return (self.folder / f"{name}.log").read_text(errors="replace")[-3000:]
 
-    def wait(self, condition: str, holds: Callable[[], bool]) -> None:
+    def wait(self, condition: str, holds: Callable[[], bool], pause: float = 0.05) -> None:
         deadline, cause = time.monotonic() + START_SECONDS_MAX, ""
         while time.monotonic() < deadline:
             self.check()
@@ -74,7 +88,7 @@ class ControlPlane:
                     return
             except (OSError, http.client.HTTPException) as error:
                 cause = f": {error}"
-            time.sleep(0.05)
+            time.sleep(pause)
         log = self._log_end(list(self.processes)[-1])
         raise RuntimeError(f"{self.name}: waited {START_SECONDS_MAX} s in vain until {condition}{cause}\n{log}")
 
@@ -84,39 +98,10 @@ class ControlPlane:
             process.wait()
 
 
-class Tern(ControlPlane):
-    """One master, with Kubernetes' values for the settings whose defaults differ on purpose."""
-    name = "Tern"
-
-    def __init__(self, program: Path, reference: Path, folder: Path, address: str) -> None:
-        super().__init__(reference, folder, address)
-        self.program = program
-
-    def launch(self) -> Credentials:
-        # A released program, on which the twin must find that release's faults, lacks some of the options.
-        known = subprocess.run([self.program, "master", "--help"], capture_output=True, text=True, check=True).stdout
-        self.spawn(
-            self.program, "master", "--name=m1", f"--data-dir={self.folder}/data", f"--bind-address={self.address}",
-            f"--advertise-address={self.address}", f"--initial-cluster=m1=https://{self.address}:2380",
-            "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
-            "--default-unreachable-toleration-seconds=300",
-            *(option for option in CONTROLLER_OPTIONS if option.partition("=")[0] in known))
-        self.wait("it has an identity", lambda: self._kubeconfig() != "")
-        config = self._kubeconfig()
-        files = [self.folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
-        for file in files:
-            file.write_bytes(base64.b64decode(re.findall(file.name + r'-data: *"?([^\s"]+)', config)[0]))
-        return Credentials(*files)
-
-    def _kubeconfig(self) -> str:
-        return subprocess.run(
-            [self.program, "kubeconfig", f"--pki-dir={self.folder}/data/pki", f"--server=https://{self.address}:6443",
-             f"--user={USER}", "--group=system:masters"], capture_output=True, text=True).stdout
-
-
 class Kubernetes(ControlPlane):
     """kube-apiserver on one member of etcd, and on demand the controller manager and the scheduler."""
     name = "Kubernetes"
+    has_caches = True
 
     def launch(self) -> Credentials:
         # One certificate is the authority, the server's and the client's.

@@ -7,6 +7,7 @@ import accepted
 import definitions
 import manifests
 import pods
+import rules
 import wire
 from actions import Action, Subject, Verb, Walk
 from circumstances import Circumstance, circumstances
@@ -15,6 +16,7 @@ from commands import commands
 from compare import Outcome, differences
 from normalise import Normaliser
 from plugged import folded
+from servers import LAGGARD
 from shrink import shrink
 from tree import JSON, get, merged
 from walks import plan
@@ -155,3 +157,19 @@ class Planning(unittest.TestCase):
         group = {"securityContext": {"runAsGroup": 1, "runAsUser": None}}
         for spec in [group, {"resources": {"limits": {"memory": 1}}}]:
             self.assertTrue(pods.obstacle(merged(plain[0], {"spec": spec})))
+
+
+class RuleWalks(unittest.TestCase):
+    def test_each_rule_goes_on_and_off_while_a_master_lags_and_while_it_is_down(self) -> None:
+        for seed in range(20):
+            cases = {(change.rule.name, change.is_on, turn.is_absent)
+                     for turn in rules.plan(rules.RULES, seed) for change in turn.changes if change.judge == LAGGARD}
+            self.assertEqual(len(cases), 4 * len(rules.RULES))
+
+    def test_each_change_reverses_the_last_and_is_judged_by_another_master(self) -> None:
+        for seed in range(20):
+            states: dict[str, bool] = {}
+            for change in (change for turn in rules.plan(rules.RULES, seed) for change in turn.changes):
+                self.assertNotEqual(change.writer, change.judge)
+                self.assertNotEqual(change.is_on, states.get(change.rule.name, False))
+                states[change.rule.name] = change.is_on

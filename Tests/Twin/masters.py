@@ -1,0 +1,98 @@
+"""Tern's side of the twin: three masters, of which the last lags behind a relay and can leave and return."""
+import base64
+import re
+import shutil
+import subprocess
+import threading
+from pathlib import Path
+
+from client import PORT, Credentials
+from relay import Relay
+from servers import CONTROLLER_OPTIONS, LAGGARD, USER, ControlPlane
+
+PEER_PORT, STORE_PORT = 2380, 2379
+ADDRESSES = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
+# The lagging master listens here, and relays listen on its address.
+HIDDEN_ADDRESS = "127.0.0.23"
+LAG_SECONDS = 0.03
+# For so long a returned master takes requests and hears nothing from the others.
+DEAF_SECONDS = 0.5
+# A busy machine must not cause an election, in which a write may end without an answer.
+TIMING = ["--heartbeat-interval=500", "--election-timeout=5000"]
+
+
+class Tern(ControlPlane):
+    """The masters have Kubernetes' values for the settings whose defaults differ on purpose."""
+    name = "Tern"
+
+    def __init__(self, program: Path, reference: Path, folder: Path, count: int) -> None:
+        super().__init__(reference, folder, ADDRESSES[0])
+        self.program, self.addresses = program, ADDRESSES[:count]
+        self.relays = {port: Relay((ADDRESSES[LAGGARD], port), (HIDDEN_ADDRESS, port))
+                       for port in (PEER_PORT, STORE_PORT, PORT)}
+        # A released program, on which the twin must find that release's faults, lacks some of the options.
+        known = subprocess.run([program, "master", "--help"], capture_output=True, text=True, check=True).stdout
+        self.options = [option for option in CONTROLLER_OPTIONS if option.partition("=")[0] in known]
+        self.options += TIMING if count > 1 else []
+
+    def launch(self) -> Credentials:
+        self._spawn(0)
+        self.wait("it has an identity", lambda: (self.folder / "m1/pki/sa.key").exists() and self._kubeconfig() != "")
+        for master in range(1, len(self.addresses)):
+            shutil.copytree(self.folder / "m1/pki", self.folder / _name(master) / "pki")
+            self._spawn(master)
+        config = self._kubeconfig()
+        files = [self.folder / name for name in ("certificate-authority", "client-certificate", "client-key")]
+        for file in files:
+            file.write_bytes(base64.b64decode(re.findall(file.name + r'-data: *"?([^\s"]+)', config)[0]))
+        return Credentials(*files)
+
+    def start(self) -> None:
+        super().start()
+        self._lead()
+        self.lag(LAG_SECONDS)
+
+    def lag(self, seconds: float) -> None:
+        self.relays[PEER_PORT].delay = seconds
+
+    def stop_laggard(self) -> None:
+        self._lead()
+        process = self.processes.pop(_name(LAGGARD))
+        process.terminate()  # It saves its state, so it returns with all that it knew.
+        process.wait()
+        self.client.forget(LAGGARD)
+
+    def start_laggard(self) -> None:
+        is_open = self.relays[PEER_PORT].is_open
+        is_open.clear()
+        self._spawn(LAGGARD)
+        self.wait("the returned master serves", lambda: self.client.send("GET", "/version", master=LAGGARD).code == 200)
+        threading.Timer(DEAF_SECONDS, is_open.set).start()
+
+    def _lead(self) -> None:
+        """A leader cannot lag."""
+        def leads() -> bool:
+            if self.client.send("GET", "/tern/status", master=0).body.get("leader") == _name(0):
+                return True
+            self.client.send("POST", f"/tern/transfer?to={_name(0)}")
+            return False
+
+        self.wait("the first master leads", leads)
+
+    def _spawn(self, master: int) -> None:
+        name, address = _name(master), self.addresses[master]
+        peers = ",".join(f"{_name(index)}=https://{each}:{PEER_PORT}" for index, each in enumerate(self.addresses))
+        self.spawn(
+            self.program, "master", f"--name={name}", f"--data-dir={self.folder / name}", f"--initial-cluster={peers}",
+            f"--bind-address={HIDDEN_ADDRESS if master == LAGGARD else address}", f"--advertise-address={address}",
+            "--controller-manager-port=0", "--scheduler-port=0", "--default-not-ready-toleration-seconds=300",
+            "--default-unreachable-toleration-seconds=300", *self.options, name=name)
+
+    def _kubeconfig(self) -> str:
+        return subprocess.run(
+            [self.program, "kubeconfig", f"--pki-dir={self.folder}/m1/pki", f"--server=https://{self.address}:{PORT}",
+             f"--user={USER}", "--group=system:masters"], capture_output=True, text=True).stdout
+
+
+def _name(master: int) -> str:
+    return f"m{master + 1}"
