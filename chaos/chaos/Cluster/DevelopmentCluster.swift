@@ -3,10 +3,12 @@
 import API
 import APIClient
 import ArgumentParser
+import CLinux
 import Crypto
 import Foundation
 import Glibc
 import Logging
+import NIOCore
 import NIOPosix
 import NetHTTP
 import NetPKI
@@ -48,15 +50,34 @@ struct DevelopmentCluster: Sendable {
     /// A client with connections of its own, so that the balancer spreads clients over the masters.
     func client() throws -> RESTClient {
         let port = try Files.text("\(folder)/.tern/port").filter { !$0.isWhitespace }
+        return try client(RESTClientConfiguration(servers: ["https://127.0.0.1:\(port)"]), on: .singleton)
+    }
+
+    /// A client for each master alone. Their thread is in the switch's network, from which the masters are reached.
+    func masterClients() throws -> [(name: String, client: RESTClient)] {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let path = networkPath("sw")
+        let status = try group.next().submit { tern_enter_network_namespace(path) }.wait()
+        guard status == 0 else { throw ChaosError("\(path) cannot be entered") }
+        return try Self.masters.map { master in
+            var configuration = RESTClientConfiguration(servers: ["https://\(Self.address(master)):6443"])
+            // A silent master must not hold its client for the whole fault.
+            configuration.timeout = .seconds(3)
+            return (master, try client(configuration, on: group))
+        }
+    }
+
+    private func client(_ settings: RESTClientConfiguration, on group: MultiThreadedEventLoopGroup) throws -> RESTClient
+    {
         let identity = try TLSIdentity(
             certificatePEM: try PrivateFile.read("\(folder)/.tern/pki/admin.crt"),
             keyPEM: try PrivateFile.read("\(folder)/.tern/pki/admin.key"))
         let tls = try ClientTLS(trustRootsPEM: try PrivateFile.read("\(folder)/.tern/pki/ca.crt"), identity: identity)
         var logger = Logger(label: "chaos", factory: { StreamLogHandler.standardError(label: $0) })
         logger.logLevel = .critical
-        return try RESTClient(
-            RESTClientConfiguration(servers: ["https://127.0.0.1:\(port)"], tls: tls),
-            group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+        var configuration = settings
+        configuration.tls = tls
+        return try RESTClient(configuration, group: group, logger: logger)
     }
 
     // MARK: programs
@@ -102,8 +123,10 @@ struct DevelopmentCluster: Sendable {
 
     /// A program in the network of a host, which need not run, or of the switch between the hosts (`sw`).
     func inNetwork(_ name: String, _ words: [String]) -> [String] {
-        ["nsenter", "--net=/run/netns/tern-\(hash)-\(name)", "--"] + words
+        ["nsenter", "--net=\(networkPath(name))", "--"] + words
     }
+
+    private func networkPath(_ name: String) -> String { "/run/netns/tern-\(hash)-\(name)" }
 
     // MARK: state
 

@@ -32,7 +32,7 @@ struct WorkSite: Sendable {
 }
 
 enum WorkloadKind: String, CaseIterable {
-    case registers, counters, deployments, requests, jobs, leases, kubectl
+    case registers, counters, deployments, requests, jobs, leases, kubectl, rules
 
     func make(_ site: WorkSite) throws -> any Workload {
         switch self {
@@ -43,6 +43,7 @@ enum WorkloadKind: String, CaseIterable {
         case .jobs: try Jobs(site)
         case .leases: try Leases(site)
         case .kubectl: try Kubectl(site)
+        case .rules: try Rules(site)
         }
     }
 }
