@@ -5,6 +5,7 @@
 #   packages.sh build     both: `make up`
 #   packages.sh runner    for the compiler and the runner of tests: `make check`, `make test`
 #   packages.sh lint      for `make lint`
+#   packages.sh model     for the model of Raft: `make test-long`
 #   packages.sh adopt     for `make test-adopt`
 #   packages.sh drivers   for `make twin WHAT=drivers`
 #   packages.sh emulate   for packages of another architecture: `make deb ARCH=arm64`
@@ -34,6 +35,7 @@ if is arm64; then
   need etcdctl etcd-client; need curl curl; need ip iproute2
 fi
 if is drivers; then /usr/bin/python3 -c 'import grpc' 2>/dev/null || want="$want python3-grpcio"; fi
+if is model; then need spin spin; need gcc gcc; fi
 if is lint test; then need shellcheck shellcheck; fi
 if is test; then
   need curl curl; need strace strace; need openssl openssl; need node nodejs; need mkfs.ext4 e2fsprogs; need iptables iptables

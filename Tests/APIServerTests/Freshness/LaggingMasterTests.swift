@@ -155,9 +155,11 @@ import Testing
                 }
             }
         }
-        for old in [Freshness.any, .atLeast(judged), .exactly(judged)] { #expect(await read(old) == judged) }
+        for old in [Freshness.any, .atLeast(judged), .exactly(judged, KeyRange(Key("a")))] {
+            #expect(await read(old) == judged)
+        }
         try create(maps, "later")
-        for new in [Freshness.linearizable, .any, .atLeast(judged.next), .exactly(judged.next)] {
+        for new in [Freshness.linearizable, .any, .atLeast(judged.next), .exactly(judged.next, KeyRange(Key("a")))] {
             #expect(await read(new) == nil)
         }
         await first.stop()

@@ -89,7 +89,7 @@ extension ResourceStore {
     private func isOvertaken(_ call: WriteCall, since revision: Revision, _ view: KVView) async -> Bool {
         if let record = view.stored(call.key) { return record.modRevision > revision }
         if call.attributes.verb == "create" { return false }
-        let before = Freshness.exactly(revision)
+        let before = Freshness.exactly(revision, KeyRange(call.key))
         do { return try await store.read(before).view.stored(call.key) != nil } catch { return true }
     }
 

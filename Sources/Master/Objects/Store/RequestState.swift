@@ -35,7 +35,7 @@ package enum RequestState: Sendable {
     ) {
         switch (self, freshness) {
         case (.confirmed, .atLeast), (.confirmed, .exactly): return store.read(freshness, done)
-        case (.local(let judged), .exactly(let wanted)) where wanted <= judged: return store.read(freshness, done)
+        case (.local(let judged), .exactly(let wanted, _)) where wanted <= judged: return store.read(freshness, done)
         case (.confirmed, _): break
         case (.local, .any) where !store.isQuarantined: break
         case (.local(let judged), .atLeast(let wanted)) where wanted <= judged && !store.isQuarantined: break
