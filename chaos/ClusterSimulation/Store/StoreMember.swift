@@ -173,10 +173,12 @@ final class StoreMember: ReplicatedStore, @unchecked Sendable {
 
     func view() -> KVView { applied }
 
-    func view(at revision: Revision) throws(ReadError) -> KVView {
-        guard revision <= applied.revision else { throw .future(applied.revision) }
-        guard let commit = log.commit(revision) else { throw .compacted(log.oldest) }
-        return commit.view
+    func view(
+        at revision: Revision, _ range: KeyRange, _ done: @escaping @Sendable (Result<KVView, HistoryError>) -> Void
+    ) {
+        guard revision <= applied.revision else { return done(.failure(.refused(.future(applied.revision)))) }
+        guard let commit = log.commit(revision) else { return done(.failure(.refused(.compacted(log.oldest)))) }
+        done(.success(commit.view))
     }
 
     func watch(_ range: KeyRange, after: Revision?, _ deliver: @escaping @Sendable (WatchDelivery) -> Void) -> WatchID {
