@@ -71,5 +71,5 @@ fi
 stage "testing"
 rm -rf "$programs"/tern-cluster-test-logs-*
 # A kubectl in these folders is there because the machine's own is too old.
-PATH=$PWD/.build/tools:$PWD/.tern/bin:$PATH:/usr/sbin:/sbin PROGRAM=$programs/tern \
+PATH=$PWD/.build/tools:$PWD/.tern/bin:$PATH:/usr/sbin:/sbin \
   python3 scripts/runner $programs/ternPackageTests.xctest $results --began "$began" "$@"

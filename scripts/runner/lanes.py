@@ -106,7 +106,8 @@ def command(job: Job, bundle: Path, every_test: list[Test]) -> list[str]:
         case Need.RUNTIME if can_make_hosts():
             return ["bash", "Tests/Tools/containerd.sh", "run", *words]
         case Need.DEBIAN:
-            return ["timeout", "--foreground", "-k", "60", str(DEBIAN_SECONDS_MAX), "sh", "scripts/test-debian.sh"]
+            script = ["env", f"PROGRAM={bundle.with_name('tern')}", "sh", "scripts/test-debian.sh"]
+            return ["timeout", "--foreground", "-k", "60", str(DEBIAN_SECONDS_MAX), *script]
         case _:
             return words
 
