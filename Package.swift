@@ -16,7 +16,7 @@ let lineTables: SwiftSetting = .unsafeFlags(["-Xfrontend", "-gline-tables-only"]
 /// Modules that run once or mostly wait. Without optimization they compile in a quarter of the time.
 let unoptimized: Set<String> = [
     "tern", "Master", "Operations", "KVGateway", "Worker", "Kubelet", "PodStorage", "NodeHost", "Network", "chaos",
-    "Drill", "Fencing", "Adoption", "LocalHosts"
+    "Drill", "Fencing", "Adoption", "LocalHosts", "Health"
 ]
 
 /// Modules that compute, but have no inner loop that gains from inlining. They compile a sixth faster for size.
@@ -172,6 +172,7 @@ let package = Package(
         module("Sources/API/CEL", uses: "API System"),
         module("Sources/API/APIClient", uses: "API NetHTTP NetPKI Logging NIOCore NIOHTTP1"),
         module("Sources/API/Fencing", uses: "API System Logging"),
+        module("Sources/API/Health", uses: "API System"),
         module("Sources/API/ProcessLog", uses: "API NetHTTP Logging NIOCore"),
         module("Sources/API/PodStreams", uses: "API NetHTTP NIOCore"),
         // Net
@@ -221,14 +222,14 @@ let package = Package(
                 """),
         module("Sources/Master/Scheduler", uses: "API CEL Logging"),
         module("Sources/Master/Controllers", uses: "API Fencing System Logging"),
-        module("Sources/Master/Operations", uses: "API Fencing System Crypto"),
+        module("Sources/Master/Operations", uses: "API Fencing Health System Crypto"),
         module("Sources/Master/Adoption", uses: "API KVCore KVEtcd Objects Operations"),
         module(
             "Sources/Master/Master",
             uses: """
                 API APIClient APIServer Access Admission CDashboard Controllers KVCore KVEtcd KVReplica Kinds NetGRPC
                 NetHTTP NetPKI Objects Operations ProcessLog Protobuf Raft Scheduler System Tracing Crypto Logging
-                NIOCore NIOPosix
+                Health NIOCore NIOPosix
                 """),
         // Worker
         module("Sources/Worker/CRI", uses: "API NetGRPC Protobuf Logging NIOCore"),
@@ -243,7 +244,7 @@ let package = Package(
             "Sources/Worker/Kubelet",
             uses: """
                 API CRI Fencing NetGRPC NetHTTP NetPKI NodeHost PodStorage PodStreams Pods ProcessLog Protobuf System
-                Tracing Logging NIOCore NIOHTTP1
+                Health Tracing Logging NIOCore NIOHTTP1
                 """),
         module("Sources/Worker/Proxy", uses: "API CLinux Network Logging"),
         module("Sources/Worker/Network", uses: "API CLinux Logging"),
@@ -252,7 +253,7 @@ let package = Package(
             "Sources/Worker/Worker",
             uses: """
                 API APIClient CLinux CRI DNSServer Fencing Kubelet NetBalancer NetHTTP NetPKI Network NodeHost Pods
-                ProcessLog Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
+                Health ProcessLog Proxy System Tracing Crypto Logging NIOCore NIOHTTP1 NIOPosix
                 """),
         // The executable
         program(
@@ -261,7 +262,7 @@ let package = Package(
                 API APIClient APIServer Access Admission Adoption CBuild CLinux ChaosCore Controllers DNSServer Drill
                 KVCore KVEtcd KVGateway KVReplica Master NetBalancer NetDNS NetGRPC NetHTTP NetPKI Network Objects
                 Operations ProcessLog Protobuf Proxy Raft Scheduler System Tracing Worker ArgumentParser Crypto Logging
-                LocalHosts NIOCore NIOPosix
+                Health LocalHosts NIOCore NIOPosix
                 """),
         // Chaos
         module("chaos/ChaosCore"),
@@ -291,6 +292,7 @@ let package = Package(
         tests("SystemTests", uses: "System TestSupport"),
         tests("RaftTests", uses: "Raft TestSupport"),
         tests("APITests", uses: "API TestSupport"),
+        tests("HealthTests", uses: "API Health Operations"),
         tests("CELTests", uses: "API CEL"),
         tests("KVCoreTests", uses: "KVCore Raft"),
         tests("KVDiskTests", uses: "CSQLite KVCore KVDisk Raft"),
@@ -326,7 +328,7 @@ let package = Package(
             uses: """
                 API CLinux CRI DNSServer Fencing Kubelet NetBalancer NetDNS NetGRPC NetHTTP NetPKI NetPlaces Network
                 NodeHost PodStorage Pods Protobuf Proxy Scheduler System TestDisk TestSupport Tracing Worker Logging
-                NIOCore NIOPosix
+                Health NIOCore NIOPosix
                 """),
         tests("AdoptionTests", uses: "API Adoption KVCore Objects"),
         tests("ChaosTests", uses: "ChaosCore"),
@@ -335,7 +337,7 @@ let package = Package(
             "ClusterTests",
             uses: """
                 API APIClient ChaosCore Controllers Drill Master NetGRPC NetHTTP NetPKI Operations ProcessLog Protobuf
-                LocalHosts Raft TestSupport Worker Logging NIOCore NIOPosix
+                Health LocalHosts Raft TestSupport Worker Logging NIOCore NIOPosix
                 """, without: "Clients"),
         tests(
             "FuzzTests",

@@ -36,6 +36,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/API/CEL", ["API", "System"]),
         ("Sources/API/APIClient", ["API", "NetHTTP", "NetPKI"]),
         ("Sources/API/Fencing", ["API", "System"]),
+        ("Sources/API/Health", ["API", "System"]),
         ("Sources/API/ProcessLog", ["API", "NetHTTP"]),
         ("Sources/API/PodStreams", ["API", "NetHTTP"]),
         ("Sources/Net/NetPKI", ["System", "CChain"]),
@@ -57,7 +58,7 @@ func imports(_ text: String) -> Set<String> {
         ("Sources/KVStore/KVGateway", ["KVEtcd", "API", "NetGRPC", "Protobuf"]),
         ("Sources/Master/Scheduler", ["API", "CEL"]),
         ("Sources/Master/Controllers", ["API", "Fencing", "System"]),
-        ("Sources/Master/Operations", ["API", "Fencing", "System"]),
+        ("Sources/Master/Operations", ["API", "Fencing", "Health", "System"]),
         (
             "Sources/Master/Objects",
             ["API", "CEL", "KVReplica", "KVCore", "Raft", "System", "Tracing", "CDeflate", "CSodium"]
@@ -93,7 +94,7 @@ func imports(_ text: String) -> Set<String> {
             "Sources/Worker/Kubelet",
             [
                 "PodStorage", "NodeHost", "Pods", "CRI", "API", "Fencing", "ProcessLog", "NetHTTP", "NetGRPC", "NetPKI",
-                "PodStreams", "Protobuf", "Tracing", "System"
+                "Health", "PodStreams", "Protobuf", "Tracing", "System"
             ]
         ),
         ("chaos/Simulation", ["Raft", "KVCore", "KVDisk", "CSQLite"]),
@@ -109,7 +110,7 @@ func imports(_ text: String) -> Set<String> {
         "CLinux",
         "CSQLite", "CDashboard", "CDeflate", "CSodium", "Tracing", "ChaosCore", "ProcessLog", "NetPlaces",
         "PodStreams", "CDescriptions", "CChain", "CBuild", "NodeHost", "PodStorage", "Fencing", "Drill", "Adoption",
-        "LocalHosts"
+        "LocalHosts", "Health"
     ]
 
     @Test(arguments: allowed.indices) func `a module imports only modules below it`(_ row: Int) throws {

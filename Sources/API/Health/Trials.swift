@@ -1,0 +1,72 @@
+// Evidence that comes from trying. A worker publishes its trials as conditions of its Node, and a master lists its own
+// in `/tern/status`. A trial that is absent does not apply, as on a stock kubelet; an old result is unknown.
+import API
+
+package enum TrialOutcome: Hashable, Sendable {
+    case passed
+    /// The text names what was tried and what happened, and stays the same while the fault lasts.
+    case failed(String)
+    /// There is no recent result.
+    case unknown
+}
+
+/// What a worker tries. The raw value is the type of a Node's condition that is `True` while the trial fails.
+package enum NodeTrial: String, CaseIterable, Sendable {
+    /// The way to each master's API port.
+    case masters = "MasterUnreachable"
+    /// The pod network to some other nodes.
+    case podNetwork = "PodNetworkUnreachable"
+    /// A Service, as a pod reaches it.
+    case service = "ServiceUnreachable"
+    /// The cluster's DNS, as a pod reaches it.
+    case dns = "ClusterDNSUnreachable"
+    /// The rules, routes, devices and kernel settings that the worker has set up and cannot repair.
+    case setup = "NodeSetupDiffers"
+    /// The guard of a worker that is configured to fence.
+    case fencing = "FencingUnavailable"
+
+    /// The outcome that a Node reports; nil if its worker does not run this trial.
+    package func outcome(in node: JSON) -> TrialOutcome? {
+        let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
+        guard let condition = conditions.first(where: { $0["type"]?.string == rawValue }) else { return nil }
+        return switch condition["status"]?.string {
+        case "False": .passed
+        case "True": .failed(condition["message"]?.string ?? rawValue)
+        default: .unknown
+        }
+    }
+}
+
+/// Something that a master has tried.
+package struct MasterTrial: Hashable, Sendable {
+    package enum Kind: String, CaseIterable, Sendable {
+        /// Messages of the master `target` arrive on the store's link.
+        case link
+        /// This master could take the shared address, which is the `target`.
+        case sharedAddress
+        /// This master could make the offsite backup.
+        case backup
+    }
+
+    package var kind: Kind
+    package var target: String
+    package var outcome: TrialOutcome
+
+    package init(_ kind: Kind, target: String = "", _ outcome: TrialOutcome) {
+        (self.kind, self.target, self.outcome) = (kind, target, outcome)
+    }
+
+    /// Reads an element of `trials` in `/tern/status`; nil for a kind that only a newer master knows.
+    package init?(_ tree: JSON) {
+        guard let kind = tree["kind"]?.string.flatMap(Kind.init) else { return nil }
+        let failure: TrialOutcome = tree["failure"]?.string.map { .failed($0) } ?? .unknown
+        self.init(kind, target: tree["target"]?.string ?? "", tree["passed"]?.bool == true ? .passed : failure)
+    }
+
+    package var tree: JSON {
+        var tree: JSON = ["kind": .string(kind.rawValue), "target": .string(target)]
+        if outcome != .unknown { tree["passed"] = .bool(outcome == .passed) }
+        if case .failed(let failure) = outcome { tree["failure"] = .string(failure) }
+        return tree
+    }
+}
