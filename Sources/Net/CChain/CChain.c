@@ -100,13 +100,14 @@ static TernChain check_authority(STACK_OF(X509) *path, size_t position) {
 }
 
 // Go decides the purpose by extended key usages alone, accepts "any", and refuses SHA-1 below the root.
-static TernChainResult apply_rules_of_go(STACK_OF(X509) *path) {
+static TernChainResult apply_rules_of_go(STACK_OF(X509) *path, TernPurpose purpose) {
+    uint32_t usages = XKU_ANYEKU | (purpose == TernPurposeServer ? XKU_SSL_SERVER : XKU_SSL_CLIENT);
     TernChainResult result = {TernChainValid, "", INT64_MAX};
     for (size_t i = 0; i < sk_X509_num(path); i++) {
         X509 *certificate = sk_X509_value(path, i);
         TernChain limits = i > 0 ? check_authority(path, i) : TernChainValid;
         if (limits != TernChainValid) return (TernChainResult){limits, "a CA's extensions do not allow this chain", 0};
-        if (!(X509_get_extended_key_usage(certificate) & (XKU_SSL_CLIENT | XKU_ANYEKU))) {
+        if (!(X509_get_extended_key_usage(certificate) & usages)) {
             return (TernChainResult){TernChainWrongUsage, "", 0};
         }
         int digest = NID_undef;
@@ -123,7 +124,7 @@ static TernChainResult apply_rules_of_go(STACK_OF(X509) *path) {
     return result;
 }
 
-static TernChainResult check(STACK_OF(X509) *chain, X509 *root, int64_t now) {
+static TernChainResult check(STACK_OF(X509) *chain, X509 *root, TernPurpose purpose, int64_t now) {
     TernChainResult result = {TernChainRefused, "out of memory", 0};
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *context = X509_STORE_CTX_new();
@@ -134,7 +135,7 @@ static TernChainResult check(STACK_OF(X509) *chain, X509 *root, int64_t now) {
         X509_STORE_CTX_set_time_posix(context, 0, now);
         X509_STORE_CTX_set_verify_cb(context, defer_constraints);
         if (X509_verify_cert(context) == 1) {
-            result = apply_rules_of_go(X509_STORE_CTX_get0_chain(context));
+            result = apply_rules_of_go(X509_STORE_CTX_get0_chain(context), purpose);
         } else {
             int error = X509_STORE_CTX_get_error(context);
             result = (TernChainResult){verdict(error), X509_verify_cert_error_string(error), 0};
@@ -146,12 +147,13 @@ static TernChainResult check(STACK_OF(X509) *chain, X509 *root, int64_t now) {
 }
 
 TernChainResult tern_check_chain(
-    const uint8_t *chain, size_t chain_size, const uint8_t *roots, size_t roots_size, int64_t now) {
+    const uint8_t *chain, size_t chain_size, const uint8_t *roots, size_t roots_size, TernPurpose purpose,
+    int64_t now) {
     STACK_OF(X509) *presented = parse(chain, chain_size), *trusted = parse(roots, roots_size);
     TernChainResult result = {TernChainRefused, "malformed certificate", 0};
     // BoringSSL tries only the first root of a name, so each is offered alone.
     for (size_t i = 0; sk_X509_num(presented) > 0 && i < sk_X509_num(trusted); i++) {
-        TernChainResult attempt = check(presented, sk_X509_value(trusted, i), now);
+        TernChainResult attempt = check(presented, sk_X509_value(trusted, i), purpose, now);
         if (i == 0 || attempt.verdict != TernChainUnknownAuthority) result = attempt;
         if (result.verdict == TernChainValid) break;
     }

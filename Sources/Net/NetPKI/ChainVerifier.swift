@@ -1,4 +1,4 @@
-// Verifies that a client's certificate chain leads to a trusted CA at the current time. It is synchronous and does no
+// Verifies that a peer's certificate chain leads to a trusted CA at the current time. It is synchronous and does no
 // I/O, because the TLS handler calls it on the event loop. It fails closed on an unknown issuer, a wrong key usage or
 // an expired certificate. Error messages match Kubernetes', because clients show them.
 import CChain
@@ -6,7 +6,7 @@ import FoundationEssentials
 import SwiftASN1
 import X509
 
-/// The accepted CAs of client certificates.
+/// The certificates at which a peer's chain may end. As in Go, they need not be self-signed.
 package struct TrustBundle: Sendable {
     /// How many intermediates a chain may have.
     package static let depthMax = 4
@@ -31,17 +31,30 @@ package struct TrustBundle: Sendable {
     {
         guard let first = chain.first else { throw .malformed("no certificate") }
         var client: ClientCertificate = try ClientCertificate(der: first)
+        client.trustedUntil = try verify(chain, for: .client, now: now)
+        return client
+    }
+
+    /// Whether a certificate of the bundle is no root, but an intermediate CA or a server's own certificate.
+    var hasIssuedAnchor: Bool { roots.contains { $0.issuer != $0.subject } }
+
+    /// Whether `chain` (leaf first, DER) is valid for a TLS server. The caller checks the server's name.
+    func trustsServer(_ chain: [[UInt8]], now: Int64 = wallClockSeconds()) -> Bool {
+        nilOnError { try verify(chain, for: .server, now: now) } != nil
+    }
+
+    /// Returns the earliest expiry on the chain's path, in seconds since 1970.
+    private func verify(_ chain: [[UInt8]], for purpose: TernPurpose, now: Int64) throws(PKIError) -> Int64 {
         let bytes: [UInt8] = chain.prefix(1 + Self.depthMax).flatMap { $0 }
-        let result: TernChainResult = tern_check_chain(bytes, bytes.count, rootBytes, rootBytes.count, now)
+        let result: TernChainResult = tern_check_chain(bytes, bytes.count, rootBytes, rootBytes.count, purpose, now)
         switch result.verdict {
-        case .valid: client.trustedUntil = result.until
+        case .valid: return result.until
         case .expired: throw Self.expired
         case .unknownAuthority: throw .untrusted("x509: certificate signed by unknown authority")
         case .wrongUsage: throw .untrusted("x509: certificate specifies an incompatible key usage")
         case .tooLong: throw .untrusted("x509: too many intermediates for path length constraint")
         case .refused: throw .untrusted("x509: \(String(cString: result.reason))")
         }
-        return client
     }
 
     /// The CAs in PEM, each expired one replaced by a valid certificate of `offered` that it has signed for its own

@@ -14,9 +14,21 @@ package final class ClientTLS: Sendable {
         var generation = 0
     }
 
+    private struct Anchors {
+        let certificates: [NIOSSLCertificate]
+        /// Set if a certificate is not self-signed. Go trusts such a one, but NIOSSL's own check ends only at roots.
+        let bundle: TrustBundle?
+
+        init(pem: String) throws(PKIError) {
+            certificates = try readTrustRoots(pem)
+            // A bundle that only BoringSSL can read is left to its check.
+            bundle = nilOnError { try TrustBundle(pem: pem) }.flatMap { $0.hasIssuedAnchor ? $0 : nil }
+        }
+    }
+
     private let current: Mutex<Current>
-    private let roots: Mutex<NIOSSLTrustRoots?>
-    private var trustRoots: NIOSSLTrustRoots? { roots.withLock { $0 } }
+    private let roots: Mutex<Anchors?>
+    private var trustRoots: NIOSSLTrustRoots? { roots.withLock { $0.map { .certificates($0.certificates) } } }
     private let skipsVerification: Bool
     private let rules: TLSRules
     /// The protocols offered by default, best first.
@@ -30,7 +42,7 @@ package final class ClientTLS: Sendable {
         trustRootsPEM: String?, identity: TLSIdentity? = nil, serverName: String? = nil,
         alpn: [String] = ["h2", "http/1.1"], skipsVerification: Bool = false, rules: TLSRules = TLSRules()
     ) throws(PKIError) {
-        roots = Mutex(try trustRootsPEM.map(readTrustRoots).map { .certificates($0) })
+        roots = Mutex(try trustRootsPEM.map(Anchors.init))
         self.alpn = alpn
         self.serverName = serverName
         self.skipsVerification = skipsVerification
@@ -52,8 +64,8 @@ package final class ClientTLS: Sendable {
 
     /// Replaces the CAs that new connections trust.
     package func replace(trustRootsPEM: String) throws(PKIError) {
-        let certificates = try readTrustRoots(trustRootsPEM)
-        roots.withLock { $0 = .certificates(certificates) }
+        let anchors = try Anchors(pem: trustRootsPEM)
+        roots.withLock { $0 = anchors }
         _ = try makeContext(current.withLock { $0.identity }, alpn)
         current.withLock { $0 = Current(identity: $0.identity, contexts: [:], generation: $0.generation + 1) }
     }
@@ -65,7 +77,17 @@ package final class ClientTLS: Sendable {
         // An IP address must not be sent as the server name (SNI).
         let hostname = addressBytes(name) == nil ? name : nil
         let context = try context(alpn ?? self.alpn)
-        do { return try NIOSSLClientHandler(context: context, serverHostname: hostname) } catch {
+        do {
+            guard let bundle = roots.withLock({ $0?.bundle }) else {
+                return try NIOSSLClientHandler(context: context, serverHostname: hostname)
+            }
+            // NIOSSL still checks the server's name, after the handshake.
+            return try NIOSSLClientHandler(
+                context: context, serverHostname: hostname,
+                customVerificationCallback: { chain, verdict in
+                    verdict.succeed(bundle.trustsServer(chain.compactMap(derBytes)) ? .certificateVerified : .failed)
+                })
+        } catch {
             throw .malformed("TLS to \(name): \(error)")
         }
     }

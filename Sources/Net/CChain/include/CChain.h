@@ -13,6 +13,11 @@ typedef enum __attribute__((enum_extensibility(closed))) {
     TernChainRefused,
 } TernChain;
 
+typedef enum __attribute__((enum_extensibility(closed))) {
+    TernPurposeClient,
+    TernPurposeServer,
+} TernPurpose;
+
 typedef struct {
     TernChain verdict;
     // Why the chain is not valid; static text.
@@ -21,7 +26,8 @@ typedef struct {
     int64_t until;
 } TernChainResult;
 
-// Checks a TLS client's chain, leaf first. Chain and roots are DER certificates, one behind the other.
+// Checks a TLS peer's chain, leaf first. Chain and roots are DER certificates, one behind the other.
 TernChainResult tern_check_chain(
-    const uint8_t *chain, size_t chain_size, const uint8_t *roots, size_t roots_size, int64_t now);
+    const uint8_t *chain, size_t chain_size, const uint8_t *roots, size_t roots_size, TernPurpose purpose,
+    int64_t now);
 #endif
