@@ -28,6 +28,16 @@ import Testing
         #expect(try value("'\(text)'.matches(r'(?i)\(pattern)')") == "\(isMatch)")
     }
 
+    @Test(arguments: [
+        (#"^[a-z\_-]+$"#, "a_b", true), (#"\p{Uppercase_Letter}"#, "A", true), (#"\p{uppercase letter}"#, "a", false),
+        (#"\p{ascii}"#, "\u{E4}", false), (#"\p{ASCII}"#, "a", true), (#"\p{Assigned}"#, "\u{378}", false),
+        (#"\p{Cn}"#, "\u{378}", true), (#"\p{C}"#, "\u{378}", true), (#"\p{LC}"#, "\u{2B0}", false),
+        (#"\p{Letter}"#, "\u{2B0}", true), (#"\p{digit}"#, "7", true), (#"\p{Any}"#, "\u{378}", true)
+    ])
+    func `escapes and names of classes are those of Go`(_ pattern: String, _ text: String, _ isMatch: Bool) throws {
+        #expect(try value("'\(text)'.matches(r'\(pattern)')") == "\(isMatch)")
+    }
+
     @Test(arguments: [#"\Qab\E*"#, #"\Qab\E{3}"#, #"ab\Q\E+"#])
     func `an operator after quoted text repeats the last character`(_ pattern: String) throws {
         #expect(try value("'abbbab'.find(r'\(pattern)')") == "\"abbb\"")

@@ -83,7 +83,10 @@ struct CostEstimator {
             return CELCostRange(1)
         case .select(let operand, let field, let isPresenceTest):
             // `constant` is set if the selection is the name of a type, such as `net.IP`.
-            if expression.constant != nil { return CELCostRange(1) }
+            if expression.constant != nil {
+                paths[ObjectIdentifier(expression)] = Path(root: field, steps: [])
+                return CELCostRange(1)
+            }
             let cost = cost(operand)
             // As in Kubernetes, `has(a.b)` and a selection from a `dyn` value add no cost.
             if isPresenceTest { return cost }

@@ -282,11 +282,11 @@ extension PatternParser {
         }
         var scalars = String.UnicodeScalarView()
         scalars.append(contentsOf: name)
-        guard ScalarSet.categoryNames.contains(String(scalars)) else {
+        guard let category = UnicodeClass(named: String(scalars)) else {
             throw Self.failure("invalid character class range", text[start..<position])
         }
         var set = ScalarSet(isNegated: isNegated)
-        set.add(category: String(scalars))
+        set.add(category: category)
         return completed(set)
     }
 
@@ -309,7 +309,7 @@ extension PatternParser {
             }
             return value
         case "x": if let value = parseHexEscape() { return value }
-        case _ where scalar.isASCII && !ScalarSet.word.contains(scalar): return scalar.value
+        case _ where scalar.isASCII && (scalar == "_" || !ScalarSet.word.contains(scalar)): return scalar.value
         default: break
         }
         throw Self.failure("invalid escape sequence", text[start..<position])

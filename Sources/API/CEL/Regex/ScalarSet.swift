@@ -2,7 +2,7 @@
 
 struct ScalarSet: Sendable {
     private var ranges: [ClosedRange<UInt32>] = []
-    private var categories: [String] = []
+    private var categories: [UnicodeClass] = []
     /// Nested classes, such as `\d` inside brackets.
     private var nestedSets: [ScalarSet] = []
     var isNegated = false
@@ -23,7 +23,7 @@ struct ScalarSet: Sendable {
 
     mutating func add(_ range: ClosedRange<UInt32>) { ranges.append(range) }
     mutating func add(_ set: ScalarSet) { nestedSets.append(set) }
-    mutating func add(category: String) { categories.append(category) }
+    mutating func add(category: UnicodeClass) { categories.append(category) }
 
     /// Builds the ASCII bitmap. Call it when the set is complete.
     mutating func buildBitmap() {
@@ -50,7 +50,7 @@ struct ScalarSet: Sendable {
     /// Whether a range, nested class or category has the character, regardless of `isNegated` and `ignoresCase`.
     private func isListed(_ scalar: Unicode.Scalar) -> Bool {
         ranges.contains { $0.contains(scalar.value) } || nestedSets.contains { $0.contains(scalar) }
-            || categories.contains { Self.isInCategory(scalar, $0) }
+            || categories.contains { $0.contains(scalar) }
     }
 
     /// The lowercase and uppercase forms that differ from `scalar` and are single characters.
@@ -60,53 +60,5 @@ struct ScalarSet: Sendable {
         return [scalar.properties.lowercaseMapping, scalar.properties.uppercaseMapping].compactMap { text in
             text.unicodeScalars.count == 1 ? text.unicodeScalars.first : nil
         }.filter { $0 != scalar }
-    }
-
-    private static func isInCategory(_ scalar: Unicode.Scalar, _ category: String) -> Bool {
-        category == "Any" || abbreviations(scalar.properties.generalCategory).contains(category)
-    }
-
-    static let categoryNames: Set<String> = [
-        "Any", "L", "Lu", "Ll", "Lt", "Lm", "Lo", "M", "Mn", "Mc", "Me", "N", "Nd", "Nl", "No", "P", "Pc", "Pd", "Ps",
-        "Pe", "Pi", "Pf", "Po", "S", "Sm", "Sc", "Sk", "So", "Z", "Zs", "Zl", "Zp", "C", "Cc", "Cf", "Co", "Cs"
-    ]
-
-    /// The two-letter name of a category and the one-letter name of its group: `Lu` and `L`.
-    private static func abbreviations(_ category: Unicode.GeneralCategory) -> [String] {
-        let name =
-            switch category {
-            case .uppercaseLetter: "Lu"
-            case .lowercaseLetter: "Ll"
-            case .titlecaseLetter: "Lt"
-            case .modifierLetter: "Lm"
-            case .otherLetter: "Lo"
-            case .nonspacingMark: "Mn"
-            case .spacingMark: "Mc"
-            case .enclosingMark: "Me"
-            case .decimalNumber: "Nd"
-            case .letterNumber: "Nl"
-            case .otherNumber: "No"
-            case .connectorPunctuation: "Pc"
-            case .dashPunctuation: "Pd"
-            case .openPunctuation: "Ps"
-            case .closePunctuation: "Pe"
-            case .initialPunctuation: "Pi"
-            case .finalPunctuation: "Pf"
-            case .otherPunctuation: "Po"
-            case .mathSymbol: "Sm"
-            case .currencySymbol: "Sc"
-            case .modifierSymbol: "Sk"
-            case .otherSymbol: "So"
-            case .spaceSeparator: "Zs"
-            case .lineSeparator: "Zl"
-            case .paragraphSeparator: "Zp"
-            case .control: "Cc"
-            case .format: "Cf"
-            case .surrogate: "Cs"
-            case .privateUse: "Co"
-            case .unassigned: "-"
-            @unknown default: "-"
-            }
-        return [name, String(name.prefix(1))]
     }
 }
