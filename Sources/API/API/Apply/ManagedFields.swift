@@ -57,6 +57,11 @@ package struct FieldManager: Sendable, Hashable {
             && (operation == .apply || apiVersion == other.apiVersion)
     }
 
+    /// A key that is equal exactly where `isSameManager` holds.
+    fileprivate var identity: [String] {
+        [name, operation.rawValue, subresource, operation == .apply ? "" : apiVersion]
+    }
+
     /// The manager's name in conflict messages.
     var displayName: String {
         var text = Go.quote(name)
@@ -75,8 +80,16 @@ package struct ManagedFields: Sendable, Hashable {
     /// Parses `metadata.managedFields`; nil if an entry is malformed.
     package init?(_ json: JSON?) {
         var managers: [FieldManager] = []
-        for entry in json?.elements ?? [] {
+        // As in Kubernetes, the last entry of a manager replaces its earlier ones.
+        var positions: [[String]: Int] = [:]
+        let entries = json?.elements ?? []
+        for entry in entries {
             guard let manager = FieldManager(entry) else { return nil }
+            if entries.count > 1, let earlier = positions[manager.identity] {
+                managers[earlier] = manager
+                continue
+            }
+            if entries.count > 1 { positions[manager.identity] = managers.count }
             managers.append(manager)
         }
         self.managers = managers

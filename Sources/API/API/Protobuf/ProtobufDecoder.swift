@@ -8,14 +8,16 @@ extension SchemaTable {
     package static let protobufMagic: [UInt8] = [0x6B, 0x38, 0x73, 0]
 
     /// Decodes a body with its envelope, which supplies the tree's apiVersion and kind. Call `check` on the result, as
-    /// for a JSON body.
-    package func decodeProtobuf(_ bytes: [UInt8]) throws(ProtobufError) -> JSON {
+    /// for a JSON body. `expected` supplies what the envelope leaves empty.
+    package func decodeProtobuf(_ bytes: [UInt8], expected: GroupVersionKind? = nil) throws(ProtobufError) -> JSON {
         guard bytes.starts(with: Self.protobufMagic) else {
             throw ProtobufError(
                 message: "provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")
         }
         let envelope = try ProtobufEnvelope(bytes)
-        let kind = GroupVersionKind(apiVersion: envelope.apiVersion, kind: envelope.kind)
+        let kind = GroupVersionKind(
+            apiVersion: envelope.apiVersion.isEmpty ? expected?.apiVersion ?? "" : envelope.apiVersion,
+            kind: envelope.kind.isEmpty ? expected?.kind ?? "" : envelope.kind)
         if envelope.contentType.contains("json") { return try Self.parseEmbeddedJSON(envelope.body) }
         guard let schema = type(of: kind) else {
             throw ProtobufError(
@@ -24,8 +26,8 @@ extension SchemaTable {
         let decoder = ProtobufDecoder(table: self)
         let members = try decoder.decodeMessage(envelope.body, schema, depth: 0).members
         let typeMembers: [JSONObject.Member] = [
-            .init(key: "kind", value: .string(envelope.kind)),
-            .init(key: "apiVersion", value: .string(envelope.apiVersion))
+            .init(key: "kind", value: .string(kind.kind)),
+            .init(key: "apiVersion", value: .string(kind.apiVersion))
         ]
         return .object(
             JSONObject(uniqueMembers: typeMembers + members.filter { $0.key != "kind" && $0.key != "apiVersion" }))

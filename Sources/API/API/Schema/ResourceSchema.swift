@@ -46,7 +46,7 @@ package final class ResourceSchema: Sendable {
     package var group: String { resource.group }
     package var version: String { resource.version }
     package var plural: String { resource.resource }
-    package var listKind: String { kind.kind + "List" }
+    package var listKind: String { custom?.traits.listKind ?? kind.kind + "List" }
 
     package func subresource(_ name: String) -> SubresourceSchema? { subresources.first { $0.name == name } }
 }

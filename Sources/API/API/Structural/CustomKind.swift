@@ -54,6 +54,8 @@ package final class CustomKind: Sendable {
         package var columns: [JSONPath?] = []
         /// The warning for clients of a deprecated version.
         package var deprecation: String?
+        /// The CRD's `names.listKind`.
+        package var listKind: String?
 
         package init(
             definition: String, revision: Int64, edition: String, version: String, storageVersion: String,

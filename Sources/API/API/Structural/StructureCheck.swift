@@ -104,6 +104,9 @@ extension StructureCheck {
             case .string(let text)?:
                 if text.isEmpty {
                     addCause("Invalid", "Invalid value: \"\": must not be empty", at: fieldPath)
+                } else if name == "apiVersion", text.utf8.count(where: { $0 == UInt8(ascii: "/") }) > 1 {
+                    let detail = "unexpected GroupVersion string: \(text)"
+                    addCause("Invalid", "Invalid value: \(Go.quote(text)): \(detail)", at: fieldPath)
                 } else if name == "kind", let problem = Names.dns1035Label(text.lowercased()).first {
                     let detail = "may have mixed case, but should otherwise match: \(problem)"
                     addCause("Invalid", "Invalid value: \(Go.quote(text)): \(detail)", at: fieldPath)

@@ -127,6 +127,7 @@ package struct JSONPath: Sendable, Hashable {
     /// Parses the text between brackets: a filter, a single choice, or a comma-separated union of choices.
     private static func parseSelection(_ text: Substring) -> Step? {
         if text.hasPrefix("?(") && text.hasSuffix(")") { return parseFilter(text.dropFirst(2).dropLast()) }
+        if text.isEmpty { return .index(0) }
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         let choices = parts.compactMap { parseChoice(trimmed($0)) }
         guard choices.count == parts.count, choices.count <= stepsMax else { return nil }

@@ -23,7 +23,7 @@ struct AuditBody: Sendable {
         let encoding = isPatch ? "application/json" : (isApply ? "application/yaml" : type)
         do throws(StatusError) {
             // `wanted` names the expected kind in error messages, which are discarded here.
-            return try BodyDecoder(schema: schema).parse(bytes, contentType: encoding, wanted: "").tree
+            return try BodyDecoder(schema: schema).parse(bytes, contentType: encoding).tree
         } catch {
             return nil
         }

@@ -9,7 +9,6 @@ extension Discovery {
     /// priorities of their APIServices. The order matters, because a client that knows only a resource's name takes the
     /// first group that has it.
     static func ordered(_ groups: [Group], _ served: [ResourceSchema], _ remote: [RemoteVersion]) -> [Group] {
-        if remote.isEmpty { return groups }
         let builtIn = Set(served.filter { $0.custom == nil }.map(\.group))
         var merged = groups
         for remoteVersion in remote.sorted(by: {
@@ -31,9 +30,11 @@ extension Discovery {
         let ranked = merged.enumerated().map {
             (priority: priority($0.element), position: $0.offset, group: $0.element)
         }
-        // Highest priority first; groups of equal priority keep their order.
-        return ranked.sorted { $0.priority != $1.priority ? $0.priority > $1.priority : $0.position < $1.position }
-            .map { $0.group }
+        // Highest priority first, and equal priorities by name. The built-in groups come in the order of theirs.
+        return ranked.sorted { left, right in
+            if left.priority != right.priority { return left.priority > right.priority }
+            return left.priority == .max ? left.position < right.position : left.group.name < right.group.name
+        }.map { $0.group }
     }
 
     /// Converts an aggregated server's resource list to an entry of the aggregated discovery document.

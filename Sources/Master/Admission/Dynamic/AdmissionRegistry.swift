@@ -111,12 +111,14 @@ package final class AdmissionRegistry: Sendable {
 
     private func computeCandidates(_ request: RequestShape, _ schema: SchemaTable) -> Candidates {
         func canMatch(_ criteria: MatchCriteria) -> Bool { criteria.match(request, name: nil, schema) != nil }
+        // Policies never see token and access reviews: a broad one would lock out whatever delegates its checks.
+        let isReview = ["authentication.k8s.io", "authorization.k8s.io"].contains(request.resource.group)
         return Candidates(
             mutatingWebhooks: all.mutatingWebhooks.filter { canMatch($0.criteria) },
             validatingWebhooks: all.validatingWebhooks.filter { canMatch($0.criteria) },
-            mutatingPolicies: request.operation == .delete
+            mutatingPolicies: request.operation == .delete || isReview
                 ? [] : all.mutatingPolicies.filter { canMatch($0.common.criteria) },
-            validatingPolicies: all.validatingPolicies.filter { canMatch($0.common.criteria) })
+            validatingPolicies: isReview ? [] : all.validatingPolicies.filter { canMatch($0.common.criteria) })
     }
 }
 

@@ -140,6 +140,15 @@ package struct CustomResourceKind: KindBehavior {
 
     /// Checks the metadata of an embedded resource.
     static func validateEmbeddedMetadata(_ resource: JSON, at path: String) -> [FieldError] {
+        let table = SchemaTable.standard
+        if let metadata = resource["metadata"], !metadata.isNull,
+            let type = table.type(named: ObjectNormalizer.metadataType)
+        {
+            do { _ = try table.check(metadata, as: type) } catch {
+                let message = "Invalid value: \(metadata.messageText): \(error.message)"
+                return [FieldError(reason: "FieldValueInvalid", message: message, field: path)]
+            }
+        }
         var named = resource
         // An embedded resource needs no name, but `Metadata.check` requires one.
         if named.name.isEmpty { named["metadata", "name"] = "fakename" }

@@ -29,6 +29,7 @@ package enum Definition {
                 hasOneSchema: schemas.allSatisfy { $0 == schemas[0] })
             traits.firstStoredVersion = firstStored ?? storage
             traits.webhook = webhook
+            traits.listKind = tree["status", "acceptedNames", "listKind"]?.string
             traits.isTerminating = hasCondition("Terminating", tree) || tree.isBeingDeleted
             readTraits(version, tree, &traits)
             let custom = CustomKind(traits, schemaCache: schemaCache) { [name = traits.version] in schema(name, in: kv)

@@ -60,8 +60,11 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// Parses a body without checking it against a schema. `wanted` is the expected kind, for error messages.
-    package func parse(_ body: ByteBuffer, contentType: String?, wanted: String) throws(StatusError) -> Raw {
+    /// Parses a body without checking it against a schema. `expected` is the kind that the URL names.
+    package func parse(
+        _ body: ByteBuffer, contentType: String?, expected: GroupVersionKind? = nil
+    ) throws(StatusError) -> Raw {
+        let wanted = expected?.kind ?? ""
         let bytes = Array(body.readableBytesView)
         let type = contentType.flatMap { MediaType($0)?.type } ?? "application/json"
         var duplicates: [String] = []
@@ -82,7 +85,7 @@ package struct BodyDecoder: Sendable {
                 throw Status.unrecognized(wanted: wanted, error.message, body: bytes)
             }
         case "application/vnd.kubernetes.protobuf":
-            do { return Raw(tree: try schema.decodeProtobuf(bytes)) } catch {
+            do { return Raw(tree: try schema.decodeProtobuf(bytes, expected: expected)) } catch {
                 throw Status.unrecognized(wanted: wanted, error.message, body: bytes)
             }
         default: throw Status.unsupportedMediaType(Encoding.mediaTypes)
@@ -95,7 +98,7 @@ package struct BodyDecoder: Sendable {
     )
         throws(StatusError) -> Decoded
     {
-        let raw = try parse(body, contentType: contentType, wanted: kind.kind)
+        let raw = try parse(body, contentType: contentType, expected: kind)
         guard case .object = raw.tree else {
             throw Status.notAnObject(wanted: kind.kind, raw.tree, body: Array(body.readableBytesView))
         }
