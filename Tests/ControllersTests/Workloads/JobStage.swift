@@ -12,6 +12,7 @@ struct JobStage {
     /// Writes that are left before the controller dies; nil: it lives.
     var writesLeft: Int?
     private var serial = 0
+    private var backoff = JobBackoff()
 
     init(_ spec: JSON, status: JSON? = nil) {
         var all: JSON = [
@@ -45,7 +46,7 @@ struct JobStage {
     mutating func round() -> Bool {
         now += second
         do {
-            for change in JobPlan.changes(job, pods: views, now: now) { try apply(change) }
+            for change in JobPlan.changes(job, pods: views, now: now, backoff: &backoff) { try apply(change) }
             return true
         } catch {
             return false

@@ -58,8 +58,10 @@ struct BatchLoops: ControllerArea {
 
     private static func jobs(_ setup: ControllerSetup) -> Loop {
         let caches = setup.caches
+        let backoffs = Locked<[String: JobBackoff]>([:])
         return Loop("job-controller", setup, seed: { caches.jobs.keys }) { key, leader in
             guard let job = caches.jobs.get(key), !job.isFinishedJob, !job.isManagedElsewhere else {
+                backoffs.withLock { $0[key] = nil }
                 return ReconcileResult()
             }
             let startedAt = leader.now()
@@ -69,7 +71,9 @@ struct BatchLoops: ControllerArea {
                 guard let listed = await Self.listPods(of: job, leader) else { return ReconcileResult.retryInOneSecond }
                 pods = listed
             }
-            let changes = JobPlan.changes(job, pods: pods, now: leader.now())
+            var backoff: JobBackoff = backoffs.withLock { $0[key] } ?? JobBackoff()
+            let changes = JobPlan.changes(job, pods: pods, now: leader.now(), backoff: &backoff)
+            backoffs.withLock { [backoff] in $0[key] = backoff.isEmpty ? nil : backoff }
             var result = await leader.perform(changes)
             WorkloadLoops.recordPodEvents(result, job, leader)
             recordSyncMetrics(job, changes, result, milliseconds: leader.now() - startedAt, leader)

@@ -63,7 +63,7 @@ extension JobPlan {
 
     private mutating func createPods(_ count: Int64) {
         if backoffLimitPerIndex == nil {
-            let (failures, last) = failuresSinceSuccess()
+            let (failures, last) = backoff.sinceSuccess
             let remainingBackoff = remainingBackoff(after: failures, last)
             if remainingBackoff > 0 { return requeues.append(.requeue(milliseconds: remainingBackoff)) }
         }
@@ -89,12 +89,14 @@ extension JobPlan {
         pod.job.map { $0.finishedAt > now &+ 60_000 ? pod.createdAt : $0.finishedAt }
     }
 
-    /// Failures after the last success, and when the last one was. Deleted pods no longer count.
-    private func failuresSinceSuccess() -> (count: Int64, last: Int64) {
+    /// Adds the pods that have ended to `backoff`. A deleted pod without the finalizer was surplus, or is known.
+    mutating func recordEndedPods() {
         let success = pods.filter { $0.phase == "Succeeded" }.compactMap { endTime(of: $0) }.max() ?? 0
-        let times = pods.filter { isFailed($0) && ($0.isTracked || !$0.isBeingDeleted) }
-            .compactMap { endTime(of: $0) }.filter { $0 > success }
-        return (Int64(times.count), times.max() ?? 0)
+        var failed: [String: Int64] = [:]
+        for pod in pods where isFailed(pod) && (pod.isTracked || !pod.isBeingDeleted) {
+            failed[pod.uid] = endTime(of: pod)
+        }
+        backoff.record(job: job.uid, failed: failed, lastSuccess: success)
     }
 
     /// Returns the remaining back-off in milliseconds. The back-off starts at the time `last` and doubles with each

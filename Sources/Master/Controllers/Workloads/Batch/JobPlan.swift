@@ -44,15 +44,27 @@ package struct JobPlan: Sendable {
     var podChanges: [Change] = []
     var requeues: [Change] = []
     var events: [Change] = []
+    var backoff: JobBackoff = JobBackoff()
+
+    /// The changes without a memory of earlier rounds.
+    package static func changes(_ job: JSON, pods: [PodView], now: Int64, mayCreate: Bool = true) -> [Change] {
+        var backoff = JobBackoff()
+        return changes(job, pods: pods, now: now, mayCreate: mayCreate, backoff: &backoff)
+    }
 
     /// `pods` are the Job's own pods and the orphans that it might adopt.
-    package static func changes(_ job: JSON, pods: [PodView], now: Int64, mayCreate: Bool = true) -> [Change] {
+    package static func changes(
+        _ job: JSON, pods: [PodView], now: Int64, mayCreate: Bool = true, backoff: inout JobBackoff
+    ) -> [Change] {
         guard !job.isFinishedJob, !job.isManagedElsewhere else { return [] }
         let ownership = JobPodOwnership(job)
         let ownershipChanges = ownership.changes(pods)
         // Adopt and release pods first. The next round then sees the adopted pods with their finalizers.
         guard ownershipChanges.isEmpty else { return ownershipChanges }
         var plan = JobPlan(job, pods.filter(ownership.ownsOrAdopts), now, mayCreate)
+        plan.backoff = backoff
+        plan.recordEndedPods()
+        backoff = plan.backoff
         return plan.run()
     }
 
