@@ -93,9 +93,13 @@ package struct PreemptionSearch: Sendable {
         return devices.claimToDeallocate == nil ? "still not schedulable" : "deallocation of ResourceClaim completed"
     }
 
-    /// Whether victims of an earlier preemption are still terminating on the nominated node.
+    /// Whether victims of an earlier preemption are still terminating on the nominated node, and that helps the pod.
     private var isWaitingForVictims: Bool {
-        guard let nominatedNode else { return false }
+        guard let nominatedNode, hasLowerPriorityPods,
+            !refusals.contains(where: {
+                $0.refusal.isUnresolvable && slots[$0.slot].view.name == nominatedNode.view.name
+            })
+        else { return false }
         return nominatedNode.pods.values.contains { $0.isPreempted && $0.priority < cycle.pod.priority }
     }
 

@@ -39,6 +39,19 @@ struct DaemonSetTests {
         #expect(changes == ["require daemonsets \(sampleDaemonSet.name)", "patch controllerrevisions \(orphan.name)"])
     }
 
+    @Test func `a daemon tolerates a node that is not ready for ever, whatever its template says`() throws {
+        var set = sampleDaemonSet
+        set["spec", "template", "spec", "tolerations"] = [
+            [
+                "key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute",
+                "tolerationSeconds": 30
+            ]
+        ]
+        let made = try #require(plan(set, [], [try revision(of: set)], [node("w1")]).created(.pods).first)
+        let own = made["spec", "tolerations"]?.elements.filter { $0["key"] == "node.kubernetes.io/not-ready" }
+        #expect(own?.map { $0["tolerationSeconds"] == nil } == [true])
+    }
+
     @Test func `the first round keeps the template as a revision`() throws {
         let revision = try revision(of: sampleDaemonSet)
         #expect(revision["revision"] == 1)

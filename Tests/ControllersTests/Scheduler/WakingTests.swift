@@ -193,6 +193,27 @@ struct PreemptionTests {
                     preemption: nil))
     }
 
+    @Test func `a pod whose nominated node is cordoned preempts on another node`() {
+        var core = SchedulerCore()
+        var cordoned = node("w1", cpu: "4")
+        cordoned["spec", "unschedulable"] = true
+        for one in [cordoned, node("w2", cpu: "4")] { core.apply(node: SchedulingNode(one), now: 0) }
+        var ending = pod("victim", on: "w1", cpu: "3")
+        ending["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        ending["status", "conditions"] = [
+            ["type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"]
+        ]
+        let urgent = pod("vip", cpu: "3", status: ["nominatedNodeName": "w1"], priority: 10)
+        for one in [ending, pod("other", on: "w2", cpu: "3"), urgent] { core.apply(pod: SchedulingPod(one), now: 0) }
+        var chance = NoChance()
+        let pod = core.next(now: 0, using: &chance)?.pod
+        guard case .refuse(_, let preemption)? = pod.flatMap({ core.search(for: $0) })?.run() else {
+            Issue.record("the pod was not refused")
+            return
+        }
+        #expect(preemption?.node == "w2")
+    }
+
     @Test func `victims on a node are judged with the pod's own wishes about neighbours`() {
         let apart: JSON = [
             "affinity": [

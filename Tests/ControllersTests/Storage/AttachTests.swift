@@ -61,6 +61,15 @@ struct AttachPlanTests {
         }
     }
 
+    @Test(arguments: ["True", "Unknown"], [true, false])
+    func `a deleted pod on a silent node gets no new attachment`(ready: String, isDeleted: Bool) {
+        var (user, holder) = (pod("a", on: "w1"), place("w1"))
+        if isDeleted { user["metadata", "deletionTimestamp"] = "2026-01-01T00:00:00Z" }
+        holder["status", "conditions"] = [["type": "Ready", "status": .string(ready)]]
+        let made = plan(pods: [user], nodes: [holder]).created(AttachedVolume.attachments)
+        #expect(made.isEmpty == (isDeleted && ready == "Unknown"))
+    }
+
     @Test func `a volume is attached to the node of its pod, which learns when that is done`() throws {
         let pods = [pod("a", on: "w1")]
         let made = try #require(plan(pods: pods, nodes: [place("w1")]).created(AttachedVolume.attachments).first)

@@ -62,7 +62,9 @@ package enum AttachPlan {
                 ? planner.reportAttachment(attachment, node) : planner.detach(attachment, node)
         }
         let attachedNodes = Set(managedAttachments.compactMap { $0["spec", "nodeName"]?.string })
-        let unattachedNodes = wantedNodes.subtracting(attachedNodes)
+        // A deleted pod on a silent node gets no new attachment. Longhorn frees such a pod by deleting its attachment.
+        let startingNodes = users.filter { !$0.isBeingDeleted || !planner.isSilent($0.nodeName) }.map(\.nodeName)
+        let unattachedNodes = Set(startingNodes).subtracting(attachedNodes)
         // The number of further nodes to which the volume may be attached.
         let freeAttachments = planner.allowsMultiAttach ? Int.max : max(0, 1 - attachedNodes.count)
         let nodesToAttach = unattachedNodes.sorted().prefix(freeAttachments)
@@ -97,6 +99,11 @@ private struct AttachmentPlanner {
     var allowsMultiAttach: Bool {
         let modes = inputs.volume["spec", "accessModes"]?.elements ?? []
         return modes.isEmpty || modes.contains("ReadWriteMany") || modes.contains("ReadOnlyMany")
+    }
+
+    func isSilent(_ nodeName: String) -> Bool {
+        let conditions = inputs.nodes[nodeName]?["status", "conditions"]?.elements ?? []
+        return conditions.contains { $0["type"] == "Ready" && $0["status"] == "Unknown" }
     }
 
     /// Returns an event for each pod that uses the volume on the node.

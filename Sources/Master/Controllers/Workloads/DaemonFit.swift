@@ -40,7 +40,12 @@ struct DaemonFit {
             let toleration: JSON = [
                 "key": .string("node.kubernetes.io/\(key)"), "operator": "Exists", "effect": .string(effect)
             ]
-            if !own.contains(toleration) { own.append(toleration) }
+            // The template's toleration of the same taint loses its time limit: a daemon may have to repair its node.
+            let same = own.indices.filter { index in
+                ["key", "operator", "effect", "value"].allSatisfy { own[index][$0] ?? "" == toleration[$0] ?? "" }
+            }
+            for index in same { own[index] = toleration }
+            if same.isEmpty { own.append(toleration) }
         }
         return own
     }
