@@ -28,6 +28,8 @@ struct DiskShortage: Sendable {
     var lastSentAt: Int64 = .min
     /// The earliest time at which a leader that is low on space tries to transfer leadership.
     var nextTransferAt: Int64 = .min
+    /// The smallest size of the state at a deletion since its limit was set. The reserve for deletions begins there.
+    var reserveStart: Int = .max
 
     mutating func record(_ isLow: Bool, from peer: PeerID, at now: Int64) {
         reportExpiries[peer] = isLow ? now + Self.reportLifetimeMilliseconds : nil
@@ -63,10 +65,18 @@ extension ReplicaCore {
             || (raft.isLeader && lacksQuorumWithSpace)
     }
 
-    /// Whether the command may use the reserve for deletions: a sixteenth above the state's limit.
-    func fitsReserve(_ command: Command) -> Bool {
+    /// Changes the state's limit. A state that is larger stays whole.
+    package mutating func limitState(toBytes bytesMax: Int) {
+        guard bytesMax != limits.stateBytesMax else { return }
+        (limits.stateBytesMax, diskShortage.reserveStart) = (bytesMax, .max)
+    }
+
+    /// Whether the command may use the reserve for deletions: a sixteenth of the state's limit. It lies above that
+    /// limit, or above a state that was larger before the limit was set.
+    mutating func fitsReserve(_ command: Command) -> Bool {
         guard case .txn(let txn) = command, txn.isPartOfDeletion else { return false }
-        return state.stateBytes - limits.stateBytesMax <= limits.stateBytesMax / 16
+        diskShortage.reserveStart = min(diskShortage.reserveStart, state.stateBytes)
+        return state.stateBytes - max(limits.stateBytesMax, diskShortage.reserveStart) <= limits.stateBytesMax / 16
     }
 
     /// On the leader: whether the members with enough space are fewer than a quorum. It is counted like an election in

@@ -140,7 +140,9 @@ extension ReplicaCore {
             return decline(chunk, peer)
         }
         guard chunk.sequence == current.next else { return requestNextChunk(current) }
-        do throws(DecodeError) { try current.sink.add(chunk.data) } catch { return abortReceiving(chunk, peer) }
+        do throws(DecodeError) { try current.sink.add(chunk.data, known: state.tree) } catch {
+            return abortReceiving(chunk, peer)
+        }
         current.next += 1
         current.lastHeardAt = now
         snapshotReceiver = current

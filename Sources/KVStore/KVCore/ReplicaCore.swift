@@ -119,9 +119,9 @@ package struct ReplicaLimits: Hashable, Sendable {
     package init() {}
 
     /// The size limit of a received snapshot: `stateBytesMax`, plus 1 GiB for history and for the writes that were in
-    /// flight when that limit was reached.
+    /// flight when that limit was reached. A lower limit does not count, because the state may be older than it.
     package var snapshotBytesMax: Int {
-        let (sum, didOverflow) = max(0, stateBytesMax).addingReportingOverflow(1 << 30)
+        let (sum, didOverflow) = max(2 << 30, stateBytesMax).addingReportingOverflow(1 << 30)
         return didOverflow ? .max : sum
     }
 }
@@ -143,7 +143,7 @@ package struct ChangeCounts: Hashable, Sendable {
 /// One replica.
 package struct ReplicaCore: Sendable {
     package let id: PeerID
-    package let limits: ReplicaLimits
+    package internal(set) var limits: ReplicaLimits
     package internal(set) var raft: RaftCore
     package internal(set) var state: StateMachine
     var watchHub = WatchHub()

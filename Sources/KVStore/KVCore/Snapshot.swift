@@ -101,14 +101,17 @@ package struct SnapshotSink: Sendable {
     /// `bytesMax` limits the size of all pieces together.
     package init(bytesMax: Int = .max) { self.bytesMax = bytesMax }
 
-    package mutating func add(_ piece: [UInt8]) throws(DecodeError) {
+    /// A record that `known` has too shares its memory with that one, so an outdated state is not held twice.
+    package mutating func add(_ piece: [UInt8], known: OrderedTree = OrderedTree()) throws(DecodeError) {
         guard piece.count <= bytesMax - bytes else { throw DecodeError() }
         bytes += piece.count
         var reader = ByteReader(piece)
         while !reader.isAtEnd {
             switch try reader.byte() {
             case ItemTag.counters: counters = try reader.stateCounters()
-            case ItemTag.record: records.put(try reader.record())
+            case ItemTag.record:
+                let record = try reader.record()
+                records.put(known.get(record.key).flatMap { $0 == record ? $0 : nil } ?? record)
             case ItemTag.lease: leases.append(try reader.lease())
             case ItemTag.session: sessions.append(try reader.session())
             case ItemTag.member: members.append(try reader.member())

@@ -28,7 +28,7 @@ extension EtcdService {
                 writer.bool(10, status.role == .learner)
                 // The storage version, and the quota.
                 writer.string(11, configuration.version)
-                writer.int(12, replica.configuration.stateBytesMax)
+                writer.int(12, replica.status.stateBytesMax)
             })
     }
 

@@ -89,6 +89,10 @@ package struct StoreMetrics {
             "tern_store_disk_free_bytes", "Bytes that are free on the file system of the data.",
             { Double($0.diskFreeBytes) }
         ),
+        (
+            "etcd_server_quota_backend_bytes", "Bytes of current state above which writes are refused.",
+            { Double($0.stateBytesMax) }
+        ),
         ("tern_store_disk_low", "1 while this member's disk is nearly full.", { $0.isDiskLow ? 1 : 0 }),
         (
             "tern_store_growth_refused", "1 while writes that make the state greater are refused.",
@@ -148,10 +152,6 @@ package struct StoreMetrics {
         .set(1, [majorMinor])
         registry.gauge("etcd_server_id", help: "This member's number.", labels: ["server_id"])
             .set(1, [String(replica.configuration.id.rawValue, radix: 16)])
-        registry.gauge(
-            "etcd_server_quota_backend_bytes", help: "Bytes of current state above which writes are refused."
-        )
-        .set(Double(replica.configuration.stateBytesMax))
     }
 
     private func registerDiskMetrics(_ replica: Replica) {

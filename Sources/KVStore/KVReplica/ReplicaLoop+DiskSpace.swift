@@ -5,6 +5,11 @@ import Logging
 import NIOPosix
 import Synchronization
 
+extension Replica {
+    /// Replaces the configured limit of the state's size.
+    package func limitState(toBytes bytesMax: Int) { loop.post(.run { $0?.core.limitState(toBytes: bytesMax) }) }
+}
+
 extension ReplicaLoop {
     private static let diskSpaceCheckMilliseconds: Int64 = 1000
 

@@ -51,6 +51,7 @@ extension ReplicaLoop {
         status.isBehind = core.isQuarantined || core.isLoadingState || core.lag > 1000
         status.keyCount = numbers.keyCount
         status.stateBytes = numbers.stateBytes
+        status.stateBytesMax = core.limits.stateBytesMax
         status.logBytes = core.raft.logBytes
         status.watchCount = core.watchCount
         status.leaseCount = numbers.leaseCount

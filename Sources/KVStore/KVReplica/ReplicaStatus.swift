@@ -85,6 +85,8 @@ package struct ReplicaStatus: Sendable {
     package var hasJoined = false
     package var keyCount = 0
     package var stateBytes = 0
+    /// The size above which writes that make the state grow are refused.
+    package var stateBytesMax: Int = 0
     package var logBytes = 0
     /// This member votes and stores no keys.
     package let isWitness: Bool
