@@ -9,6 +9,18 @@ package enum KubeadmComponent: String, CaseIterable, Sendable {
     case scheduler = "kube-scheduler"
 
     package var fileName: String { "\(rawValue).yaml" }
+
+    /// The component that a manifest of any name runs; nil if it runs none, or if it is no pod.
+    package init?(runBy manifest: [UInt8]) {
+        let pod: JSON
+        do { pod = try YAML.parse(manifest) } catch { return nil }
+        let programs: [Self] = (pod["spec", "containers"]?.elements ?? []).compactMap { container in
+            container["command"]?[0]?.string?.split(byte: "/").last.flatMap { Self(rawValue: String($0)) }
+        }
+        // Add-ons may have an etcd of their own.
+        guard let found = programs.first(where: { $0 != .etcd || pod.name == $0.rawValue }) else { return nil }
+        self = found
+    }
 }
 
 package struct StaticPod: Sendable {
@@ -54,6 +66,15 @@ package struct StaticPod: Sendable {
         }
         self.component = component
         self.flags = flags
+    }
+
+    /// Whether the process with this `/proc/PID/cmdline` is the component. Its flags may differ from the manifest's,
+    /// if the kubelet runs a copy or an older edition. An etcd is known by its data directory.
+    package func isRun(by commandLine: [UInt8]) -> Bool {
+        let words: [String] = commandLine.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
+        guard words.first?.split(byte: "/").last == component.rawValue[...] else { return false }
+        return component != .etcd || words == command
+            || self["data-dir"].map { words.contains("--data-dir=\($0)") } == true
     }
 
     /// The last value of a flag.

@@ -26,7 +26,7 @@ struct AdoptionCheck {
         var settings: MasterSettings = MasterSettings(
             try KubeadmComponent.allCases.map(kubeadm.pod), pki: kubeadm.pki.path)
         try kubeadm.pki.requireAuthorities()
-        try Refusal.require(none: settings.verdict.refusals + leftovers())
+        try Refusal.require(none: settings.verdict.refusals + leftovers() + kubeadm.copiedManifests())
         try site.requireService()
         let client: PlaneClient = try site.client(settings.machine, port: settings.apiPort)
         try settings.read(

@@ -25,6 +25,19 @@ struct KubeadmMachine {
         return try StaticPod(component, manifest: try Files.read(path))
     }
 
+    /// Refuses further files with one of the components. The kubelet would go on running those.
+    func copiedManifests() throws -> [String] {
+        let folder: String = "\(directory)/manifests"
+        let own: [String] = KubeadmComponent.allCases.map(\.fileName)
+        return try Files.list(folder).sorted().filter { !$0.hasPrefix(".") && !own.contains($0) }.compactMap { name in
+            let path: String = "\(folder)/\(name)"
+            guard Files.exists(path), !Files.isDirectory(path),
+                let component = KubeadmComponent(runBy: try Files.read(path))
+            else { return nil }
+            return "\(path) runs \(component.rawValue) too, since the kubelet reads every file there: move it elsewhere"
+        }
+    }
+
     /// Parks the components, and waits until their processes have ended.
     func stop(_ components: [KubeadmComponent], apiPort: Int) async throws {
         try Files.makeDirectory(parking, mode: 0o700, isDurable: true)
@@ -32,10 +45,10 @@ struct KubeadmMachine {
             try Files.moveDurably(manifest(component), to: parked(component))
         }
         for component in components {
-            let command: [String] = try pod(component).command
+            let pod: StaticPod = try pod(component)
             let name: String = "the kubelet stops \(component.rawValue)"
             try await Patience(seconds: Self.stopSecondsMax).wait(until: name) { () -> Bool? in
-                let running: [pid_t] = try Self.processes(command)
+                let running: [pid_t] = try Self.processes(pod)
                 // kube-apiserver closes its port on the kubelet's SIGTERM, but then waits for its watchers to leave.
                 if component == .apiServer, try !Self.isListening(apiPort) {
                     for process in running { kill(process, SIGKILL) }
@@ -47,7 +60,7 @@ struct KubeadmMachine {
 
     /// Throws if kube-apiserver runs on this machine, or may start.
     func requireStoppedAPIServer() throws {
-        guard !Files.exists(manifest(.apiServer)), try Self.processes(try pod(.apiServer).command).isEmpty else {
+        guard !Files.exists(manifest(.apiServer)), try Self.processes(try pod(.apiServer)).isEmpty else {
             throw CommandFailure("kube-apiserver has started again on this machine")
         }
     }
@@ -60,12 +73,11 @@ struct KubeadmMachine {
         if !hasParked { rmdir(parking) }
     }
 
-    /// The processes in this machine's network that have the arguments of `command`.
-    private static func processes(_ command: [String]) throws -> [pid_t] {
-        let wanted: [UInt8] = command.flatMap { Array($0.utf8) + [0] }
+    /// The processes in this machine's network that run the pod's component.
+    private static func processes(_ pod: StaticPod) throws -> [pid_t] {
         let network: String? = Files.readLink("/proc/self/ns/net")
         return try Files.list("/proc").compactMap { pid_t($0) }.filter { process in
-            do { return try Files.read("/proc/\(process)/cmdline", limit: wanted.count + 1) == wanted } catch {
+            do { return pod.isRun(by: try Files.read("/proc/\(process)/cmdline", limit: 1 << 16)) } catch {
                 guard Files.exists("/proc/\(process)") else { return false }
                 throw error
             }
