@@ -105,7 +105,8 @@ struct FirstClusterTests {
     @Test(.enabled(if: Abilities.canMakeHosts, "needs root and namespaces"))
     func `a pod starts after the leader was killed`() async throws {
         let user = Newcomer()
-        try await user.withCluster("--workers 1") { _, client in
+        try await user.withCluster("--workers 1") { output, client in
+            #expect(!output.contains("an earlier program"))
             _ = try await user.survive("kill", client)
             let spec: JSON = ["containers": [["name": "web", "image": "tern.local/web:1"]]]
             var last = ""

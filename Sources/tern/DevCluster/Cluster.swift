@@ -6,6 +6,7 @@ import Glibc
 import LocalHosts
 import Master
 import NetPKI
+import System
 import Worker
 
 struct Cluster {
@@ -147,9 +148,10 @@ struct Cluster {
     var outdatedHosts: [Host] {
         layout.hosts.filter { host in
             guard let pid = HostProcess(layout: layout, host: host).programPid,
-                let program = Files.readLink("/proc/\(pid)/exe")
+                let program = Files.status("/proc/\(pid)/exe"), let own = Files.status(binary)
             else { return false }
-            return program != binary
+            // A host of namespaces sees the program under another path.
+            return !program.isSameFile(as: own)
         }
     }
 
