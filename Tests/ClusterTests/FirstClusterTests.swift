@@ -75,6 +75,13 @@ struct FirstClusterTests {
             #expect(user.attempt("up --masters 5").contains("--masters 3"))
             for master in ["m1", "m2", "m3"] { try user.tern("kill \(master)") }
             try user.tern("up")
+            try user.tern("pause m2")
+            try user.tern("up")
+            #expect(!user.attempt("doctor").contains("tern resume"))
+            try user.tern("down")
+            let moved = Shell.run("cd \(user.folder); mkdir new; cp -a .tern new; cd new; ../tern up")
+            #expect(moved.contains("was made in \(user.folder),"), "\(moved)")
+            try user.tern("up")
             try await eventually("both writes") {
                 do {
                     return try await client.list(.configMaps, namespace: "default", ListOptions()).items.count {

@@ -77,12 +77,9 @@ struct HealCommand: ParsableCommand {
     func run() throws {
         let layout = try Layout.current()
         try layout.requireRights("to act on hosts")
-        for host in layout.hosts {
-            let process = HostProcess(layout: layout, host: host)
-            try Switch(layout: layout).setPort(host, up: true)
-            if process.pid != nil { try process.setFrozen(false) }
-            try Cluster(layout: layout).startHost(host)
-        }
+        let cluster = Cluster(layout: layout)
+        try cluster.heal()
+        _ = try Gateway(layout: layout, binary: cluster.binary).ensureRunning()
     }
 }
 

@@ -21,7 +21,7 @@ struct UpCommand: AsyncParsableCommand {
     var workers: Int?
     @Flag(help: "Start a new cluster on loopback, without workers, even where namespaces can be made.")
     var loopback: Bool = false
-    @Option(help: "How long to wait until every host is ready: 2m, or seconds.")
+    @Option(help: "How long to wait until the API answers and the nodes are ready: 2m, or seconds.")
     var timeout = DurationArgument(seconds: 120)
     @Option(
         help: "The cluster's address families, the primary one first: IPv4, IPv6 or both. [default: as before, or IPv4]"

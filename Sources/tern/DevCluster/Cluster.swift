@@ -35,6 +35,7 @@ struct Cluster {
         for folder in [layout.root, layout.pki, layout.logs, layout.run] {
             try Files.makeDirectory(folder, mode: 0o755)
         }
+        try requireOwnDirectory()
         try Files.write(layout.shape.text, to: layout.shapeFile, isDurable: true)
         // Enables the seccomp default and the PID limit, but only for a new cluster on a kernel with seccomp. An
         // existing cluster keeps its settings.
@@ -50,8 +51,30 @@ struct Cluster {
         report("Gateway on 127.0.0.1:\(port)")
         try writeClientFiles(identity, port: port)
         report("Hosts: \(layout.hosts.map(\.name).joined(separator: " "))")
-        for host in layout.hosts { try startHost(host) }
+        try heal()
         return port
+    }
+
+    /// Reconnects, thaws and starts every host.
+    func heal() throws {
+        for host in layout.hosts {
+            let process = HostProcess(layout: layout, host: host)
+            try Switch(layout: layout).setPort(host, up: true)
+            if process.pid != nil { try process.setFrozen(false) }
+            try startHost(host)
+        }
+    }
+
+    /// The identity and the addresses of the masters follow from the directory's path, so their stores fit no other.
+    private func requireOwnDirectory() throws {
+        let file: String = "\(layout.root)/directory"
+        guard Files.exists(file) else { return try Files.write(layout.baseDirectory, to: file, isDurable: true) }
+        let first: String = try Files.text(file)
+        guard first == layout.baseDirectory else {
+            throw CommandFailure(
+                "this cluster was made in \(first), and starts only there: move the directory back, "
+                    + "or delete the cluster with 'tern down --remove'")
+        }
     }
 
     /// Stops hosts, workers first, then the gateway; keeps every file.

@@ -135,6 +135,11 @@ struct GatewayServer {
             try await serveNames(on: switchGroup, forwardingOn: machineGroup)
         }
         _ = try await balancer.listen(host: "127.0.0.1", port: port)
+        // Without the cluster's directory, no command could find this process and free its port.
+        Task { [root = layout.root] in
+            while Files.exists(root) { try await Task.sleep(for: .seconds(2)) }
+            exit(0)
+        }
         await Signals.wait()
         exit(0)
     }
