@@ -1,0 +1,121 @@
+// The stable names of findings. Monitors, alerts and accepted findings refer to them, so a name never changes its
+// meaning. docs/operate/monitoring.md lists each one.
+
+package enum FindingName: String, CaseIterable, Sendable {
+    case verdictMissing = "verdict-missing"
+    case evidenceOld = "evidence-old"
+
+    case noMajority = "no-majority"
+    case masterDown = "master-down"
+    case masterAPIBlocked = "master-api-blocked"
+    case masterNotReady = "master-not-ready"
+    case masterOutdated = "master-outdated"
+    case masterLearner = "master-learner"
+    case masterSafeMode = "master-safe-mode"
+    case masterDiskSlow = "master-disk-slow"
+    case masterDiskLow = "master-disk-low"
+    case masterMemoryLow = "master-memory-low"
+    case masterCertificateExpires = "master-certificate-expires"
+    case masterTrialUnknown = "master-trial-unknown"
+    case linkDown = "link-down"
+    case singleMaster = "single-master"
+    case twoMasters = "two-masters"
+    case loopStuck = "loop-stuck"
+
+    case storeNearlyFull = "store-nearly-full"
+    case storeFull = "store-full"
+    case storeDamaged = "store-damaged"
+    case storeUndecided = "store-undecided"
+
+    case addressUnheld = "address-unheld"
+    case addressSplit = "address-split"
+    case cannotTakeAddress = "cannot-take-address"
+    case noBackups = "no-backups"
+    case backupFailed = "backup-failed"
+    case backupMissing = "backup-missing"
+    case backupPaused = "backup-paused"
+    case cannotBackUp = "cannot-back-up"
+    case authorityExpires = "authority-expires"
+
+    case noNodeReady = "no-node-ready"
+    case nodeDown = "node-down"
+    case nodeNotReady = "node-not-ready"
+    case nodePressure = "node-pressure"
+    case nodeMissesMaster = "node-misses-master"
+    case podNetworkUnreachable = "pod-network-unreachable"
+    case serviceUnreachable = "service-unreachable"
+    case dnsUnreachable = "dns-unreachable"
+    case nodeSetupDiffers = "node-setup-differs"
+    case cannotFence = "cannot-fence"
+    case nodeTrialUnknown = "node-trial-unknown"
+
+    /// What the subject of a finding names.
+    package enum Area: Sendable { case verdict, leader, masters, master, loop, store, address, backup, authority, node }
+
+    package var area: Area {
+        switch self {
+        case .verdictMissing, .evidenceOld: .verdict
+        case .noMajority: .leader
+        case .singleMaster, .twoMasters: .masters
+        case .masterDown, .masterAPIBlocked, .masterNotReady, .masterOutdated, .masterLearner, .masterSafeMode,
+            .masterDiskSlow, .masterDiskLow, .masterMemoryLow, .masterCertificateExpires, .masterTrialUnknown,
+            .linkDown, .cannotTakeAddress, .cannotBackUp:
+            .master
+        case .loopStuck: .loop
+        case .storeNearlyFull, .storeFull, .storeDamaged, .storeUndecided: .store
+        case .addressUnheld, .addressSplit: .address
+        case .noBackups, .backupFailed, .backupMissing, .backupPaused: .backup
+        case .authorityExpires: .authority
+        case .noNodeReady, .nodeDown, .nodeNotReady, .nodePressure, .nodeMissesMaster, .podNetworkUnreachable,
+            .serviceUnreachable, .dnsUnreachable, .nodeSetupDiffers, .cannotFence, .nodeTrialUnknown:
+            .node
+        }
+    }
+
+    package var level: HealthLevel {
+        switch self {
+        case .noMajority, .storeFull, .storeUndecided, .addressUnheld, .noNodeReady, .podNetworkUnreachable,
+            .serviceUnreachable, .dnsUnreachable:
+            .failing
+        default: .atRisk
+        }
+    }
+
+    /// The cluster refuses writes.
+    package var stopsWrites: Bool { [.noMajority, .storeFull, .storeUndecided].contains(self) }
+
+    /// Accepting one of the others would hide that the cluster has stopped, or that nothing is known about it.
+    package var canBeAccepted: Bool { !stopsWrites && area != .verdict }
+
+    /// Nothing is broken: the cluster was set up this way, or gives no verdict yet. `tern doctor` shows such a finding
+    /// as a note, which does not change its exit status.
+    package var isNote: Bool { [.singleMaster, .noBackups, .verdictMissing].contains(self) }
+
+    /// One look is enough for a command to report it. The others are common for a moment after a start, so a command
+    /// takes them from a master, which knows how long they have lasted.
+    var showsAtOneLook: Bool {
+        switch self {
+        case .verdictMissing, .evidenceOld, .masterOutdated, .masterMemoryLow, .masterTrialUnknown, .linkDown,
+            .cannotTakeAddress, .cannotBackUp:
+            false
+        case .nodeDown, .nodeNotReady, .nodePressure: true
+        default: area != .node
+        }
+    }
+
+    /// How long the evidence must last before it is a finding. A hand-over, a restart and a late answer are shorter.
+    var patience: Duration {
+        switch self {
+        // These come from stored state or from a part that has already waited, and do not flicker.
+        case .singleMaster, .noBackups, .backupFailed, .backupMissing, .backupPaused, .authorityExpires,
+            .masterCertificateExpires, .masterSafeMode, .loopStuck, .nodeDown, .verdictMissing, .evidenceOld:
+            .zero
+        case .nodeNotReady, .nodePressure, .podNetworkUnreachable, .serviceUnreachable, .dnsUnreachable,
+            .nodeSetupDiffers, .cannotFence, .noNodeReady:
+            .seconds(2)
+        // A process needs some time for its first trials, and a joining master for the state.
+        case .masterTrialUnknown, .nodeTrialUnknown, .masterLearner: .seconds(30)
+        default: .seconds(6)
+        }
+    }
+}

@@ -1,0 +1,106 @@
+// What is known about a cluster at one time: the input of `HealthRules`. Masters and commands gather it, each from
+// the same answers. It is only data.
+import API
+
+package struct HealthEvidence: Sendable {
+    /// Older evidence says nothing about the present.
+    package static let ageMax: Duration = .seconds(15)
+
+    /// The members that have an API.
+    package var masters: [MasterEvidence]
+    /// The number of members that only vote.
+    package var witnessCount: Int = 0
+    /// The time since the masters were asked.
+    package var mastersAge: Duration = .zero
+    /// Nil if the nodes were not read.
+    package var nodes: NodesEvidence?
+    /// When the cluster's CA expires, in seconds since 1970, if the observer knows that by itself.
+    package var authorityEnd: Double?
+    package var remedies: Remedies
+
+    package init(masters: [MasterEvidence], nodes: NodesEvidence? = nil, remedies: Remedies) {
+        (self.masters, self.nodes, self.remedies) = (masters, nodes, remedies)
+    }
+}
+
+package struct MasterEvidence: Sendable {
+    package var name: String
+    package var host: String
+    package var isVoter: Bool
+    /// Nil if the master did not answer.
+    package var report: MasterReport?
+
+    package init(name: String, host: String, isVoter: Bool = true, report: MasterReport?) {
+        (self.name, self.host, self.isVoter, self.report) = (name, host, isVoter, report)
+    }
+}
+
+package struct NodesEvidence: Sendable {
+    /// The number of all nodes.
+    package var count: Int
+    /// The nodes that are not well, so that a round costs nothing for the others.
+    package var troubled: [NodeEvidence]
+    /// The time since the state that holds the Nodes was last known to be current.
+    package var age: Duration
+
+    package init(count: Int, troubled: [NodeEvidence], age: Duration) {
+        (self.count, self.troubled, self.age) = (count, troubled, age)
+    }
+
+    /// From a list that was just read.
+    package init(_ nodes: [JSON]) {
+        self.init(count: nodes.count, troubled: nodes.map { NodeEvidence($0) }.filter { !$0.isWell }, age: .zero)
+    }
+}
+
+/// What the conditions of a Node say.
+package struct NodeEvidence: Sendable {
+    package enum Readiness: Hashable, Sendable {
+        case ready
+        /// The node has not been ready since it was registered.
+        case joining(String)
+        case notReady(String)
+        /// Its heartbeats have stopped.
+        case silent(String)
+    }
+
+    /// A node's first report may come so much later than its registration.
+    private static let firstReportSeconds: Double = 10
+    private static let pressureTypes: [String] = ["MemoryPressure", "DiskPressure", "PIDPressure"]
+
+    package var name: String
+    package var readiness: Readiness
+    /// The types of the pressure conditions that are true.
+    package var pressures: [String]
+    /// The trials that have not passed.
+    package var trials: [NodeTrial: TrialOutcome] = [:]
+
+    package init(_ node: JSON) {
+        let conditions: [JSON] = node["status", "conditions"]?.elements ?? []
+        name = node.name
+        readiness = Self.readiness(conditions.first { $0["type"]?.string == "Ready" }, of: node)
+        pressures = Self.pressureTypes.filter { type in
+            conditions.contains { $0["type"]?.string == type && $0["status"]?.string == "True" }
+        }
+        for trial in NodeTrial.allCases {
+            if let outcome = trial.outcome(in: node), outcome != .passed { trials[trial] = outcome }
+        }
+    }
+
+    package var isWell: Bool { readiness == .ready && pressures.isEmpty && trials.isEmpty }
+
+    private static func readiness(_ condition: JSON?, of node: JSON) -> Readiness {
+        guard let condition else { return .joining("it has not reported yet") }
+        let reason: String = condition["message"]?.string ?? "it gives no reason"
+        switch condition["status"]?.string {
+        case "True": return .ready
+        case "False":
+            guard let created = node["metadata", "creationTimestamp"]?.string.flatMap(Timestamp.parse),
+                let changed = condition["lastTransitionTime"]?.string.flatMap(Timestamp.parse),
+                changed - created <= firstReportSeconds
+            else { return .notReady(reason) }
+            return .joining(reason)
+        default: return .silent(reason)
+        }
+    }
+}

@@ -1,0 +1,229 @@
+// The rules about masters, their links and the store. No I/O.
+import API
+
+extension HealthRules {
+    private static let mebibyte: Int64 = 1 << 20
+    private static let slowSyncSeconds: Double = 0.5
+    /// A master needs this much free memory, or as much as its state: to catch up, it builds a second copy.
+    private static let memoryRoomBytesMin: Int64 = 32 << 20
+    /// The lifetime of the certificates that a master issues for itself at its start, and the notice before their end.
+    private static let certificateDays: Double = 3650
+    private static let certificateNoticeDays: Double = 35
+    private static let apiPort: String = "port 6443"
+    private static let peerPort: String = "port 2380"
+
+    var masters: [Symptom] {
+        evidence.masters.flatMap { (master: MasterEvidence) -> [Symptom] in
+            guard let report = master.report else { return [silence(of: master)] }
+            let own: [Symptom?] = [
+                blockage(of: master), unreadiness(of: master, report), certificate(of: master, report)
+            ]
+            return own.compactMap { $0 } + standing(of: master, report) + machine(of: master, report)
+                + report.trials.compactMap { standby(master, $0) }
+        }
+    }
+
+    /// A master whose store still talks to the others runs, so a restart would not help.
+    private func silence(of master: MasterEvidence) -> Symptom {
+        if answers.contains(where: { $0.report.link(to: master.name) == .passed }) {
+            return Symptom(
+                .masterAPIBlocked, master.name, "the API of \(master.host) does not answer, although its store does",
+                remedy: remedies.open(Self.apiPort, of: master.name, to: "the other machines"))
+        }
+        return Symptom(
+            .masterDown, master.name, "\(master.host) does not answer",
+            remedy: remedies.bringBack(
+                .master, name: master.name, address: master.host,
+                ifLost: "a master that lost its machine: tern join --replace ..."))
+    }
+
+    /// The master answers this observer, but not every other master.
+    private func blockage(of master: MasterEvidence) -> Symptom? {
+        let others: String = answers.filter { $0.report.vitals?.unreached.contains(master.name) == true }
+            .map(\.master.name).joined(separator: ", ")
+        guard !others.isEmpty else { return nil }
+        return Symptom(
+            .masterAPIBlocked, master.name, "the API of \(master.host) does not answer \(others)",
+            remedy: remedies.open(Self.apiPort, of: master.name, to: others))
+    }
+
+    /// The masters that answer, and from which `report` gets no messages.
+    private func unconnected(_ report: MasterReport) -> [String] {
+        answers.map(\.master.name).filter { if case .failed = report.link(to: $0) { true } else { false } }
+    }
+
+    private func unreadiness(of master: MasterEvidence, _ report: MasterReport) -> Symptom? {
+        guard let vitals = report.vitals, let reason = vitals.unready else { return nil }
+        // These have findings of their own, with a better remedy.
+        if vitals.isDiskLow || vitals.refusesGrowth || vitals.isUndecided || !vitals.damaged.isEmpty { return nil }
+        if report.isLearner || !report.stalledLoops.isEmpty { return nil }
+        let others: String = unconnected(report).joined(separator: ", ")
+        if !others.isEmpty {
+            return Symptom(
+                .masterNotReady, master.name, "it is not ready, and has no connection to \(others)",
+                remedy: remedies.open(Self.peerPort, of: master.name, to: others))
+        }
+        let hangs: Bool = reason.contains("disk hangs")
+        // Without a majority no master is ready, and restarting the survivor mends nothing.
+        guard hasLeader || hangs else { return nil }
+        let restart: String = remedies.restart(.master, name: master.name, address: master.host)
+        return Symptom(
+            .masterNotReady, master.name, "it is not ready: \(reason)", remedy: hangs ? Remedies.mendDisk : restart)
+    }
+
+    private func certificate(of master: MasterEvidence, _ report: MasterReport) -> Symptom? {
+        guard let start = report.startedAt else { return nil }
+        let left: Double = Self.certificateDays * Self.secondsPerDay - (now - start)
+        guard left < Self.certificateNoticeDays * Self.secondsPerDay else { return nil }
+        return Symptom(
+            .masterCertificateExpires, master.name,
+            "its certificates expire ten years after its start, in \(Self.wholeDays(left)) days",
+            remedy: remedies.restart(.master, name: master.name, address: master.host))
+    }
+
+    private func standing(of master: MasterEvidence, _ report: MasterReport) -> [Symptom] {
+        var found: [Symptom] = []
+        if report.isLearner {
+            found.append(
+                Symptom(
+                    .masterLearner, master.name, "it is a learner and does not vote yet",
+                    remedy: "wait; it votes once it has caught up"))
+        }
+        if report.vitals == nil {
+            found.append(
+                Symptom(
+                    .masterOutdated, master.name, "its build does not report on its disk, memory and links",
+                    remedy: "tern upgrade plan, and the steps that it prints"))
+        }
+        if report.vitals?.isInSafeMode == true {
+            found.append(
+                Symptom(.masterSafeMode, master.name, "it runs in safe mode", remedy: "start it without --safe-mode"))
+        }
+        return found
+    }
+
+    private func machine(of master: MasterEvidence, _ report: MasterReport) -> [Symptom] {
+        guard let vitals = report.vitals else { return [] }
+        var found: [Symptom] = []
+        if vitals.isDiskLow {
+            let text: String = "its disk is nearly full: \(vitals.diskFreeBytes / Self.mebibyte) MiB are free"
+            found.append(Symptom(.masterDiskLow, master.name, text, remedy: remedies.freeDisk(of: master.name)))
+        }
+        if vitals.syncSeconds >= Self.slowSyncSeconds {
+            let text: String = "its disk is slow or hangs: a sync takes \((vitals.syncSeconds * 10).rounded() / 10) s"
+            found.append(Symptom(.masterDiskSlow, master.name, text, remedy: Remedies.mendDisk))
+        }
+        let needed: Int64 = max(Self.memoryRoomBytesMin, report.stateBytes)
+        if let room = vitals.memoryRoomBytes, room < needed {
+            found.append(
+                Symptom(
+                    .masterMemoryLow, master.name,
+                    "it can get \(room / Self.mebibyte) MiB more memory, and may need \(needed / Self.mebibyte) MiB",
+                    remedy: "give \(master.name) more memory or a higher limit, or \(Remedies.deleteObjects)"))
+        }
+        return found
+    }
+
+    private func standby(_ master: MasterEvidence, _ trial: MasterTrial) -> Symptom? {
+        switch (trial.kind, trial.outcome) {
+        case (_, .passed), (.link, .failed): return nil
+        case (_, .unknown):
+            if trial.kind == .link, isSilent(trial.target) { return nil }
+            let what: String = trial.target.isEmpty ? trial.kind.rawValue : "\(trial.kind.rawValue) \(trial.target)"
+            return Symptom(
+                .masterTrialUnknown, master.name, "it has no recent result of its trial '\(what)'",
+                remedy: remedies.restart(.master, name: master.name, address: master.host))
+        case (.sharedAddress, .failed(let failure)):
+            return Symptom(
+                .cannotTakeAddress, master.name, "it could not take the API address \(trial.target): \(failure)",
+                remedy: "on \(master.host): mend that, then systemctl restart tern-address; "
+                    + "its log: journalctl -u tern-address")
+        case (.backup, .failed(let failure)):
+            return Symptom(
+                .cannotBackUp, master.name, "it could not make the offsite backup: \(failure)",
+                remedy: "mend that, then " + remedies.restart(.master, name: master.name, address: master.host))
+        }
+    }
+
+    private func isSilent(_ name: String) -> Bool { evidence.masters.contains { $0.name == name && $0.report == nil } }
+
+    /// Both directions of a link have the same subject, so they are one finding.
+    var links: [Symptom] {
+        answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
+            report.trials.compactMap { (trial: MasterTrial) -> Symptom? in
+                guard trial.kind == .link, case .failed(let failure) = trial.outcome else { return nil }
+                let isHeard: Bool = answers.contains { $0.report.link(to: trial.target) == .passed }
+                if isSilent(trial.target), !isHeard { return nil }
+                return Symptom(
+                    .linkDown, [master.name, trial.target].sorted().joined(separator: ","),
+                    "on \(master.name), \(failure)",
+                    remedy: remedies.open(Self.peerPort, of: master.name, to: trial.target))
+            }
+        }
+    }
+
+    var store: [Symptom] {
+        let all: [MasterVitals] = answers.compactMap { $0.report.vitals }
+        let size: Int64 = answers.map(\.report.stateBytes).max() ?? 0
+        let quota: Int64 = all.map(\.quotaBytes).filter { $0 > 0 }.min() ?? 0
+        let isLarge: Bool = quota > 0 && Double(size) > 0.9 * Double(quota)
+        let fullness: String = "the store is nearly full: \(size / Self.mebibyte) of \(quota / Self.mebibyte) MiB"
+        let lowDisks: [String] = answers.filter { $0.report.vitals?.isDiskLow == true }.map(\.master.name)
+        var found: [Symptom] = []
+        if all.contains(where: \.refusesGrowth) {
+            let isDisks: Bool = !isLarge && !lowDisks.isEmpty
+            let cause: String = isDisks ? "the disks of \(lowDisks.joined(separator: ", ")) are nearly full" : fullness
+            found.append(
+                Symptom(
+                    .storeFull, Self.cluster, "writes that need room are refused, because \(cause)",
+                    remedy: isDisks ? remedies.freeDisk(of: lowDisks[0]) : Remedies.deleteObjects))
+        } else if isLarge {
+            found.append(Symptom(.storeNearlyFull, Self.cluster, fullness, remedy: Remedies.deleteObjects))
+        }
+        let damaged: [String] = Set(all.flatMap(\.damaged)).sorted()
+        if all.contains(where: \.isUndecided) {
+            found.append(
+                Symptom(
+                    .storeUndecided, Self.cluster, "no majority agrees on the store's state",
+                    remedy: "stop all masters, then tern restore BACKUP on one of them"))
+        } else if !damaged.isEmpty {
+            found.append(
+                Symptom(
+                    .storeDamaged, Self.cluster,
+                    "the damaged state of \(damaged.joined(separator: ", ")) is being replaced by the leader's",
+                    remedy: "none needed: this resolves itself"))
+        }
+        return found
+    }
+
+    var loops: [Symptom] {
+        answers.flatMap { (master: MasterEvidence, report: MasterReport) -> [Symptom] in
+            report.stalledLoops.map {
+                Symptom(
+                    .loopStuck, $0.loop, "it stands still on \($0.object): \($0.reason), on \(master.name)",
+                    remedy: "wait: its master gives way after --stall-timeout; sooner: "
+                        + remedies.restart(.master, name: master.name, address: master.host))
+            }
+        }
+    }
+
+    var voters: [Symptom] {
+        let count: Int = evidence.masters.count(where: \.isVoter) + evidence.witnessCount
+        guard !answers.isEmpty, count == 1 || count == 2 else { return [] }
+        let text: String =
+            count == 1
+            ? "there is one: the cluster stops when it fails" : "there are two: the cluster stops when either fails"
+        return [Symptom(count == 1 ? .singleMaster : .twoMasters, Self.cluster, text, remedy: remedies.addMaster)]
+    }
+
+    var majority: [Symptom] {
+        guard !hasLeader, !evidence.masters.isEmpty else { return [] }
+        let down: String = evidence.masters.filter { $0.report == nil }.map(\.name).joined(separator: ", ")
+        let text: String = "no master leads, so writes fail" + (down.isEmpty ? "" : "; no answer from \(down)")
+        let remedy: String =
+            down.isEmpty
+            ? remedies.open(Self.peerPort, of: evidence.masters[0].name, to: "the other masters")
+            : remedies.startMajority
+        return [Symptom(.noMajority, Self.cluster, text, remedy: remedy)]
+    }
+}

@@ -1,0 +1,93 @@
+// The rules about nodes. Pods are their owners' matter, so no rule reads them. No I/O.
+import API
+
+extension HealthRules {
+    /// A new node may take so long to become ready.
+    private static let joiningPatience: Duration = .seconds(60)
+
+    var nodes: [Symptom] {
+        guard let nodes = evidence.nodes else { return [] }
+        // Without a leader no Node changes, which the finding about the majority explains.
+        guard nodes.age <= HealthEvidence.ageMax else { return hasLeader ? [old("nodes", nodes.age)] : [] }
+        let unready: [Symptom] = nodes.troubled.compactMap { unreadiness(of: $0) }
+        // The last results of a node that is not ready are old, or follow from that.
+        let found: [Symptom] = unready + nodes.troubled.filter { $0.readiness == .ready }.flatMap { faults(of: $0) }
+        guard unready.count == nodes.count, let patience = unready.map(\.patience).min() else { return found }
+        let none = Symptom(
+            .noNodeReady, Self.cluster, "no node is ready, so no pod is started or repaired",
+            remedy: unready[0].remedy, patience: max(patience, FindingName.noNodeReady.patience))
+        return found + [none]
+    }
+
+    private func restart(_ node: NodeEvidence) -> String {
+        remedies.restart(.worker, name: node.name, address: node.name)
+    }
+
+    private func unreadiness(of node: NodeEvidence) -> Symptom? {
+        switch node.readiness {
+        case .ready: nil
+        case .joining(let reason):
+            Symptom(
+                .nodeNotReady, node.name, "it is not ready: \(reason)", remedy: restart(node),
+                patience: Self.joiningPatience)
+        case .notReady(let reason):
+            Symptom(.nodeNotReady, node.name, "it is not ready: \(reason)", remedy: restart(node))
+        case .silent(let reason):
+            Symptom(
+                .nodeDown, node.name, "it is not ready: \(reason)",
+                remedy: remedies.bringBack(
+                    .worker, name: node.name, address: node.name,
+                    ifLost: "if the machine is gone for good: kubectl delete node \(node.name)"))
+        }
+    }
+
+    private func faults(of node: NodeEvidence) -> [Symptom] {
+        var found: [Symptom] = NodeTrial.allCases.compactMap { (trial: NodeTrial) -> Symptom? in
+            guard case .failed(let failure) = node.trials[trial] else { return nil }
+            return symptom(of: trial, node, failure)
+        }
+        if !node.pressures.isEmpty {
+            found.append(
+                Symptom(
+                    .nodePressure, node.name, "it evicts pods: \(node.pressures.joined(separator: ", "))",
+                    remedy: "kubectl describe node \(node.name); free memory or disk there"))
+        }
+        let unknown: [String] = NodeTrial.allCases.filter { node.trials[$0] == .unknown }.map(\.rawValue)
+        if !unknown.isEmpty {
+            found.append(
+                Symptom(
+                    .nodeTrialUnknown, node.name, "it has no recent result for \(unknown.joined(separator: ", "))",
+                    remedy: restart(node)))
+        }
+        return found
+    }
+
+    private func symptom(of trial: NodeTrial, _ node: NodeEvidence, _ failure: String) -> Symptom? {
+        let name: String = node.name
+        switch trial {
+        case .masters:
+            // Every node misses a master that is down.
+            guard answers.count == evidence.masters.count else { return nil }
+            return Symptom(
+                .nodeMissesMaster, name, failure, remedy: remedies.open("port 6443", of: name, to: "the masters"))
+        case .podNetwork:
+            let remedy: String = remedies.clearPodTraffic(of: name, to: "port 8472/udp or the pods of other nodes")
+            return Symptom(.podNetworkUnreachable, name, failure, remedy: remedy)
+        case .service:
+            return Symptom(
+                .serviceUnreachable, name, failure, remedy: remedies.clearPodTraffic(of: name, to: "Services"))
+        case .dns:
+            let remedy: String = remedies.clearPodTraffic(of: name, to: "the cluster's DNS (port 6453)")
+            return Symptom(.dnsUnreachable, name, failure, remedy: remedy)
+        case .setup:
+            return Symptom(
+                .nodeSetupDiffers, name, failure,
+                remedy: "stop the program that undoes the worker's setup; see \(remedies.log(.worker, name: name))")
+        case .fencing:
+            return Symptom(
+                .cannotFence, name, failure,
+                remedy: "give the worker a watchdog device that works (docs/operate/failover.md), then \(restart(node))"
+            )
+        }
+    }
+}

@@ -1,0 +1,113 @@
+// Each fault of a cluster gives its finding in time, names the machine, and ends with the fault.
+import API
+import Health
+import Testing
+
+struct Fault: Sendable, CustomTestStringConvertible {
+    var testDescription: String
+    var findings: [String]
+    /// How long it may take until the verdict shows it.
+    var seconds: Int
+    var cause: @Sendable (inout Scene) -> Void
+
+    init(_ name: String, _ findings: String..., seconds: Int = 7, cause: @escaping @Sendable (inout Scene) -> Void) {
+        (testDescription, self.findings, self.seconds, self.cause) = (name, findings, seconds, cause)
+    }
+
+    static func vital(_ name: String, _ value: JSON, _ finding: String) -> Fault {
+        Fault("m2 reports \(name)", finding) { $0.setVital(name, value, on: "m2") }
+    }
+
+    static func condition(_ type: String, _ status: String, _ name: String, seconds: Int = 3) -> Fault {
+        Fault("\(type) is \(status)", "\(name) w1", seconds: seconds) { $0.set(type, status, on: "w1") }
+    }
+
+    static func trial(_ trial: MasterTrial, _ finding: String, seconds: Int = 7) -> Fault {
+        Fault("trial for \(finding)", finding, seconds: seconds) { $0.set(trial, on: "m2") }
+    }
+
+    static func field(_ name: String, _ value: JSON, _ finding: String) -> Fault {
+        Fault("\(name) for \(finding)", finding) { $0.setEverywhere(name, value) }
+    }
+}
+
+struct FaultMatrixTests {
+    private static let machines: [Fault] = [
+        Fault("dead follower", "master-down m2") { $0.kill("m2") },
+        Fault("no majority", "no-majority cluster", "master-down m2", "master-down m3") { scene in
+            for master in ["m2", "m3"] { scene.kill(master) }
+            scene.setEverywhere("leader", .null)
+            scene.setVital("unready", "it reaches no leader", on: "m1")
+        },
+        Fault("API port blocked", "master-api-blocked m2") { $0.statuses["m2"] = nil },
+        Fault("followers cut apart", "link-down m2,m3") { scene in
+            scene.set(MasterTrial(.link, target: "m3", .failed("silent")), on: "m2")
+            scene.set(MasterTrial(.link, target: "m2", .failed("silent")), on: "m3")
+        },
+        Fault("earlier build", "master-outdated m2") { $0.statuses["m2"] = ["role": "follower", "leader": "m1"] },
+        Fault("learner", "master-learner m3", "two-masters cluster", seconds: 31) { scene in
+            scene.learners = ["m3"]
+            scene.statuses["m3"]?["role"] = "learner"
+        },
+        Fault("one master", "single-master cluster") { $0 = Scene(masters: ["m1"]) },
+        Fault("ten years", "master-certificate-expires m2") {
+            $0.statuses["m2"]?["startedAt"] = "2013-11-20T00:00:00Z"
+        },
+        Fault("all workers dead", "no-node-ready cluster", "node-down w1", "node-down w2") { scene in
+            for node in ["w1", "w2"] { scene.set("Ready", "Unknown", on: node) }
+        },
+        Fault("old answers", "evidence-old masters") { $0.mastersAge = .seconds(16) },
+        Fault("old state", "evidence-old nodes") { $0.nodesAge = .seconds(16) }
+    ]
+    private static let vitals: [Fault] = [
+        .vital("unreached", ["m3"], "master-api-blocked m3"), .vital("syncSeconds", 12.5, "master-disk-slow m2"),
+        .vital("unready", "its disk hangs", "master-not-ready m2"), .vital("isDiskLow", true, "master-disk-low m2"),
+        .vital("quotaBytes", 1100, "store-nearly-full cluster"), .vital("refusesGrowth", true, "store-full cluster"),
+        .vital("memoryRoomBytes", 1_000_000, "master-memory-low m2"),
+        .vital("damaged", ["m3"], "store-damaged cluster"),
+        .vital("isUndecided", true, "store-undecided cluster"), .vital("isInSafeMode", true, "master-safe-mode m2"),
+        .vital("authorityEnd", 1_705_000_000, "authority-expires cluster")
+    ]
+    private static let fields: [Fault] = [
+        .field("loops", [["loop": "scheduler", "object": "a/b", "state": "stalled"]], "loop-stuck scheduler"),
+        .field("offsite", ["state": "failed"], "backup-failed cluster"),
+        .field("offsite", ["state": "missing"], "backup-missing cluster"),
+        .field("offsite", ["state": "paused"], "backup-paused cluster"), .field("offsite", .null, "no-backups cluster"),
+        .field("apiAddress", ["address": "10.0.0.9", "isHeld": false], "address-unheld 10.0.0.9"),
+        .field("apiAddress", ["address": "10.0.0.9", "isHeld": true], "address-split 10.0.0.9")
+    ]
+    private static let trials: [Fault] = [
+        .trial(MasterTrial(.sharedAddress, target: "10.0.0.9", .failed("masked")), "cannot-take-address m2"),
+        .trial(MasterTrial(.backup, .failed("no rclone")), "cannot-back-up m2"),
+        .trial(MasterTrial(.link, target: "m3", .unknown), "master-trial-unknown m2", seconds: 31),
+        .condition("Ready", "Unknown", "node-down", seconds: 1), .condition("Ready", "False", "node-not-ready"),
+        .condition("DiskPressure", "True", "node-pressure"),
+        .condition("MasterUnreachable", "True", "node-misses-master", seconds: 7),
+        .condition("PodNetworkUnreachable", "True", "pod-network-unreachable"),
+        .condition("ServiceUnreachable", "True", "service-unreachable"),
+        .condition("ClusterDNSUnreachable", "True", "dns-unreachable"),
+        .condition("NodeSetupDiffers", "True", "node-setup-differs"),
+        .condition("FencingUnavailable", "True", "cannot-fence"),
+        .condition("ServiceUnreachable", "Unknown", "node-trial-unknown", seconds: 31)
+    ]
+    static let all: [Fault] = machines + vitals + fields + trials
+
+    @Test(arguments: all) func `a lasting fault gives exactly its findings, which end with it`(_ fault: Fault) {
+        var (observer, scene) = (Observer(), Scene())
+        #expect(observer.watch(scene, seconds: 20) == .ok)
+        fault.cause(&scene)
+        observer.watch(scene, seconds: fault.seconds)
+        #expect(observer.verdict.labels == fault.findings)
+        observer.watch(scene, seconds: 100)
+        #expect(observer.verdict.level != .ok)
+        for finding in observer.verdict.findings {
+            #expect(finding.since == Scene.start + 21 && !finding.evidence.isEmpty && !finding.remedy.isEmpty)
+        }
+        #expect(observer.watch(Scene(), seconds: 1) == .ok)
+    }
+
+    @Test func `the matrix has a fault for every name`() {
+        let names = Set(Self.all.flatMap(\.findings).map { String($0.prefix { $0 != " " }) })
+        #expect(FindingName.allCases.filter { !names.contains($0.rawValue) } == [.verdictMissing])
+    }
+}
