@@ -44,6 +44,7 @@ package final class MasterNode: Sendable {
     private let recordUpdater: ClusterRecordUpdater
     /// Queries the other masters.
     private let peers: MasterPeers
+    private let service: MasterService
     /// The tracer; nil if requests are not traced.
     private let tracer: Tracer?
     /// The encryption of stored values; nil if they are stored unencrypted.
@@ -96,7 +97,8 @@ package final class MasterNode: Sendable {
         let urgent: UrgentLoop = UrgentLoop()
         settings.leaseExecutor = urgent
         peers = try MasterPeers(replica, configuration, identity, group: group, logger: logger)
-        settings.pages = Dashboard(replica: replica, peers: peers)
+        let health = try HealthWatch(configuration, identity, replica, peers, logger)
+        settings.pages = Dashboard(replica: replica, peers: peers, health: { health.tree })
         tracer = try configuration.tracing.map {
             try Tracer($0, service: "tern-master", instance: configuration.name, group: group, logger: logger)
         }
@@ -127,16 +129,14 @@ package final class MasterNode: Sendable {
         options.measure = { [controllerMetrics = ControllerMetrics(metrics)] in controllerMetrics.record($0) }
         options.monitor = watchdog.monitor
         let controllers = ControllerGroup(client: controllerClient, options: options)
-        http = Self.httpServer(
-            configuration, serving,
-            MasterService(
-                server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
-                configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
-                monitor: watchdog.monitor, serving: serving,
-                returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
-                heartbeats: HeartbeatService(
-                    controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent)),
-            group, logger)
+        service = MasterService(
+            server: server, replica: replica, authorityPEM: identity.clusterCA.certificatePEM,
+            configuration: configuration, keys: keys, keyCheck: keyCheck, cacheStatus: cacheStatus,
+            monitor: watchdog.monitor, serving: serving,
+            returning: ReturningNodes(authority: identity.clusterCA, client: server.client(), logger: logger),
+            heartbeats: HeartbeatService(
+                controllers, peers, metrics, isInSafeMode: configuration.isInSafeMode, on: urgent), health: health)
+        http = Self.httpServer(configuration, serving, service, group, logger)
         ControllerMetrics.follow(controllers, metrics)
         try HealthMetrics.follow(watchdog.monitor, controllers, identity, metrics)
         leaderTasks = LeaderTasks(
@@ -177,6 +177,7 @@ package final class MasterNode: Sendable {
         leaderTasks.prepare()
         recordUpdater.start()
         clientDisconnector.start()
+        service.health.start(metrics: metrics) { [service] in service.status() }
         // A joining master starts as a learner. This publishes its name and promotes it to a voter.
         if replica.configuration.joins { Task { [replica] in await replica.completeJoin(clientURLs: []) } }
         replica.onLeadership { [self] leadership in
@@ -205,6 +206,7 @@ package final class MasterNode: Sendable {
         await offerer.withdraw()
         watchdog.stop()
         clientDisconnector.stop()
+        service.health.stop()
         leaderTasks.end()
         do {
             if replica.status.role == .leader { try await replica.transferLeadership(to: nil) }

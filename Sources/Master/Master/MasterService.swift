@@ -1,10 +1,12 @@
 // A master's own HTTP endpoints under `/tern/`, such as the store's status for `tern status` and the member commands.
 // They need RBAC permission for the path (`nonResourceURLs`). The exceptions are the CA certificate, which a joining
-// node verifies against its hash, `ReturningNodes` and `HeartbeatService`. All other requests go to the API server.
+// node verifies against its hash, the verdict, `ReturningNodes` and `HeartbeatService`. All other requests go to the API
+// server.
 import API
 import APIClient
 import APIServer
 import Access
+import Health
 import KVCore
 import KVReplica
 import NIOCore
@@ -30,6 +32,7 @@ struct MasterService: HTTPService {
     let serving: ServingCertificate
     let returning: ReturningNodes
     let heartbeats: HeartbeatService
+    let health: HealthWatch
     private let startedAt = Timestamp.text(Timestamp.nowSeconds())
 
     private static func isHandledHere(_ path: String) -> Bool {
@@ -74,6 +77,7 @@ struct MasterService: HTTPService {
             }
             return heartbeats.respond(to: request, response)
         }
+        if HealthAnswer.isAsked(request) { return server.record(request, response) { sendVerdict(request, response) } }
         if request.method == "GET", request.path == "/tern/ca" {
             return server.record(request, response) {
                 response.send(
@@ -91,6 +95,10 @@ struct MasterService: HTTPService {
             return server.record(request, response) {
                 sendJSON(response, 200, settingsJSON, more: heartbeats.rebalancer.settingsHeaders())
             }
+        }
+        if request.path == "/tern/status", request.query(HealthWatch.roundParameter) != nil, Self.isFromMaster(request)
+        {
+            return serve(request, response)
         }
         if Self.isFromMaster(request) { return server.record(request, response) { serve(request, response) } }
         server.permit(request, response) { serve(request, response) }
@@ -133,8 +141,16 @@ struct MasterService: HTTPService {
         }
     }
 
-    private func status() -> JSON {
+    private func sendVerdict(_ request: HTTPRequest, _ response: HTTPResponseWriter) {
+        server.permitMonitor(request, response) { access in
+            HealthAnswer.send(health.verdict, withDetails: access == .details, to: request, response)
+        }
+    }
+
+    /// The answer to `/tern/status`.
+    func status() -> JSON {
         var status = MasterStatus.json(replica.status)
+        status[MasterVitals.field] = health.vitals(replica.status, notServing: notServingReason)
         status["startedAt"] = .string(startedAt)
         status["offsite"] = OffsiteStanding(in: replica)?.tree
         if let address = serving.names.sharedAddress {

@@ -24,6 +24,7 @@ final class WaitingService: HTTPService {
 
     /// Answers a request on behalf of a master that cannot serve for `reason`. `MasterService` uses it too.
     static func respond(to request: HTTPRequest, _ response: HTTPResponseWriter, _ reason: String) {
+        if HealthAnswer.isAsked(request) { return HealthAnswer.sendMissing(to: request, response) }
         let firstSegment = request.path.split(separator: "/").first ?? ""
         switch firstSegment {
         // The master is alive, but `retry-after` keeps balancers away from it.

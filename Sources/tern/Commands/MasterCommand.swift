@@ -288,6 +288,7 @@ struct MasterCommand: AsyncParsableCommand {
         configuration.machine.control = MachineControl(allowsDrills: drills, logger: logger) {
             [cut = configuration.machine.cut] in cut.begin(seconds: $0)
         }
+        configuration.machine.isDevelopmentHost = getenv("TERN_DEVELOPMENT") != nil
         configuration.machine.runtimeDirectory = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) }
         configuration.machine.hasAddress = { address in
             do { return try LocalAddresses.all().contains(address) } catch { return nil }

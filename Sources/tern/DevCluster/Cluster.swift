@@ -180,6 +180,7 @@ struct Cluster {
         let proxy = "http://\(layout.gatewayAddress.bracketed):\(layout.proxyPort)"
         var variables = ["TERN_EGRESS_PROXY": proxy, "TERN_EGRESS_DIRECT": layout.addresses.noProxy]
         if layout.isOnLoopback { variables = [:] }
+        variables["TERN_DEVELOPMENT"] = "1"
         for word in (getenv("TERN_HOST_VARIABLES").map { String(cString: $0) } ?? "").split(separator: " ") {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             if parts.count == 2 { variables[String(parts[0])] = String(parts[1]) }

@@ -7,6 +7,8 @@ package struct MachineHooks: Sendable {
     /// Serves `/tern/machine`: restarts for upgrades, and the faults of drills.
     package var control: (any HTTPService)?
     package let cut: PeerCut = PeerCut()
+    /// The master is a host of `tern up`, so remedies name the commands of the development cluster.
+    package var isDevelopmentHost: Bool = false
     /// A directory in memory that is emptied when the master ends.
     package var runtimeDirectory: String?
     /// Whether the machine has an address now; nil if that is unknown.

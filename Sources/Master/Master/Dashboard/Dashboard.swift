@@ -15,6 +15,8 @@ struct Dashboard: MasterPages {
 
     let replica: Replica
     let peers: MasterPeers
+    /// Returns the verdict, as `/tern/health` gives it.
+    let health: @Sendable () -> JSON
 
     /// Handles `/dashboard/`, `masters`, `pods/NAMESPACE/NAME` and the static files. Returns nil for any other path.
     func answer(_ request: MasterPageRequest) async throws(StatusError) -> HTTPServerResponse? {
@@ -48,7 +50,7 @@ struct Dashboard: MasterPages {
         }
         return [
             "answeredBy": .string(status.name), "leader": status.leaderName.map { .string($0) } ?? .null,
-            "term": .int(Int64(clamping: status.term.rawValue)), "masters": .array(masters)
+            "term": .int(Int64(clamping: status.term.rawValue)), "masters": .array(masters), "health": health()
         ]
     }
 

@@ -32,10 +32,10 @@ struct MasterPeers: Sendable {
     var members: [ReplicaMember] { replica.status.members.filter { !$0.isWitness } }
 
     /// Sends a GET for `target` to every other master, and returns the responses by master name.
-    func query(_ target: String) async -> [String: JSON] {
+    func query(_ target: String, timeout: TimeAmount = MasterPeers.timeout) async -> [String: JSON] {
         let others = members.filter { $0.id != replica.configuration.id }
         return await withTaskGroup(of: (String, JSON?).self) { group in
-            for member in others { group.addTask { (member.name, await query(member, target)) } }
+            for member in others { group.addTask { (member.name, await query(member, target, timeout)) } }
             var responses: [String: JSON] = [:]
             for await (name, response) in group { responses[name] = response }
             return responses
@@ -53,8 +53,8 @@ struct MasterPeers: Sendable {
         return await send(leader, method, target, body, timeout)
     }
 
-    private func query(_ member: ReplicaMember, _ target: String) async -> JSON? {
-        guard let response = await send(member, "GET", target, ByteBuffer(), Self.timeout), response.status == 200
+    private func query(_ member: ReplicaMember, _ target: String, _ timeout: TimeAmount) async -> JSON? {
+        guard let response = await send(member, "GET", target, ByteBuffer(), timeout), response.status == 200
         else { return nil }
         do { return try JSON.parse(Array(response.body.readableBytesView)) } catch {
             logger.debug("a master's answer is not JSON", metadata: ["name": "\(member.name)", "error": "\(error)"])

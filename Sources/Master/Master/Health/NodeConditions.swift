@@ -1,0 +1,45 @@
+// The conditions of all Nodes, from a master's own copy of the state. Each update parses only the Nodes that have
+// changed since the last one, and keeps only the keys of those that are well.
+import API
+import Health
+import KVCore
+import Objects
+
+struct NodeConditions: Sendable {
+    private static let prefix: String = StoreKey.prefix(.nodes)
+    private static let range: KeyRange = .prefix(Key(prefix))
+
+    private var revision: Revision = .zero
+    private var keys: Set<Key> = []
+    private var troubled: [Key: NodeEvidence] = [:]
+
+    mutating func update(from view: KVView) {
+        guard view.revision != revision else { return }
+        // The state was replaced.
+        if view.revision < revision { self = NodeConditions() }
+        let last: Revision = revision
+        view.forEach(Self.range, modifiedAfter: last) { record($0) }
+        revision = view.revision
+        guard view.count(Self.range) != keys.count else { return }
+        var remaining: Set<Key> = []
+        view.forEach(Self.range) { (node: KeyValue) -> Bool in
+            remaining.insert(node.key)
+            return true
+        }
+        (keys, troubled) = (remaining, troubled.filter { remaining.contains($0.key) })
+    }
+
+    /// A Node that cannot be read counts as one that has not reported.
+    private mutating func record(_ stored: KeyValue) {
+        let tree: JSON? = StoredObject(stored.value, revision: stored.modRevision)?.tree(
+            GroupVersionKind("", "v1", "Node"))
+        let name: String = String(stored.key.text.dropFirst(Self.prefix.count))
+        let node = NodeEvidence(tree ?? ["metadata": ["name": .string(name)]])
+        keys.insert(stored.key)
+        troubled[stored.key] = node.isWell ? nil : node
+    }
+
+    func evidence(age: Duration) -> NodesEvidence {
+        NodesEvidence(count: keys.count, troubled: troubled.values.sorted { $0.name < $1.name }, age: age)
+    }
+}
