@@ -15,7 +15,7 @@ extension ClusterTests {
     /// Three voters, each with everything.
     private func hasThreeVoters() throws -> Bool {
         let cluster = try cluster()
-        let status = try JSON.parse(Array(try cluster.tern("status", "-o", "json").utf8))
+        let status = try cluster.status()
         let answers = (status["members"]?.elements ?? []).compactMap { $0["status"] }.filter { $0 != .null }
         return answers.count == 3
             && answers.allSatisfy { answer in

@@ -33,7 +33,7 @@ extension ClusterTests {
     /// Every master answers, and none is behind what the leader had applied.
     private func isWhole() throws -> Bool {
         let cluster = try cluster()
-        let status = try JSON.parse(Array(try cluster.tern("status", "-o", "json").utf8))
+        let status = try cluster.status()
         let applied = (status["members"]?.elements ?? []).compactMap { $0["status", "appliedIndex"]?.int }
         return applied.count == 3 && (applied.max() ?? 0) - (applied.min() ?? 0) < 50
     }

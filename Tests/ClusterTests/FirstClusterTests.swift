@@ -65,15 +65,19 @@ struct FirstClusterTests {
         let user = Newcomer()
         try await user.withCluster("--loopback") { output, client in
             #expect(output.contains("containers need root"))
+            let verdict = VerdictSteps(folder: user.folder, client: client)
+            try await verdict.checkRightsAndAcceptance()
             for (fault, remedy) in [("kill", "start"), ("pause", "resume")] {
                 let master = try await user.survive(fault, client)
                 #expect(user.attempt("doctor").contains("-> tern \(remedy) \(master)"))
+                if fault == "kill" { try await verdict.checkDeath(of: master) }
                 try user.tern("\(remedy) \(master)")
                 try await eventually(user.attempt("doctor")) { user.attempt("doctor --quiet").isEmpty }
             }
             #expect(user.attempt("isolate m1").contains("'tern pause m1'"))
             #expect(user.attempt("up --masters 5").contains("--masters 3"))
             for master in ["m1", "m2", "m3"] { try user.tern("kill \(master)") }
+            #expect(user.attempt("status").hasSuffix("[exit 1]\n"))
             try user.tern("up")
             try await eventually("both writes") {
                 do {

@@ -7,7 +7,7 @@ extension ClusterTests {
     @Test func `a leader that is cut off from the other masters loses its clients to them`() async throws {
         let cluster = try cluster()
         let leader = try await cluster.leader()
-        let members = try JSON.parse(Array(try cluster.tern("status", "-o", "json").utf8))["members"]?.elements ?? []
+        let members = try cluster.status()["members"]?.elements ?? []
         let addresses = members.compactMap { $0["address"]?.string }.joined(separator: ", ")
         try cluster.tern("host", leader, "--", "nft", Self.partition(addresses))
         do {
@@ -20,7 +20,7 @@ extension ClusterTests {
         } catch { Issue.record(error) }
         try cluster.tern("host", leader, "--", "nft", "delete table inet apart")
         try await cluster.eventually("the old leader follows the new one") {
-            let status = try JSON.parse(Array(try cluster.tern("status", "-o", "json").utf8))
+            let status = try cluster.status()
             return (status["members"]?.elements ?? []).allSatisfy { $0["status", "leader"] == status["leader"] }
         }
     }

@@ -70,6 +70,11 @@ final class TestCluster: Sendable {
         try Subprocess.run(inFolder([binary] + words), environment: environment, timeoutSeconds: timeoutSeconds)
     }
 
+    /// The output of `tern status`, which exits with 1 while the cluster refuses writes.
+    func status() throws -> JSON {
+        try JSON.parse(Array(try attempt(program: [binary, "status", "-o", "json"]).output.utf8))
+    }
+
     /// Loads a large image into the workers. Each needs 10 s of a processor for Traefik, and gets a tenth of one while
     /// all lanes of the tests run.
     func load(image: [UInt8], as file: String) throws {

@@ -73,7 +73,7 @@ forget_ports() {
   on w1 'ufw delete allow 10250/tcp; ufw delete allow 8472/udp' >/dev/null
   refused "$out/m1.doctor" 'node w1: .*port 10250' m1 'tern doctor'
   refused "$out/w1.doctor" 'trouble overlay' w1 'tern doctor'
-  for name in m1 w1; do named=$(advice "$out/$name.doctor"); on w1 "$named" >/dev/null; done
+  for name in m1 w1; do named=$(advice "$out/$name.doctor" | grep -v '^tern doctor'); on w1 "$named" >/dev/null; done
   for name in m1 w1; do eventually 30 on $name 'tern doctor --quiet'; done
 }
 

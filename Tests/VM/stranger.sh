@@ -144,7 +144,7 @@ step "what tern doctor advises"
 if [ "$feature" = open-firewall ]; then eventually 90 tern doctor
 elif ! tern doctor >/var/log/doctor.log 2>&1; then
   grep -v '^ok' /var/log/doctor.log || true
-  sed -n 's/^.* -> //p' /var/log/doctor.log >/var/log/advice
+  sed -n '/ -> on .*: tern doctor/d; s/^.* -> //p' /var/log/doctor.log >/var/log/advice
   [ -s /var/log/advice ] || fail "tern doctor finds a fault and names no command"
   sh -e /var/log/advice
   eventually 30 tern doctor

@@ -22,16 +22,14 @@ extension Diagnosis {
                 obstacle("master \(master.name)", "the state of its loops is unknown: \($0)", remedy: "ask again")
             }
         }
+        // A loop that stands still is part of the verdict. These two are mostly the fault of one user's object.
+        let remedies: [(LoopMonitor.Trouble.Kind, String, String)] = [
+            (.failing, "keeps failing on", "remove that cause; the loop tries again by itself"),
+            (.setAside, "has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
+        ]
         return unknown
-            + LoopMonitor.Trouble.Kind.allCases.flatMap { (kind: LoopMonitor.Trouble.Kind) -> [Finding] in
-                let (verb, remedy): (String, String) =
-                    switch kind {
-                    case .failing: ("keeps failing on", "remove that cause; the loop tries again by itself")
-                    case .stalled: ("stands still on", "wait: its master gives way after --stall-timeout")
-                    case .setAside:
-                        ("has set aside", "change or delete it; to try again: kubectl delete --raw /tern/set-aside")
-                    }
-                return troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
+            + remedies.flatMap { (kind: LoopMonitor.Trouble.Kind, verb: String, remedy: String) -> [Finding] in
+                troubles.filter { $0["state"]?.string == kind.rawValue }.prefix(listedItemsMax).map {
                     obstacle(
                         $0["loop"]?.string ?? "",
                         "it \(verb) \($0["object"]?.string ?? ""): \($0["reason"]?.string ?? "")",

@@ -1,45 +1,25 @@
 // The findings about what lets an application survive a machine: the API's address, offsite backups and stateful pods.
 import API
 import Fencing
+import Health
 
 extension Diagnosis {
-    package static let addressAlternative: String =
-        "where the network does not let machines share an address, as in most clouds, use its load balancer: "
-        + "tern init --api-address \"\" --control-plane-endpoint HOST"
+    package static let addressAlternative: String = Remedies.addressAlternative
 
+    /// Names the master that holds the shared address. If none or several do, the verdict says so.
     package static func sharedAddress(_ masters: [MasterFacts]) -> [Finding] {
-        guard let address = masters.lazy.compactMap({ $0.status["apiAddress", "address"]?.string }).first else {
-            return []
-        }
-        let subject: String = "API address \(address)"
-        let holders: [String] = masters.filter { $0.status["apiAddress", "isHeld"] == true }.map(\.name)
-        switch holders.count {
-        case 0:
-            return [
-                Finding(subject, "no master that answers holds it", remedy: "on a master: journalctl -u tern-address")
-            ]
-        case 1: return [Finding("\(subject) at \(holders[0])")]
-        default:
-            let trouble: String =
-                "\(holders.joined(separator: " and ")) hold it, and do not hear each other's broadcasts"
-            return [Finding(subject, trouble, remedy: addressAlternative)]
-        }
+        let holders: [MasterFacts] = masters.filter { $0.status["apiAddress", "isHeld"] == true }
+        guard holders.count == 1, let address = holders[0].status["apiAddress", "address"]?.string else { return [] }
+        return [Finding("API address \(address) at \(holders[0].name)")]
     }
 
+    /// Gives the time of the last offsite backup. If that is not current, the verdict says so.
     package static func offsite(_ masters: [MasterFacts]) -> [Finding] {
         guard let standing = masters.lazy.filter({ $0.unready == nil }).compactMap({ $0.status["offsite"] }).first,
-            let state = OffsiteStanding.State(rawValue: standing["state"]?.string ?? "")
+            standing["state"]?.string == OffsiteStanding.State.current.rawValue
         else { return [] }
         let result: OffsiteResult = OffsiteResult(standing["result"] ?? [:])
-        let subject: String = "offsite backup"
-        let last: String = Timestamp.text(Double(result.succeededAt))
-        return switch state {
-        case .current: [Finding("\(subject) of \(last)")]
-        case .failed:
-            [Finding(subject, "it failed \(result.failure ?? "")", remedy: "mend that, then there: tern offsite run")]
-        case .missing: [Finding(subject, "none was made since \(last)", remedy: "tern offsite run")]
-        case .paused: [Finding(subject, "it pauses, because this cluster was restored", remedy: "tern offsite resume")]
-        }
+        return [Finding("offsite backup of \(Timestamp.text(Double(result.succeededAt)))")]
     }
 
     /// The pods that nothing replaces while their silent node might still run them.

@@ -1,9 +1,10 @@
 // `tern doctor`: finds problems of this machine and its cluster, and names the command that solves each. On a master it
-// checks the whole cluster, on a worker this machine, elsewhere the development cluster. It changes nothing.
+// checks the whole cluster, on a worker this machine, elsewhere the development cluster. No check changes anything.
 import API
 import APIClient
 import ArgumentParser
 import Glibc
+import Health
 import NIOCore
 import NetBalancer
 import NetHTTP
@@ -18,18 +19,23 @@ struct DoctorCommand: AsyncParsableCommand {
         abstract: "Say what is wrong with this machine and its cluster, and which command fixes it.",
         discussion: """
             Exits with 1 when something is wrong. Checks the whole cluster on a master, this machine on a worker, and \
-            the development cluster in a directory where 'tern up' was run.
+            the development cluster in a directory where 'tern up' was run. A single master and the lack of offsite \
+            backups put the verdict at risk, but are only notes for the exit status.
             """)
     @Option(help: "A cluster's identity directory. [default: this master's]") var pkiDir: String?
     @Option(help: "With --pki-dir: the masters, host:port,host:port,...") var server: String?
     @Flag(help: "Show only what is wrong.") var quiet = false
     @Option(name: .shortAndLong, help: "The form of the report.") var output: Output = .text
+    @OptionGroup var acceptance: AcceptArguments
     @OptionGroup var machine: MachineServices
 
     enum Output: String, CaseIterable, ExpressibleByArgument { case text, json }
 
     /// At most this many pods are checked.
     private static let podsMax = 5000
+
+    /// The lines about a cluster, and its verdict.
+    private typealias ClusterReport = (findings: [Finding], level: HealthLevel)
 
     func run() async throws {
         // The installed services' settings select the checks. With neither service and no `--pki-dir`, the machine's
@@ -41,7 +47,9 @@ struct DoctorCommand: AsyncParsableCommand {
         let needsMachine = layout?.isOnLoopback != true
         // `enterNetwork` starts this command again inside the development cluster's network namespace.
         if let layout, HostHealth.isRunning(layout) { try layout.enterNetwork() }
+        if acceptance.isGiven { return try await changeAccepted(layout, master) }
         var isHealthy = true
+        var level: HealthLevel?
         var reported: [Finding] = []
         // A finding is the result of one check. A passed check is printed unless `--quiet` is set.
         func report(_ findings: [Finding]) {
@@ -58,7 +66,9 @@ struct DoctorCommand: AsyncParsableCommand {
         }
         let health = MachineHealth(machine: machine)
         if let layout {
-            report(try await checkDevelopmentCluster(layout))
+            let cluster: ClusterReport = try await checkDevelopmentCluster(layout)
+            report(cluster.findings)
+            level = cluster.level
         } else if hasNoInstallation {
             report(try health.checkNetwork(nil))
         }
@@ -68,34 +78,72 @@ struct DoctorCommand: AsyncParsableCommand {
             report(try await PortProbe.overlay())
             if master == nil { report(await MasterReachability(worker, machine).findings()) }
         }
-        // The cluster is checked with the identity in `--pki-dir`, or else with that of this machine's master.
-        if let directory = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki") {
-            let host = master?["--advertise-address"] ?? "127.0.0.1"
-            let address = "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
-            let servers = server ?? (pkiDir == nil ? address : "127.0.0.1:6443")
-            report(try await checkCluster(directory, servers.split(separator: ",").map(String.init)))
+        if let (directory, servers) = installedCluster(master) {
+            let cluster: ClusterReport = try await checkCluster(directory, servers)
+            report(cluster.findings)
+            level = cluster.level
             if !isHealthy && output == .text { printLine("\nThe whole cluster in a browser: tern dashboard") }
         }
-        if output == .json { printLine(Self.document(reported, isHealthy: isHealthy).text) }
+        if output == .json { printLine(Self.document(reported, isHealthy: isHealthy, level).text) }
+        if let level, output == .text, !quiet || !isHealthy { printLine("\nverdict: \(level.rawValue)") }
         if !isHealthy { throw ExitCode(1) }
     }
 
-    private static func document(_ findings: [Finding], isHealthy: Bool) -> JSON {
+    /// The cluster is checked with the identity in `--pki-dir`, or else with that of this machine's master.
+    private func installedCluster(_ master: ServiceFlags?) -> (directory: String, servers: [String])? {
+        guard let directory = pkiDir ?? (master == nil ? nil : "\(machine.dataDir)/pki") else { return nil }
+        let host = master?["--advertise-address"] ?? "127.0.0.1"
+        let address = "\(host.bracketed):\(master?["--secure-port"] ?? "6443")"
+        let servers = server ?? (pkiDir == nil ? address : "127.0.0.1:6443")
+        return (directory, servers.split(separator: ",").map(String.init))
+    }
+
+    private func changeAccepted(_ layout: Layout?, _ master: ServiceFlags?) async throws {
+        let connection: ClusterAccess.Connection
+        if let layout {
+            try layout.enterNetwork()
+            connection = try layout.connectToMasters()
+        } else if let (directory, servers) = installedCluster(master) {
+            connection = try await Self.connectToReadyMaster(directory, servers)
+        } else {
+            throw CommandFailure("this machine has no master: run this on one, or give --pki-dir and --server")
+        }
+        try await acceptance.run(connection.client, asJSON: output == .json)
+        await connection.client.shutdown()
+    }
+
+    /// `level` is nil if no cluster was checked.
+    private static func document(_ findings: [Finding], isHealthy: Bool, _ level: HealthLevel?) -> JSON {
         let entries: [JSON] = findings.map { finding in
             var entry: JSON = ["subject": .string(finding.subject)]
             entry["trouble"] = finding.trouble.map { .string($0) }
             entry["remedy"] = finding.remedy.map { .string($0) }
+            entry["finding"] = finding.health?.tree
             return entry
         }
-        return ["healthy": .bool(isHealthy), "findings": .array(entries)]
+        var document: JSON = ["healthy": .bool(isHealthy), "findings": .array(entries)]
+        if let level { document["verdict"] = .string(level.rawValue) }
+        return document
+    }
+
+    /// The lines for a finding of the verdict that does not count as trouble.
+    private static func note(_ subject: String, _ finding: HealthFinding) -> String {
+        let text: String = "\(subject): \(finding.evidence)".escapingControls
+        if finding.isAccepted { return "ok      \(text) [\(finding.name), accepted]" }
+        let canBeAccepted: Bool = FindingName(rawValue: finding.name)?.canBeAccepted == true
+        return "note    \(text) [\(finding.name)]\n        to mend it: \(finding.remedy)"
+            + (canBeAccepted ? "\n        to accept it: tern doctor --accept \(finding.name)" : "")
     }
 
     /// The lines for one finding. The trouble "missing" marks an absent prerequisite, which gets a shorter form.
     private static func format(_ finding: Finding) -> String {
-        guard let trouble = finding.trouble else { return "ok      \(finding.subject)" }
+        guard let trouble = finding.trouble else {
+            return finding.health.map { note(finding.subject, $0) } ?? "ok      \(finding.subject)"
+        }
         let remedy = finding.remedy ?? ""
+        let name: String = finding.health.map { " [\($0.name)]" } ?? ""
         if trouble == "missing" { return "missing \(finding.subject): \(remedy)" }
-        return "trouble \(finding.subject): \(trouble)".escapingControls
+        return "trouble \(finding.subject): \(trouble)\(name)".escapingControls
             + (remedy.isEmpty ? "" : "\n        -> \(remedy)")
     }
 
@@ -110,9 +158,9 @@ struct DoctorCommand: AsyncParsableCommand {
         } catch is CommandFailure { return nil }
     }
 
-    private func checkDevelopmentCluster(_ layout: Layout) async throws -> [Finding] {
+    private func checkDevelopmentCluster(_ layout: Layout) async throws -> ClusterReport {
         guard HostHealth.isRunning(layout) else {
-            return [Finding("development cluster", "it does not run", remedy: "tern up")]
+            return ([Finding("development cluster", "it does not run", remedy: "tern up")], .failing)
         }
         let hostFindings = try HostHealth(layout: layout).findings()
         let servers = layout.masterEndpoints.split(separator: ",").map(String.init)
@@ -120,8 +168,8 @@ struct DoctorCommand: AsyncParsableCommand {
         let explainedSubjects = hostFindings.filter { $0.trouble != nil }.flatMap { finding in
             ["master", "node"].map { "\($0) \(finding.subject.dropFirst("host ".count))" }
         }
-        let clusterFindings = try await checkCluster(layout.pki, servers, at: .development)
-        return hostFindings + clusterFindings.filter { !explainedSubjects.contains($0.subject) }
+        let cluster: ClusterReport = try await checkCluster(layout.pki, servers, at: .development)
+        return (hostFindings + cluster.findings.filter { !explainedSubjects.contains($0.subject) }, cluster.level)
     }
 
     // MARK: - The cluster
@@ -130,56 +178,71 @@ struct DoctorCommand: AsyncParsableCommand {
     /// suggested commands: those for real machines or for the development cluster.
     private func checkCluster(
         _ directory: String, _ servers: [String], at place: RunEnvironment = .machines
-    ) async throws -> [Finding] {
+    ) async throws -> ClusterReport {
         let connection = try await Self.connectToReadyMaster(directory, servers)
         let now = Timestamp.nowSeconds()
-        let caExpiry = try ClientCertificate(pem: connection.authorityPEM).notAfter
-        var findings = [
-            Diagnosis.certificate("cluster's authority", end: Double(caExpiry), now: now, isAuthority: true)
-        ]
+        let caExpiry = Double(try ClientCertificate(pem: connection.authorityPEM).notAfter)
+        let authority: Finding = Diagnosis.certificate(
+            "cluster's authority", end: caExpiry, now: now, isAuthority: true)
         // No master can be asked then.
-        guard Double(caExpiry) >= now else {
+        guard caExpiry >= now else {
             await connection.client.shutdown()
-            return findings
+            return ([authority], .failing)
         }
-        var unresponsiveNames: Set<String> = []
-        do {
-            let masters = try await connection.masterFacts(identity: directory)
-            findings += Diagnosis.masters(masters, now: now, at: place)
-            findings += await APIAddress.findings(masters) + Diagnosis.offsite(masters)
-            unresponsiveNames = Set(masters.filter { $0.metrics == nil }.map(\.name))
-        } catch {
-            findings.append(try await explainUnresponsiveMasters(of: servers, connection, error))
+        let masters: [MasterFacts]
+        do { masters = try await connection.masterFacts(identity: directory) } catch {
+            let explanation: Finding = try await explainUnresponsiveMasters(of: servers, connection, error)
             await connection.client.shutdown()
-            return findings
+            return ([authority, explanation], .failing)
         }
+        var nodes: [JSON]?
+        var others: [Finding] = await APIAddress.findings(masters) + Diagnosis.offsite(masters)
         do throws(StatusError) {
-            let nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
-            // Kubelet ports are probed only when this runs on a master, with its own identity: other machines may have
-            // no access to them. A failed probe is reported only for a node that has no other problem.
-            let unreachableKubelets = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes) : []
-            findings += Diagnosis.nodes(nodes, at: place).map { node in
-                node.trouble == nil ? unreachableKubelets.first { $0.subject == node.subject } ?? node : node
-            }
-            unresponsiveNames.formUnion(nodes.filter(Diagnosis.isSilent).map(\.name))
-            let pods = try await connection.client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
-            // These events show that two machines use the same node name.
-            let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
-            findings += Diagnosis.duplicateNodes(
-                try await connection.client.list(.events, namespace: nil, duplicateNodeEvents).items)
-            let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
-            findings += Diagnosis.stalledWatches(
-                try await connection.client.list(.events, namespace: "default", stalls).items, now: now)
-            findings += Diagnosis.strandedPods(pods, nodes: nodes)
-            // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
-            findings += Diagnosis.pods(
-                pods.filter { !unresponsiveNames.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
+            nodes = try await connection.client.list(.nodes, namespace: nil, ListOptions()).items
+            others += try await checkPods(connection.client, masters, nodes ?? [], now: now)
         } catch {
-            findings.append(
+            others.append(
                 Finding("API", "it does not list nodes and pods: \(error.message)", remedy: "see the masters"))
         }
+        var evidence = HealthEvidence(masters, nodes: nodes, at: place)
+        evidence.authorityEnd = caExpiry
+        let verdict = Verdict(told: await Self.toldVerdict(connection), seeing: evidence, now: now)
         await connection.client.shutdown()
+        var findings: [Finding] = Diagnosis.findings(of: verdict, masters: masters, nodes: nodes, now: now)
+        if !findings.contains(where: { $0.subject == authority.subject }) { findings.insert(authority, at: 0) }
+        // Kubelet ports are probed only when this runs on a master, with its own identity: other machines may have no
+        // access to them.
+        let unreached: [Finding] = place == .machines && pkiDir == nil ? await PortProbe.kubelets(of: nodes ?? []) : []
+        findings.removeAll { line in line.trouble == nil && unreached.contains { $0.subject == line.subject } }
+        return (findings + unreached + others, verdict.level)
+    }
+
+    /// The verdict of the master; nil if it gives none, which the verdict of this command then reports.
+    private static func toldVerdict(_ connection: ClusterAccess.Connection) async -> Verdict? {
+        do {
+            let response = try await connection.client.raw("GET", "\(Verdict.path)?format=json")
+            return Verdict(try JSON.parse(Array(response.body.readableBytesView)))
+        } catch { return nil }
+    }
+
+    /// Checks the pods, and the events that report trouble on nodes.
+    private func checkPods(
+        _ client: RESTClient, _ masters: [MasterFacts], _ nodes: [JSON], now: Double
+    ) async throws(StatusError) -> [Finding] {
+        let pods = try await client.list(.pods, namespace: nil, ListOptions(limit: Self.podsMax)).items
+        // These events show that two machines use the same node name.
+        let duplicateNodeEvents = ListOptions(fieldSelector: "reason=DuplicateNode")
+        var findings = Diagnosis.duplicateNodes(
+            try await client.list(.events, namespace: nil, duplicateNodeEvents).items)
+        let stalls: ListOptions = ListOptions(fieldSelector: "reason=WatchStalled")
+        findings += Diagnosis.stalledWatches(
+            try await client.list(.events, namespace: "default", stalls).items, now: now)
+        findings += Diagnosis.strandedPods(pods, nodes: nodes)
+        // Skips the pods on unresponsive machines, because the machine's own finding already explains them.
+        let silent = Set(
+            masters.filter { $0.metrics == nil }.map(\.name) + nodes.filter(Diagnosis.isSilent).map(\.name))
         return findings
+            + Diagnosis.pods(pods.filter { !silent.contains($0["spec", "nodeName"]?.string ?? "") }, now: now)
     }
 
     /// A client of the first master that is ready, so that one bad master does not speak for all; else of all.

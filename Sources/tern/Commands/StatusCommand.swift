@@ -5,6 +5,7 @@ import API
 import APIClient
 import ArgumentParser
 import Glibc
+import Health
 import Logging
 import Master
 import NIOCore
@@ -17,6 +18,7 @@ import Worker
 /// Each master's response to `/tern/status`; nil for a master that did not respond.
 struct MastersReport {
     var statuses: [(host: Host, status: JSON?)]
+    let clients: MasterClients
 
     /// The leader that the masters name; if they differ, the one with the highest term.
     var leader: String? {
@@ -44,7 +46,26 @@ struct MastersReport {
             for await (i, status) in group { statusByIndex[i] = status }
             return statusByIndex
         }
-        return MastersReport(statuses: masters.enumerated().map { index, host in (host, responses[index]) })
+        return MastersReport(
+            statuses: masters.enumerated().map { index, host in (host, responses[index]) }, clients: clients)
+    }
+
+    /// The verdict, and whether the cluster takes writes. A moment without a leader is an election, not a failure.
+    func health(at environment: RunEnvironment) async -> (verdict: Verdict, works: Bool) {
+        // A master that has not joined answers with an error.
+        let answering = statuses.filter { $0.status?["role"] != nil }
+        var told: Verdict?
+        if let source = answering.first(where: { $0.host.name == leader }) ?? answering.first {
+            told = await clients.call("GET", source.host, "\(Verdict.path)?format=json").flatMap { Verdict($0) }
+        }
+        let masters: [MasterEvidence] = statuses.map { host, status in
+            let report: MasterReport? = status.flatMap { $0["role"] == nil ? nil : MasterReport(status: $0) }
+            return MasterEvidence(name: host.name, host: host.address, report: report)
+        }
+        let evidence = HealthEvidence(masters, statuses: answering.compactMap(\.status), at: environment)
+        let verdict = Verdict(told: told, seeing: evidence, now: Timestamp.nowSeconds())
+        let isElecting: Bool = leader == nil && 2 * answering.count > statuses.count && told?.stopsWrites != true
+        return (verdict, !verdict.stopsWrites || isElecting)
     }
 }
 
@@ -133,7 +154,8 @@ extension Layout {
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the masters and their leader. Run it on a master, or for the development cluster.")
+        abstract: "Show the masters, their leader and the verdict. Run it on a master, or for the development cluster.",
+        discussion: "Exits with 1 only when the cluster refuses writes.")
     enum Format: String, ExpressibleByArgument, CaseIterable { case text, json }
     @Option(name: [.short, .customLong("output")], help: "text or json.")
     var output = Format.text
@@ -148,10 +170,17 @@ struct StatusCommand: AsyncParsableCommand {
         for host in layout?.hosts ?? [] {
             isRunningByHost[host.name] = layout.flatMap { HostProcess(layout: $0, host: host).pid } != nil
         }
+        let (verdict, works) = await report.health(at: layout == nil ? .machines : .development)
         switch output {
-        case .json: printLine(String(decoding: json(report, isRunningByHost).serialized(), as: UTF8.self))
-        case .text: printTable(report, layout?.workers ?? [], isRunningByHost)
+        case .json:
+            var document: JSON = json(report, isRunningByHost)
+            for field in ["verdict", "findings"] { document[field] = verdict.tree[field] }
+            printLine(String(decoding: document.serialized(), as: UTF8.self))
+        case .text:
+            printTable(report, layout?.workers ?? [], isRunningByHost)
+            printLine("\nverdict: \(Verdict(findings: verdict.findings.filter { !$0.isAccepted }).text)")
         }
+        if !works { throw ExitCode(1) }
     }
 
     private func json(_ report: MastersReport, _ isRunningByHost: [String: Bool]) -> JSON {

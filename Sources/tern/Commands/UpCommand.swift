@@ -3,6 +3,7 @@ import API
 import APIClient
 import ArgumentParser
 import Glibc
+import Health
 import LocalHosts
 import Worker
 
@@ -91,8 +92,10 @@ struct UpCommand: AsyncParsableCommand {
         let client = try readiness.client()
         try await Administrator.ensureRoleBinding(client)
         await client.shutdown()
+        try await readiness.acceptDeliberateFindings(seconds: timeout.seconds)
         report("Masters ready")
         if !layout.nodes.isEmpty { try await prepareNodes(readiness, since: startTime, report) }
+        report("Verdict: \(try await readiness.firstVerdict()?.level.rawValue ?? "none yet; see tern status")")
         printBuild(cluster)
         if layout.nodes.isEmpty { printHintsWithoutNodes(layout) } else { printUsageHints(layout) }
     }

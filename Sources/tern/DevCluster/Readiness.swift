@@ -2,6 +2,7 @@
 // administrator's kubeconfig.
 import API
 import APIClient
+import Health
 import Logging
 import NIOCore
 import NIOPosix
@@ -10,6 +11,8 @@ import NetPKI
 import Worker
 
 struct Readiness {
+    private static let firstVerdictMilliseconds: Int = 3000
+
     var layout: Layout
     var port: Int
 
@@ -50,6 +53,38 @@ struct Readiness {
             return true
         }
         await client.shutdown()
+    }
+
+    /// Accepts what a development cluster lacks on purpose. A list that exists is the user's, and stays as it is.
+    func acceptDeliberateFindings(seconds: Int) async throws {
+        var accepted = AcceptedFindings()
+        accepted.accept(.noBackups)
+        if layout.masters.count == 1 { accepted.accept(.singleMaster) }
+        let client = try client()
+        // The leader may not have created the namespace yet.
+        try await wait(seconds, "the accepted findings cannot be stored") {
+            do throws(StatusError) {
+                _ = try await client.create(.configMaps, namespace: AcceptedFindings.namespace, accepted.configMap)
+            } catch { if !error.isAlreadyExists { throw error } }
+            return true
+        }
+        await client.shutdown()
+    }
+
+    /// Gives the masters a moment for their first verdict, and returns it; nil if there is none by then.
+    func firstVerdict() async throws -> Verdict? {
+        let client = try client()
+        defer { Task { await client.shutdown() } }
+        let deadline = monotonicMilliseconds() + Self.firstVerdictMilliseconds
+        repeat {
+            do {
+                let response = try await client.raw("GET", "\(Verdict.path)?format=json")
+                let verdict: Verdict? = Verdict(try JSON.parse(Array(response.body.readableBytesView)))
+                if let verdict, !verdict.isMissing { return verdict }
+            } catch { return nil }
+            try await Task.sleep(for: .milliseconds(100))
+        } while monotonicMilliseconds() < deadline
+        return nil
     }
 
     /// Polls `isDone` for up to `seconds`. On timeout, throws `timeoutMessage` with the last error.

@@ -141,7 +141,8 @@ struct DevelopmentCluster: Sendable {
     }
 
     func status() async throws -> JSON {
-        let output = try await tern("status", "-o", "json")
+        // The command exits with 1 while the cluster refuses writes.
+        let output = try await attempt([binary, "status", "-o", "json"]).output
         return try JSON.parse(Array(output.drop { $0 != "{" }.utf8))
     }
 
