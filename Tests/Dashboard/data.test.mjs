@@ -37,22 +37,32 @@ const tests = {
     assert.deepEqual(data.selectPods(pods, "", now).map((one) => one.pod.name), ["b", "a", "c"]);
     assert.deepEqual(data.selectPods(pods, "W2 running", now).map((one) => one.pod.name), ["c"]);
   },
-  "a silent master, a lost leader and an unready node are troubles of their own"() {
+  "the page shows the masters' verdict, without what is accepted"() {
+    const finding = { name: "master-down", subject: "m2", level: "at risk", since: "2023-11-14T22:13:00Z", evidence: "silent", remedy: "start it" };
+    const health = { verdict: "at risk", findings: [finding, { ...finding, name: "no-backups", accepted: true }] };
+    const state = { masters: { leader: "m1", masters: [], health }, heardAt: now, pods: [] };
+    const found = data.troubles(state, now);
+    assert.deepEqual(found, [{ title: "master-down: m2", text: "silent (at risk for 20s)", remedy: "start it" }]);
+    assert.equal(data.headline(state, found, now), "The cluster is at risk");
+    assert.match(data.summary(state, now), /accepted: no-backups/);
     const status = { commitIndex: 1000, appliedIndex: 1000, isBehind: false };
-    const state = {
-      masters: { leader: null, masters: [{ name: "m1", address: "10.0.0.1", status }, { name: "m2", address: "10.0.0.2", status: null }] },
-      nodes: [{ name: "w1", cells: { Status: "NotReady" } }, { name: "w2", cells: { Status: "Ready,SchedulingDisabled" } }], pods: [],
-    };
-    const titles = data.troubles(state, now).map((one) => one.title);
-    assert.deepEqual(titles, ["No master leads", "Master m2 does not answer", "Node w1 is NotReady"]);
-    assert.equal(data.headline(state, titles), "3 things need attention");
     assert.equal(data.lag(null, status), "does not answer");
     assert.equal(data.lag({ ...status, appliedIndex: 10 }, status), "990 entries behind");
   },
-  "an empty cluster and one that does not answer have headlines of their own"() {
-    const masters = { leader: "m1", masters: [] };
-    assert.equal(data.headline({ masters, pods: [], podsAreKnown: true }, []), "An empty cluster, ready for work");
-    assert.equal(data.headline({ masters: null, failure: "x", pods: [] }, []), "No master answers");
+  "only a recent verdict of ok says that all is well"() {
+    const masters = { leader: "m1", masters: [], health: { verdict: "ok", findings: [] } };
+    const headline = (more) => {
+      const state = { masters, heardAt: now, pods: [], ...more };
+      return data.headline(state, data.troubles(state, now), now);
+    };
+    const pods = [{ name: "a", namespace: "shop", created: 1, cells: { Status: "Error" } }];
+    assert.equal(headline({}), "All is well");
+    assert.equal(headline({ podsAreKnown: true }), "An empty cluster, ready for work");
+    assert.equal(headline({ pods }), "The cluster is well, but 1 pod needs attention");
+    assert.equal(headline({ failure: "x" }), "No master answers");
+    assert.equal(headline({ masters: null, failure: "x" }), "No master answers");
+    assert.equal(headline({ heardAt: now - 9000 }), "No recent answer from the masters");
+    assert.equal(headline({ masters: { leader: "m1", masters: [] } }), "This master gives no verdict");
   },
   "steps share one scale, and a time known to the second has no bar"() {
     const steps = data.timeline([

@@ -33,11 +33,14 @@ function draw() {
   const now = Date.now();
   const all = { ...state, pods: [...pods.values()] };
   const found = data.troubles(all, now);
-  setText(byId("headline"), data.headline(all, found));
-  setText(byId("summary"), data.summary(all));
-  document.title = found.length ? `(${found.length}) Tern` : "Tern";
+  const isStale = Boolean(state.masters && data.ignorance(all, now));
+  setText(byId("headline"), data.headline(all, found, now));
+  setText(byId("summary"), data.summary(all, now));
+  if (isStale && !state.failure) setText(byId("connection"), "waiting for an answer");
+  document.title = isStale ? "(?) Tern" : found.length ? `(${found.length}) Tern` : "Tern";
+  document.body.classList.toggle("stale", isStale);
   showAttention(found);
-  if (state.masters) showMasters(state.masters);
+  if (state.masters) showMasters(state.masters, isStale);
   showNodes(all, now);
   showWorkloads(all, now);
   const count = showPods(all, byId("filter").value, rowsMax, now);
@@ -113,10 +116,10 @@ async function repeat(signal, pause, readAll, fail) {
 function readMasters(signal) {
   return repeat(signal, 1500, async () => {
     state.masters = await read("/dashboard/masters", { signal });
-    state.failure = undefined;
+    Object.assign(state, { failure: undefined, heardAt: Date.now() });
     setText(byId("connection"), "live");
   }, (error) => {
-    state.failure = error.message;
+    Object.assign(state, { failure: error.message || "no answer", isForbidden: error.status === 403 });
     setText(byId("connection"), error.status === 403 ? "this user may not see the masters" : "not connected, trying again");
   });
 }
@@ -148,6 +151,8 @@ function begin() {
   work = new AbortController();
   const { signal } = work;
   readMasters(signal);
+  // Answers grow old also while every request hangs.
+  repeat(signal, 2000, async () => {}, changed);
   followPods(signal);
   followEvents(signal);
   readNodes(signal);

@@ -137,46 +137,50 @@ export function selectPods(pods, filter, now) {
 
 export function compare(a, b) { return a < b ? -1 : a > b ? 1 : 0; }
 
-/** Everything that needs attention, the worst first: `{title, text, pod}`. */
-export function troubles(state, now) {
-  const found = [];
-  const masters = state.masters?.masters ?? [];
-  if (masters.length && !state.masters.leader) {
-    found.push({ title: "No master leads", text: "Nothing can be changed until a majority of the masters runs." });
-  }
-  for (const master of masters.filter((one) => !one.status)) {
-    found.push({
-      title: `Master ${master.name} does not answer`,
-      text: `On ${master.address}: systemctl restart tern-master; its log: journalctl -u tern-master`,
-    });
-  }
-  for (const node of state.nodes.filter((one) => nodeTone(one) === "bad")) {
-    found.push({
-      title: `Node ${node.name} is ${node.cells.Status}`,
-      text: "On that machine: systemctl restart tern-worker; its log: journalctl -u tern-worker",
-    });
-  }
-  for (const { pod } of selectPods(state.pods, "", now).filter((one) => one.tone === "bad")) {
-    found.push({ title: `Pod ${pod.name}: ${pod.cells.Status}`, text: `in ${pod.namespace}`, pod });
-  }
-  return found;
+/** An older answer of the masters says nothing about the present. */
+const answerAgeMax = 8000;
+
+/** Why the page does not know the cluster's present state; "" if it does. */
+export function ignorance(state, now) {
+  if (state.failure) return state.isForbidden ? "This user may not see the masters" : "No master answers";
+  if (!state.masters) return "Reading the cluster";
+  return now - state.heardAt < answerAgeMax ? "" : "No recent answer from the masters";
 }
 
-export function headline(state, found) {
-  if (!state.masters && state.failure) return "No master answers";
-  if (!state.masters) return "Reading the cluster";
-  if (found.length) return found.length === 1 ? "One thing needs attention" : `${found.length} things need attention`;
+/** The findings of the masters' verdict that count, then the pods in trouble: `{title, text, remedy, pod}`. */
+export function troubles(state, now) {
+  if (ignorance(state, now)) return [];
+  const findings = (state.masters.health?.findings ?? []).filter((one) => !one.accepted).map((one) => ({
+    title: `${one.name}: ${one.subject}`, remedy: one.remedy,
+    text: `${one.evidence} (${one.level} for ${age(Date.parse(one.since), now)})`,
+  }));
+  const pods = selectPods(state.pods, "", now).filter((one) => one.tone === "bad")
+    .map(({ pod }) => ({ title: `Pod ${pod.name}: ${pod.cells.Status}`, text: `in ${pod.namespace}`, pod }));
+  return [...findings, ...pods];
+}
+
+/** The verdict in words. Pods are not part of it. */
+export function headline(state, found, now) {
+  const verdict = state.masters?.health?.verdict;
+  if (ignorance(state, now)) return ignorance(state, now);
+  if (verdict === "failing") return "The cluster is failing";
+  if (verdict === "at risk") return "The cluster is at risk";
+  if (verdict !== "ok") return "This master gives no verdict";
+  if (found.length) return `The cluster is well, but ${several(found.length, "pod needs", "pods need")} attention`;
   return state.podsAreKnown && !state.pods.length ? "An empty cluster, ready for work" : "All is well";
 }
 
-export function summary(state) {
+export function summary(state, now) {
   if (!state.masters) return state.failure ?? "";
+  if (ignorance(state, now)) return `What stands below is ${age(state.heardAt, now)} old. ${state.failure ?? ""}`.trim();
   const { leader, masters } = state.masters;
   const parts = [
     leader ? `${leader} leads ${several(masters.length, "master")}` : `${several(masters.length, "master")}, none leads`,
   ];
   if (state.nodesAreKnown) parts.push(several(state.nodes.length, "node"));
   if (state.podsAreKnown) parts.push(several(state.pods.length, "pod"));
+  const accepted = new Set((state.masters.health?.findings ?? []).filter((one) => one.accepted).map((one) => one.name));
+  if (accepted.size) parts.push(`accepted: ${[...accepted].join(", ")}`);
   return parts.join(" · ");
 }
 

@@ -66,28 +66,33 @@ export function say(id, text) {
 export const podLink = (pod) => `#pod/${encodeURIComponent(pod.namespace)}/${encodeURIComponent(pod.name)}`;
 
 export function showAttention(found) {
-  const shown = found.slice(0, 6);
-  if (found.length > shown.length) shown.push({ title: `and ${found.length - shown.length} more`, text: "see below" });
-  sync(byId("attention"), shown, (one) => one.title, (one) => {
+  const pods = found.filter((one) => one.pod);
+  const shown = [...found.filter((one) => !one.pod), ...pods.slice(0, 6)];
+  if (pods.length > 6) shown.push({ title: `and ${data.several(pods.length - 6, "more pod")}`, text: "see below" });
+  sync(byId("attention"), shown, (one) => one.pod?.key ?? one.title, (one) => {
     const title = element("b");
     if (one.pod) title.append(element("a", { href: podLink(one.pod) }));
-    return element("li", {}, title, element("span"));
+    return element("li", {}, title, element("span"), element("pre", { className: "quiet" }));
   }, (item, one) => {
-    setText(one.pod ? item.firstChild.firstChild : item.firstChild, one.title);
-    setText(item.lastChild, one.text);
+    const [title, text, remedy] = item.children;
+    setText(one.pod ? title.firstChild : title, one.title);
+    setText(text, one.text);
+    setText(remedy, one.remedy ?? "");
   });
 }
 
-export function showMasters(answer) {
+/** `isStale`: the answer is old, so it tells no role. */
+export function showMasters(answer, isStale) {
   const masters = answer?.masters ?? [];
   const leader = masters.find((one) => one.name === answer.leader)?.status;
   fillTable("masters", masters, (one) => one.name, ({ name, address, status }) => {
-    const words = data.lag(status, leader);
     const isLeader = name === answer.leader;
+    const role = isStale ? "unknown" : !status ? "down" : isLeader ? "leader" : status.role;
+    const words = isStale ? "" : isLeader ? `term ${answer.term}` : data.lag(status, leader);
     return [
-      { text: name }, { text: status ? (isLeader ? "leader" : status.role) : "down", className: status ? "state" : "state bad" },
+      { text: name }, { text: role, className: status ? "state" : "state bad" },
       { text: status ? status.appliedIndex.toLocaleString("en") : "", className: "number minor", label: status ? "log" : "" },
-      { text: isLeader ? `term ${answer.term}` : words, className: status?.isBehind ? "busy" : status ? "minor" : "wide bad" },
+      { text: words, className: status?.isBehind ? "busy" : status ? "minor" : "wide bad" },
       { text: status ? data.bytes(status.stateBytes) : "", className: "number minor" }, { text: address, className: "minor" },
     ];
   });
