@@ -2,6 +2,30 @@
 rule_files: [tern-rules.yml]
 evaluation_interval: 30s
 tests:
+- name: each finding is one alert, however many masters report it, and ends with its series
+  interval: 30s
+  input_series:
+  - {series: 'tern_health_finding{job="tern-master",instance="m1",name="link-down",subject="m2,m3",level="at risk"}', values: '1x8 stale'}
+  - {series: 'tern_health_finding{job="tern-master",instance="m2",name="link-down",subject="m2,m3",level="at risk"}', values: '1x8 stale'}
+  - {series: 'tern_health_finding{job="tern-master",instance="m1",name="dns-unreachable",subject="w1",level="failing"}', values: '1x8 stale'}
+  alert_rule_test:
+  - eval_time: 3m
+    alertname: TernAtRisk
+    exp_alerts:
+    - exp_labels: {severity: warning, name: link-down, subject: "m2,m3"}
+      exp_annotations:
+        summary: "The cluster is at risk: link-down of m2,m3"
+        mend: "tern doctor on a master gives the remedy; if it is deliberate: tern doctor --accept link-down"
+  - eval_time: 1m
+    alertname: TernFailing
+    exp_alerts:
+    - exp_labels: {severity: critical, name: dns-unreachable, subject: w1}
+      exp_annotations:
+        summary: "The cluster is failing: dns-unreachable of w1"
+        mend: "tern doctor on a master gives the evidence and the remedy"
+  - {eval_time: 5m, alertname: TernAtRisk}
+  - {eval_time: 5m, alertname: TernFailing}
+
 - name: one of three masters fails
   interval: 30s
   input_series:

@@ -1,5 +1,21 @@
 # Alerts for a Tern cluster. Each names the command that mends it; docs/operate/monitoring.md has them all in a table.
 groups:
+- name: tern-verdict
+  rules:
+  - alert: TernFailing
+    expr: max by (name, subject) (tern_health_finding{job="tern-master", level="failing"}) == 1
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: "The cluster is failing: {{ $labels.name }} of {{ $labels.subject }}"
+      mend: "tern doctor on a master gives the evidence and the remedy"
+  - alert: TernAtRisk
+    expr: max by (name, subject) (tern_health_finding{job="tern-master", level="at risk"}) == 1
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "The cluster is at risk: {{ $labels.name }} of {{ $labels.subject }}"
+      mend: "tern doctor on a master gives the remedy; if it is deliberate: tern doctor --accept {{ $labels.name }}"
 - name: tern-masters
   rules:
   - alert: TernMajorityLost
